@@ -26,6 +26,9 @@ const MAX_CLOCK_SKEW: Time = ms(7_200_000);
 impl Kind for CommitLog {
     const NAME: &str = "logs";
     const COVERAGE: &[&str] = &[
+        "replication factors lowered",
+        "replication factors raised",
+        "expired transactional IDs checked after a crash",
         "broker counts changed",
         "topics altered",
         "unclean elections requested",
@@ -282,6 +285,8 @@ impl Kind for CommitLog {
             consumers: Default::default(),
             classic_group: Default::default(),
             transactions: Default::default(),
+            maintenance: None,
+            skipped_ms: 0,
             parameters,
         };
         (logs, config)
@@ -439,14 +444,16 @@ impl Kind for CommitLog {
         if world.phase == Phase::Draining && world.kind.parameters.new_disks {
             world.scrub_all();
         }
-        if world.phase == Phase::Over {
+        // Records and offsets expire in skipped time, so these checks have run before it.
+        if world.phase == Phase::Over && world.kind.skipped_ms == 0 {
             world.check_replicas();
             world.check_transactions();
         }
     }
 
     fn check(world: &mut World) -> Option<String> {
-        world.missing_progress()
+        let missing = world.missing_progress();
+        world.step_maintenance(missing)
     }
 
     fn describe(envelope: &Envelope) -> String {

@@ -21,6 +21,7 @@
 //! | `files` | inspects the logs on a disk |
 //! | `oracle`, `invariants` | safety checks of the records; of the brokers |
 //! | `liveness` | the recovery check after faults end |
+//! | `maintenance` | changes of the replication factor, and the expiry of transactional IDs |
 
 mod admin;
 mod bulk;
@@ -34,6 +35,7 @@ mod groups;
 mod invariants;
 mod kind;
 mod liveness;
+mod maintenance;
 mod metadata;
 mod offset_queries;
 mod oracle;

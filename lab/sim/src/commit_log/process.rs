@@ -99,7 +99,7 @@ impl World {
 
     /// A node's wall clock, which its broker uses.
     pub(super) fn broker_time(&self, at: usize) -> Millis {
-        self.nodes[at].clock.wall(self.now()).as_millis() as Millis
+        self.nodes[at].clock.wall(self.now()).as_millis() as Millis + self.kind.skipped_ms
     }
 
     /// Calls a node's broker, if it is running, and sends its output.

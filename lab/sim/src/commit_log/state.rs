@@ -1,6 +1,6 @@
 //! The state of a CommitLog simulation, and its events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -37,6 +37,9 @@ pub struct CommitLog {
     pub(super) consumers: Consumers,
     pub(super) classic_group: ClassicGroup,
     pub(super) transactions: Transactions,
+    pub(super) maintenance: Option<Maintenance>,
+    /// How far all brokers' clocks were moved forward, in milliseconds.
+    pub(super) skipped_ms: i64,
 }
 
 /// An event of the CommitLog simulation.
@@ -167,4 +170,25 @@ pub struct Consumer {
     pub(super) busy_until: Time,
     /// The heartbeats since the last successful one.
     pub(super) attempts: u32,
+}
+
+/// The current step after the cluster has converged.
+pub struct Maintenance {
+    pub(super) step: MaintenanceStep,
+    /// When the step's goal was last unmet.
+    pub(super) unmet_at: Time,
+}
+
+#[derive(Clone, Debug)]
+pub enum MaintenanceStep {
+    /// The clients' topic moves to these brokers, which are fewer than before.
+    Shrink(Vec<i32>),
+    /// It moves to more brokers.
+    Grow(Vec<i32>),
+    /// These transactional IDs have been idle for six days, and must remain.
+    KeepIds(BTreeSet<String>),
+    /// They have been idle for over seven days, and must expire.
+    ExpireIds,
+    /// The coordinators have crashed, and must not load them again.
+    ReloadIds,
 }

@@ -18,6 +18,10 @@ pub(super) const WRITE: &str = "faults aimed at a write that waits for replicas"
 impl Kind for GeoStore {
     const NAME: &str = "geo";
     const COVERAGE: &[&str] = &[
+        "truncated stores repaired",
+        "quarantined stores repaired",
+        "reads refused during a repair",
+        "crashes during a repair",
         "requests refused before the first copy",
         "writes acknowledged",
         "reads",
@@ -170,7 +174,7 @@ impl Kind for GeoStore {
     fn check(world: &mut World) -> Option<String> {
         match world.phase {
             Phase::Healing => world.not_healed(),
-            _ => world.not_converged(),
+            _ => world.step_repair().or_else(|| world.not_converged()),
         }
     }
 
@@ -180,6 +184,9 @@ impl Kind for GeoStore {
     }
 
     fn on_phase(world: &mut World) {
+        if world.phase == Phase::Healing && !world.is_scripted() {
+            world.plan_corruption();
+        }
         world
             .kind
             .clients

@@ -85,6 +85,9 @@ impl World {
         // A plan's final reads still need the members.
         if missing.is_none() && !self.is_scripted() {
             self.check_expiries(&replicas);
+            if self.corrupt_store(&replicas) {
+                return Some("a store is corrupt".into());
+            }
             members.iter().for_each(|at| self.kill(*at));
         }
         missing
@@ -126,7 +129,7 @@ impl World {
         Some(format!("n-{at} has {count} {what}"))
     }
 
-    fn replica(&mut self, at: usize) -> &mut Replica<MapStore> {
+    pub(super) fn replica(&mut self, at: usize) -> &mut Replica<MapStore> {
         self.nodes[at]
             .process
             .as_mut()

@@ -10,6 +10,7 @@
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
 //! | `expiry` | keys whose expiry is renewed or shortened during writes |
 //! | `liveness` | convergence after the faults end |
+//! | `repair` | the repair of a corrupt store |
 
 mod client;
 mod exemptions;
@@ -24,6 +25,7 @@ mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod repair;
 mod state;
 #[cfg(test)]
 mod tests;

@@ -39,6 +39,14 @@ impl World {
         let topology = self.kind.topology(at, machine.revision);
         let opened =
             Node::open(machine.disk.store.clone(), config, &topology, now).and_then(|mut node| {
+                if self
+                    .kind
+                    .repair
+                    .as_ref()
+                    .is_some_and(|it| it.at == at && !it.is_done)
+                {
+                    node.require_repair();
+                }
                 node.step(Input::DiskFull(machine.is_disk_full), now)?;
                 Ok(node)
             });
@@ -115,6 +123,9 @@ impl World {
             match effect {
                 Effect::Respond(id, result) if self.is_scripted() => {
                     self.on_plan_response(id, result)
+                }
+                Effect::Respond(id, result) if self.kind.repair.is_some() => {
+                    self.check_repair_read(id, result)
                 }
                 Effect::Respond(id, result) => self.on_response(at, id, result),
                 Effect::Send(to, message) => self.send_to(at, &to, message),

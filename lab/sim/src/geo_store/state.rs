@@ -13,8 +13,9 @@ use quorate_store::MapStore;
 
 use super::expiry::ExpiringSets;
 use super::keys::Key;
-use super::machine::Machine;
+use super::machine::{Disk, Machine};
 use super::parameters::Parameters;
+use crate::queue::Time;
 
 pub(super) type World = crate::harness::World<GeoStore>;
 
@@ -41,8 +42,25 @@ pub struct GeoStore {
     pub(super) updates: Vec<Updates>,
     /// The largest size that any replica has had.
     pub(super) max_stored_bytes: u64,
+    /// A node, and what a corruption will leave of its store.
+    pub(super) corruption: Option<(usize, Disk)>,
+    pub(super) repair: Option<Repair>,
     /// The source of request IDs, session IDs, quorum IDs and the history's times.
     sequence: u64,
+}
+
+/// The repair of a member's corrupt store.
+pub struct Repair {
+    pub at: usize,
+    /// The member reaches no other one before this time.
+    pub isolated_until: Time,
+    /// Its version vectors before the corruption.
+    pub versions: Vec<VersionVector>,
+    /// The converged value of each key.
+    pub values: Vec<Tags>,
+    /// The key of each read in flight.
+    pub reads: BTreeMap<RequestId, usize>,
+    pub is_done: bool,
 }
 
 /// A region in the topology.
@@ -195,6 +213,8 @@ impl GeoStore {
             expiring: ExpiringSets::default(),
             dots_of: Vec::new(),
             max_stored_bytes: 0,
+            corruption: None,
+            repair: None,
             updates: vec![updates; partitions],
             sequence: rings.len() as u64,
             parameters,

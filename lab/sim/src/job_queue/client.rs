@@ -125,7 +125,7 @@ impl World {
         }
     }
 
-    fn submit_plain(&mut self, tenant: &str, replicas: u32, cpu: u32) {
+    pub(super) fn submit_plain(&mut self, tenant: &str, replicas: u32, cpu: u32) {
         let key = self.kind.submissions.len().to_string();
         let spec = json!({ "command": [key], "queue": "x", "replicas": replicas, "resources": { "cpu": cpu } });
         let spec = from_value(spec).expect("the spec is valid");

@@ -55,6 +55,9 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
 impl Kind for JobQueue {
     const NAME: &str = "jobs";
     const COVERAGE: &[&str] = &[
+        "pools removed with unfinished jobs",
+        "removed tenants archived",
+        "histories pruned",
         "policies loaded by a leader",
         "attempts requeued by a rollout",
         "cron runs reported to a webhook",
@@ -171,6 +174,7 @@ impl Kind for JobQueue {
                 latest_policy: Arc::clone(&policy),
                 loaded_policies: BTreeMap::new(),
                 cron: None,
+                removal: None,
                 policy,
                 submissions: Vec::new(),
                 oracle: Oracle::default(),
@@ -261,13 +265,19 @@ impl Kind for JobQueue {
         {
             return Some(format!("submission {index} is not acknowledged"));
         }
+        if let Some(step) = world.kind.removal {
+            return world.step_removal(step);
+        }
         let unfinished = world.kind.oracle.unfinished();
-        unfinished.or_else(|| world.unfinished_cron()).or_else(|| {
-            world
-                .live_processes()
-                .next()
-                .map(|(at, id, _)| format!("{id:?} still runs on n-{at}"))
-        })
+        unfinished
+            .or_else(|| world.unfinished_cron())
+            .or_else(|| {
+                world
+                    .live_processes()
+                    .next()
+                    .map(|(at, id, _)| format!("{id:?} still runs on n-{at}"))
+            })
+            .or_else(|| world.begin_removal())
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {

@@ -12,6 +12,7 @@
 //! | `limits` | its checks on cordons, drains, lost attempts and parallelism |
 //! | `level_1` | its check that older members can load the rows |
 //! | `guarantees` | the checks that jobs within a quota start in time |
+//! | `removals` | the removal of a tenant and a pool, and the pruning of history |
 
 mod client;
 mod cron;
@@ -21,6 +22,7 @@ mod level_1;
 mod limits;
 mod oracle;
 mod plan;
+mod removals;
 mod spec_changes;
 mod state;
 mod worker;

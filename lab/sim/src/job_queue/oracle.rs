@@ -25,6 +25,8 @@ pub(super) struct Oracle {
     version: Version,
     pub limits: Limits,
     pub jobs: BTreeMap<u64, Box<Job>>,
+    /// The jobs that were deleted since the limit on finished jobs was lowered, if it was.
+    pub pruned: Option<BTreeMap<u64, Box<Job>>>,
     /// The ID of each submission's job or workflow.
     pub submissions: BTreeMap<String, u64>,
     /// How processes really ended.
@@ -91,6 +93,10 @@ impl Oracle {
                     self.jobs
                         .insert(id, serde_json::from_slice(&json).expect("the job decodes")),
                 )),
+                (Some(id), _) if self.pruned.is_some() => self
+                    .pruned
+                    .get_or_insert_default()
+                    .extend(self.jobs.remove_entry(&id)),
                 // Only a rerun deletes jobs here: the finished items of a fan-out.
                 (Some(id), _) => assert!(
                     self.jobs

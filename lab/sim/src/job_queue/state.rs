@@ -34,6 +34,7 @@ pub struct JobQueue {
     /// By scheduler: its policy, and the attempts that it did not start under that.
     pub(super) loaded_policies: BTreeMap<usize, (Arc<Policy>, Attempts)>,
     pub(super) cron: Option<CronClient>,
+    pub(super) removal: Option<RemovalStep>,
     pub(super) submissions: Vec<Submission>,
     pub(super) oracle: Oracle,
     pub(super) load: Load,
@@ -43,6 +44,16 @@ pub struct JobQueue {
     pub(super) probes: BTreeMap<&'static str, usize>,
     /// By scheduler, then by job and the time at which it became the oldest of its queue.
     pub(super) waits: BTreeMap<usize, BTreeMap<(u64, u64), GuaranteedWait>>,
+}
+
+/// The steps of `removals`, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RemovalStep {
+    Submit,
+    Remove,
+    FailOver,
+    Restore,
+    Prune,
 }
 
 /// Pairs of a job and an attempt.

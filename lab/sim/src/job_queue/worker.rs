@@ -6,7 +6,9 @@ use std::time::Duration;
 use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
-use super::state::{CallId, Event, Health, Message, Process, START, STOP, Worker, World};
+use super::state::{
+    CallId, Event, Health, Message, Process, RemovalStep, START, STOP, Worker, World,
+};
 use crate::harness::{Phase, metered};
 use crate::queue::ms;
 
@@ -161,11 +163,12 @@ impl World {
             let duration = self.rng.u64(..ms(100));
             return self.after_on(duration, at, Event::Exit(at, id, 0));
         }
-        let longest = if self.phase == Phase::Faults {
-            [50, 600, 600, 6000][self.rng.usize(..4)]
-        } else {
-            50
-        };
+        let longest =
+            if self.phase == Phase::Faults || self.kind.removal == Some(RemovalStep::Submit) {
+                [50, 600, 600, 6000][self.rng.usize(..4)]
+            } else {
+                50
+            };
         let (duration, code) = (
             ms(self.rng.u64(..longest)),
             i32::from(self.rng.u8(..8) == 0),

@@ -37,6 +37,8 @@ const MAX_SHARD_KEYS: usize = 40;
 impl Kind for RateLimiter {
     const NAME: &str = "limits";
     const COVERAGE: &[&str] = &[
+        "short buckets checked after a change of owner",
+        "short window counters checked after a change of owner",
         "limits edited",
         "checkpoints restored under load",
         "allowed by the owner",

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use quorate_rate_limiter_core::ring::{Ring, is_replicated_key};
 use quorate_rate_limiter_core::{CounterOp, Micros, OnPartition, OpResult, Source};
 
+use super::algorithms::is_approximate;
 use crate::queue::{Time, ms};
 
 /// Time after a ring change by which all members have read it and handed over.
@@ -70,6 +71,10 @@ impl LossChecker {
         let taken = self.taken.entry(op.key).or_default();
         taken.retain(|(at, _)| at + length > now);
         taken.push((now, op.cost));
+        // Their bound depends on the handovers. `RetryChecker` follows them across owners.
+        if is_approximate(op) {
+            return;
+        }
         let count: u32 = taken.iter().map(|(_, cost)| cost).sum();
         let limit = op.quota.limit;
         let is_exempt = match op.on_partition {

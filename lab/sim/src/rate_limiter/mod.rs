@@ -15,7 +15,9 @@
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
 //! | `full_restart` | checks that checkpoints survive a restart of all members |
+//! | `algorithms` | the bounds of short windows with other algorithms than `SlidingLog` |
 
+mod algorithms;
 mod faults;
 mod full_restart;
 mod kind;

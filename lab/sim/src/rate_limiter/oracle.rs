@@ -13,13 +13,12 @@ use quorate_rate_limiter_core::{
     CounterOp, Decision, DecisionMode, LEASE_DURATION, Micros, OnPartition, Sharing, Source, Usage,
 };
 
+use super::algorithms::{DRIFT_PERCENT, RetryChecker, is_approximate, max_hits};
 use super::losses::{LossChecker, sum};
 use super::reservations::ReservationChecker;
 use crate::counters::Counters;
 use crate::queue::{Time, ms};
 
-/// How much shorter or longer a window can be on a member's clock.
-const DRIFT_PERCENT: u64 = 3;
 /// Handed-over usage is dated from its arrival, which a delayed link and then a paused process postpone by up to this long.
 const MAX_HANDOVER_DELAY: Time = ms(6500);
 
@@ -33,6 +32,8 @@ pub struct KnownUsage {
     leases: BTreeSet<u64>,
     /// Whether some usage came from another member.
     is_inherited: bool,
+    /// How many handovers have contributed to it.
+    handovers: u32,
     /// Whether two separately counted copies were merged. Their leases together may exceed the limit.
     is_merged: bool,
     /// Whether the backup member has been sent all of it.
@@ -78,6 +79,7 @@ pub struct Oracle {
     /// The usage in each member's checkpoint, by its name.
     checkpoints: BTreeMap<String, UsageInFlight>,
     reservations: ReservationChecker,
+    retries: RetryChecker,
     pub losses: LossChecker,
 }
 
@@ -136,6 +138,8 @@ impl Oracle {
             let known = self.known.entry(usage_key).or_default();
             known.shard_key = op.shard_key;
             let (shortest, longest) = windows(op);
+            // Hits of the previous window can still count against an approximate limit.
+            let longest = longest * (1 + u64::from(is_approximate(op)));
             let oldest = longest + MAX_HANDOVER_DELAY;
             known.taken.retain(|_, (at, _)| *at + oldest > now);
             let known = &self.known[&usage_key];
@@ -145,6 +149,14 @@ impl Oracle {
             if !is_in_doubt && self.has_room && op.sharing == Sharing::Owner {
                 let count = self.count(known, now, shortest);
                 self.losses.check_complete(op.key, count, shortest, now);
+                // A reservation can be released at any time, so these results predict nothing.
+                if is_approximate(op)
+                    && self.reservations.reserved(id.incarnation, op.key, now) == 0
+                    && mode == DecisionMode::Decide
+                {
+                    self.retries
+                        .decided(id.incarnation, op, result, counters, now);
+                }
             }
             if op.is_shadow {
                 counters.add_if("over limit in shadow mode", !result.is_within_limit);
@@ -160,7 +172,7 @@ impl Oracle {
             if is_allowed {
                 let count = self.count(known, now, shortest) + op.cost;
                 assert!(
-                    count <= limit,
+                    count <= max_hits(op, limit, known.handovers),
                     "bound: {} allowed {count} of {limit} in a window",
                     id.name
                 );
@@ -246,7 +258,7 @@ impl Oracle {
         for known in self.known.values().filter(knows) {
             let count = self.count(known, now, windows(op).0);
             assert!(
-                count <= limit,
+                count <= max_hits(op, limit, known.handovers),
                 "bound: with a lease {count} of {limit} were allowed in a window"
             );
         }
@@ -367,6 +379,7 @@ impl Oracle {
             known.taken.extend(more.taken);
             known.leases.extend(more.leases);
             known.is_inherited = true;
+            known.handovers += more.handovers + 1;
         }
     }
 
@@ -457,7 +470,7 @@ impl Oracle {
                 op.quota.limit / members,
             );
             assert!(
-                count <= limit,
+                count <= max_hits(op, limit, 0),
                 "bound: {} allowed {count} with a share of {limit}",
                 id.name
             );

@@ -41,6 +41,8 @@ pub struct Parameters {
     pub limits: [u32; 3],
     /// The daily rule's algorithm. Within a run, each allows exactly the limit.
     pub daily_algorithm: Algorithm,
+    /// The algorithm of the short limits per tenant and per pair, which are never edited.
+    pub short_algorithm: Algorithm,
     /// How long faults last.
     pub faults_for: Time,
     /// The mean time between two faults.
@@ -114,6 +116,10 @@ impl Parameters {
             slow_group: rng.bool(),
             skew: rng.bool(),
             daily_algorithm: ALGORITHMS[rng.usize(..ALGORITHMS.len())],
+            // A draw from `rng` itself would change every seed in `planted.txt`.
+            short_algorithm: *ALGORITHMS
+                .get(rng.clone().fork().usize(..16))
+                .unwrap_or(&Algorithm::SlidingLog),
         }
     }
 
@@ -161,8 +167,9 @@ impl Parameters {
         let [tenant, user, day] = self.limits;
         let [days, tenants, gossip, pairs] = DOMAINS;
         let daily = Quota::new(self.daily_algorithm, day, Unit::Day);
+        let short = Quota::new(self.short_algorithm, tenant, window);
         let mut rules = vec![
-            rule("tenant", tenants, &["tenant"], Effect::Limit(quota(tenant))),
+            rule("tenant", tenants, &["tenant"], Effect::Limit(short)),
             rule(
                 "user",
                 tenants,
@@ -180,7 +187,7 @@ impl Parameters {
             let name = format!("{key} of a pair");
             rules.push(Rule {
                 sharing: Sharing::Owner,
-                ..rule(&name, pairs, &[key], Effect::Limit(quota(tenant)))
+                ..rule(&name, pairs, &[key], Effect::Limit(short))
             });
         }
         // A limit of 1 is never leased.

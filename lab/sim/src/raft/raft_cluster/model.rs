@@ -11,6 +11,9 @@ use quorate_raft_cluster_core::{Command, CommandResponse, Expect, Operation, Ver
 use crate::harness::Applied;
 use crate::queue::Time;
 
+/// A revision, a key and its new value.
+pub type KeyChange = (u64, Bytes, Option<Bytes>);
+
 /// Everything that was applied, and a model of the state at every revision.
 #[derive(Debug, Default)]
 pub struct KvModel {
@@ -23,6 +26,8 @@ pub struct KvModel {
     keys: BTreeMap<Bytes, Vec<(u64, Option<Bytes>)>>,
     /// The log index at which each revision was created.
     revisions: Vec<(Index, u64)>,
+    /// Every change, in order.
+    changes: Vec<KeyChange>,
     /// The highest index whose effect any client has observed, over time.
     observed: Vec<(Time, Index)>,
 }
@@ -101,6 +106,8 @@ impl KvModel {
             };
             if value.is_some() || previous > 0 {
                 changed = true;
+                self.changes
+                    .push((revision + 1, key.clone(), value.clone()));
                 self.keys
                     .entry(key)
                     .or_default()
@@ -122,6 +129,12 @@ impl KvModel {
         latest
             .filter(|(_, value)| value.is_some())
             .map_or(0, |(revision, _)| *revision)
+    }
+
+    /// The changes after one revision, up to and including another.
+    pub fn changes(&self, after: u64, until: u64) -> &[KeyChange] {
+        let end = |revision| self.changes.partition_point(|it| it.0 <= revision);
+        &self.changes[end(after)..end(until)]
     }
 
     /// The latest revision.
