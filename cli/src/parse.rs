@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn the_subcommand_is_told_from_the_value_of_a_flag() {
+    fn the_subcommand_is_distinguished_from_the_value_of_a_flag() {
         for (line, position) in [
             ("quorate lab run lab", Some(1)),
             ("quorate -kn lab --context get lab run", Some(5)),

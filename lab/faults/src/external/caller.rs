@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_is_told_from_a_client_with_the_same_source_address() {
+    fn a_node_is_distinguished_from_a_client_with_the_same_source_address() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let server = listener.local_addr().unwrap();
         let socket = TcpStream::connect(server).unwrap();

@@ -1,5 +1,5 @@
 //! Watches on the members' change feeds. One stays with each member, and one follows the leader.
-//! A watch gets every change once and in order, or is told that its revision is compacted.
+//! A watch gets every change once and in order, or an error that its revision is compacted.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
