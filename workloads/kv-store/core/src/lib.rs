@@ -1,0 +1,1 @@
+//! The KvStore without I/O: ranges, transactions, eventual writes and placement.

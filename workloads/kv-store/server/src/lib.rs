@@ -1,0 +1,1 @@
+//! The KvStore server: HTTP and the DynamoDB API in front of replicated ranges.
