@@ -5,6 +5,7 @@ use std::cmp::Reverse;
 use anyhow::Result;
 use quorate_history::{Anomaly, CheckResult, History, Value};
 
+use crate::budget::Meter;
 use crate::select::{MAX_ANOMALIES, Map, by_key, count, malformed};
 
 /// The balances that one operation set or read.
@@ -15,12 +16,13 @@ struct Snapshot {
     lowest: i64,
 }
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let mut anomalies = Vec::new();
     let (mut checked, mut wrong) = (0, 0);
     for indices in by_key(history).values() {
         let (mut init, mut reads) = (None, Vec::new());
         for &index in indices {
+            meter.retain::<Snapshot>(1)?;
             let operation = &history.operations[index];
             match operation.f.as_str() {
                 "init" if operation.is_ok() => {

@@ -1,6 +1,7 @@
 //! Limits on a checker's time and memory.
 
 use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 /// What one checker may use. Beyond it the verdict is `unknown`.
@@ -49,6 +50,8 @@ impl std::error::Error for Exhausted {}
 pub(crate) struct Meter {
     budget: Budget,
     started: Instant,
+    /// The bytes that the checker keeps until it ends.
+    retained: AtomicUsize,
 }
 
 impl Meter {
@@ -56,7 +59,15 @@ impl Meter {
         Self {
             budget,
             started: Instant::now(),
+            retained: AtomicUsize::new(0),
         }
+    }
+
+    pub fn unlimited() -> Self {
+        Self::start(Budget {
+            time: Duration::MAX,
+            memory: usize::MAX,
+        })
     }
 
     /// A meter for an optional step, with a fraction of the remaining time.
@@ -73,6 +84,13 @@ impl Meter {
             return Err(Exhausted::Time);
         }
         Ok(())
+    }
+
+    /// Checks the time, and that the caller may keep `count` more values until the check ends.
+    pub fn retain<T>(&self, count: usize) -> Result<(), Exhausted> {
+        // Vectors and maps can be half empty.
+        let bytes = 2 * count * size_of::<T>();
+        self.check(self.retained.fetch_add(bytes, Relaxed) + bytes)
     }
 
     /// Checks the time, and that the caller may hold `bytes`.

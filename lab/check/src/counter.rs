@@ -3,6 +3,7 @@
 use anyhow::Result;
 use quorate_history::{Anomaly, CheckResult, History, Outcome};
 
+use crate::budget::Meter;
 use crate::select::{MAX_ANOMALIES, by_key, count, final_reads, malformed};
 
 /// The sums of the additions up to some time.
@@ -37,12 +38,18 @@ impl Timeline {
 }
 
 /// With `is_eventual`, only final reads must include the acknowledged additions.
-pub(crate) fn check(name: &str, is_eventual: bool, history: &History) -> Result<CheckResult> {
+pub(crate) fn check(
+    name: &str,
+    is_eventual: bool,
+    history: &History,
+    meter: &Meter,
+) -> Result<CheckResult> {
     let mut anomalies = Vec::new();
     let (mut checked, mut wrong, mut unverified) = (0, 0, 0);
     for indices in by_key(history).values() {
         let (mut begun, mut acknowledged, mut reads) = (Vec::new(), Vec::new(), Vec::new());
         for &index in indices {
+            meter.retain::<(u64, Sums)>(1)?;
             let o = &history.operations[index];
             match (o.f.as_str(), o.outcome, o.value.as_i64(), o.result.as_i64()) {
                 ("add" | "read", Outcome::Fail, ..) | ("read", Outcome::Info, ..) => {}
@@ -60,6 +67,7 @@ pub(crate) fn check(name: &str, is_eventual: bool, history: &History) -> Result<
         checked += reads.len();
         let (begun, acknowledged) = (Timeline::new(begun), Timeline::new(acknowledged));
         for (index, value) in reads {
+            meter.check_time()?;
             let read = &history.operations[index];
             let may_be_stale = is_eventual && !finals.contains(&index);
             let certain = acknowledged.before(if may_be_stale { 0 } else { read.invoked });

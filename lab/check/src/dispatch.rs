@@ -9,8 +9,8 @@ use crate::budget::{Budget, Exhausted, Meter};
 use crate::checker::Checker;
 use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
 use crate::{
-    bank, command, convergence, counter, jobs, linearizable, lock, log, ordering, queue, rate,
-    serializable, set,
+    bank, command, convergence, counter, jobs, linearizable, lock, log, mixed_levels, ordering,
+    queue, rate, serializable, set,
 };
 
 /// Checks a history. An operation that the checker cannot interpret is an error.
@@ -36,6 +36,7 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
         |guarantees: &[_]| ordering::check_guarantees(name, guarantees, history, meter);
     match checker {
         Checker::Linearizable => linearizable::check(history, meter),
+        Checker::MixedLevels => mixed_levels::check(history, meter),
         Checker::Sequential => ordering::check_sequential(history, meter),
         Checker::Causal => guarantees(&[Causal]),
         Checker::Session => guarantees(&[ReadYourWrites, MonotonicReads, Causal]),
@@ -44,16 +45,16 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
         Checker::Convergence => convergence::check(history, meter),
         Checker::Serializable => serializable::check(name, false, history, meter),
         Checker::StrictSerializable => serializable::check(name, true, history, meter),
-        Checker::Counter => counter::check(name, false, history),
-        Checker::EventualCounter => counter::check(name, true, history),
+        Checker::Counter => counter::check(name, false, history, meter),
+        Checker::EventualCounter => counter::check(name, true, history, meter),
         Checker::Set => set::check(history, meter),
-        Checker::Bank => bank::check(history),
-        Checker::Lock => lock::check(history),
-        Checker::Crdt => crate::geo_store::check_history(history),
-        Checker::Log => log::check(history),
-        Checker::Queue => queue::check(history),
-        Checker::Jobs => jobs::check(history),
-        Checker::Rate => rate::check(history),
+        Checker::Bank => bank::check(history, meter),
+        Checker::Lock => lock::check(history, meter),
+        Checker::Crdt => crate::geo_store::check_history(history, meter),
+        Checker::Log => log::check(history, meter),
+        Checker::Queue => queue::check(history, meter),
+        Checker::Jobs => jobs::check(history, meter),
+        Checker::Rate => rate::check(history, meter),
         Checker::Command(line) => command::check(line, history, meter),
     }
 }
@@ -74,6 +75,10 @@ pub fn infer(history: &History) -> Result<Vec<Checker>> {
     }
     let rules = [
         (has("guarantees"), Checker::Crdt),
+        (
+            mixed_levels::has_weak_operation(history),
+            Checker::MixedLevels,
+        ),
         (has("txn"), Checker::StrictSerializable),
         (has("transfer") || has("init"), Checker::Bank),
         (has("send") || has("poll"), Checker::Log),

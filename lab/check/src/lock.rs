@@ -4,17 +4,19 @@
 use anyhow::Result;
 use quorate_history::{Anomaly, CheckResult, History, Value};
 
+use crate::budget::Meter;
 use crate::select::{MAX_ANOMALIES, by_key, count, malformed};
 
 /// A token and the index of the operation that got or used it.
 type Use = (u64, usize);
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let mut anomalies = Vec::new();
     let (mut granted, mut accepted, mut fenced) = (0, 0, 0);
     for indices in by_key(history).values() {
         let (mut grants, mut writes) = (Vec::new(), Vec::new());
         for &index in indices {
+            meter.retain::<Use>(2)?;
             let operation = &history.operations[index];
             let token = |value: &Value| {
                 value

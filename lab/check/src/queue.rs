@@ -8,6 +8,8 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, bail};
 use quorate_history::{Anomaly, CheckResult, History, Outcome, Value, abbreviate};
 
+use crate::budget::Meter;
+
 const NAME: &str = "queue";
 
 /// The operations on one element, by index.
@@ -31,11 +33,16 @@ struct Queue {
     emptied_by: Option<usize>,
 }
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let mut order: Vec<usize> = (0..history.operations.len()).collect();
     order.sort_by_key(|&index| history.operations[index].invoked);
     let mut queues = BTreeMap::<&str, Queue>::new();
     for index in order {
+        let drained = history.operations[index]
+            .result
+            .as_array()
+            .map_or(0, Vec::len);
+        meter.retain::<(String, Element)>(1 + drained)?;
         let queue = queues.entry(&history.operations[index].key).or_default();
         queue
             .add(history, index)
@@ -238,7 +245,7 @@ mod tests {
                     .chain(rest),
             );
             assert_eq!(
-                findings(&super::check(&history).unwrap()),
+                findings(&super::check(&history, &super::Meter::unlimited()).unwrap()),
                 expected,
                 "{history:?}"
             );

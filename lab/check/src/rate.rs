@@ -9,6 +9,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_history::{Anomaly, CheckResult, History, Operation};
 use serde::Deserialize;
 
+use crate::budget::Meter;
+
 const NAME: &str = "rate";
 /// Allows for a limiter that rounds its clock, or reads it once for many requests.
 const CLOCK_ERROR_MICROS: u64 = 10_000;
@@ -33,9 +35,10 @@ struct Counter<'h> {
     refused: usize,
 }
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let mut counters = BTreeMap::<_, Counter<'_>>::new();
     for (index, take) in history.operations.iter().enumerate() {
+        meter.retain::<(usize, &Operation)>(1)?;
         ensure!(
             take.f == "take",
             "{} is not an operation of a rate limiter",
@@ -54,6 +57,7 @@ pub(crate) fn check(history: &History) -> Result<CheckResult> {
     }
     let (mut anomalies, mut exhausted) = (Vec::new(), 0);
     for ((_, limit), Counter { allowed, refused }) in &mut counters {
+        meter.retain::<Counter<'_>>(1)?;
         exhausted +=
             usize::from(*refused > 0 && allowed.len() >= limit.burst.unwrap_or(limit.limit));
         let excess = match limit.burst {
@@ -181,18 +185,25 @@ mod tests {
             (&bucket, "++--++", "limit-exceeded [0, 1, 4, 5]"),
             (&bucket, "+--------+++", "limit-exceeded [9, 10, 11]"),
         ] {
-            let result = super::check(&history(limit, responses)).unwrap();
+            let result =
+                super::check(&history(limit, responses), &super::Meter::unlimited()).unwrap();
             assert_eq!(findings(&result), expected, "{limit} {responses}");
         }
         for limit in [window, bucket] {
             let mut slow = history(&limit, "+++-");
             slow.operations[0].returned = 9_000_000;
             assert_eq!(
-                findings(&super::check(&slow).unwrap()),
+                findings(&super::check(&slow, &super::Meter::unlimited()).unwrap()),
                 "valid",
                 "it may have been decided last"
             );
         }
-        assert!(super::check(&history(&json!({ "limit": 1, "seconds": 0 }), "+")).is_err());
+        assert!(
+            super::check(
+                &history(&json!({ "limit": 1, "seconds": 0 }), "+"),
+                &super::Meter::unlimited()
+            )
+            .is_err()
+        );
     }
 }

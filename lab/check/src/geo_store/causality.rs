@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::history::{Operation, Tag};
+use crate::budget::{Exhausted, Meter};
 
 /// The operations before an operation, as a vector clock: for each session, when the last of them ended.
 #[derive(Clone, Debug, Default)]
@@ -27,7 +28,11 @@ impl Past {
 }
 
 /// The past of each operation at its start. `writers` has the index of the write of each key and tag.
-pub(super) fn pasts(history: &[Operation], writers: &BTreeMap<(u64, Tag), usize>) -> Vec<Past> {
+pub(super) fn pasts(
+    history: &[Operation],
+    writers: &BTreeMap<(u64, Tag), usize>,
+    meter: &Meter,
+) -> Result<Vec<Past>, Exhausted> {
     let mut events = Vec::new();
     for (index, operation) in history.iter().enumerate() {
         if let Some(session) = operation.session {
@@ -41,6 +46,7 @@ pub(super) fn pasts(history: &[Operation], writers: &BTreeMap<(u64, Tag), usize>
     for (time, is_end, index, session) in events {
         let (operation, past) = (&history[index], sessions.entry(session).or_default());
         if !is_end {
+            meter.retain::<(u64, u64)>(past.0.len())?;
             pasts[index] = past.clone();
             continue;
         }
@@ -50,5 +56,5 @@ pub(super) fn pasts(history: &[Operation], writers: &BTreeMap<(u64, Tag), usize>
             past.join(&pasts[*writer]);
         }
     }
-    pasts
+    Ok(pasts)
 }

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 
 use super::causality::{Past, pasts};
 use super::history::{Anomaly, Guarantee, Operation, Tag, Tags, Update};
+use crate::budget::{Exhausted, Meter};
 
 /// Tags, each with the earlier operation that a read must reflect, and the reason.
 type Reasons = BTreeMap<Tag, (usize, Guarantee)>;
@@ -36,6 +37,10 @@ impl<'a> Checker<'a> {
     /// Indexes a history. Panics if a tag is written twice to one key.
     #[must_use]
     pub fn new(history: &'a [Operation]) -> Self {
+        Self::within(history, &Meter::unlimited()).expect("there is no limit")
+    }
+
+    pub(super) fn within(history: &'a [Operation], meter: &Meter) -> Result<Self, Exhausted> {
         let mut order: Vec<_> = (0..history.len()).collect();
         order.sort_by_key(|index| history[*index].start);
         let (mut by_key, mut writers) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
@@ -50,14 +55,15 @@ impl<'a> Checker<'a> {
         let mut checker = Self {
             history,
             by_key,
-            pasts: pasts(history, &writers),
+            pasts: pasts(history, &writers, meter)?,
             writers,
             removed: vec![Tags::new(); history.len()],
         };
         for index in order {
             checker.removed[index] = checker.removed_by(index);
+            meter.retain::<Tag>(checker.removed[index].len())?;
         }
-        checker
+        Ok(checker)
     }
 
     /// Checks every read against the session guarantees and its quorum.
@@ -65,10 +71,13 @@ impl<'a> Checker<'a> {
     /// # Errors
     /// The first anomaly.
     pub fn check_reads(&self) -> Result<(), Anomaly> {
-        for (index, operation) in self.history.iter().enumerate() {
-            if let Some(value) = &operation.read {
-                self.compare(operation.key, Some(index), value, &self.expected_by(index))?;
-            }
+        (0..self.history.len()).try_for_each(|index| self.check_read(index))
+    }
+
+    pub(super) fn check_read(&self, index: usize) -> Result<(), Anomaly> {
+        let operation = &self.history[index];
+        if let Some(value) = &operation.read {
+            self.compare(operation.key, Some(index), value, &self.expected_by(index))?;
         }
         Ok(())
     }

@@ -22,4 +22,4 @@ mod tests;
 pub use checker::Checker;
 pub use counter::{CounterAmounts, MAX_INCREMENTS};
 pub use history::{Anomaly, Field, Guarantee, Operation, Outcome, Tag, Tags, Update};
-pub use recorded::check_history;
+pub(crate) use recorded::check_history;

@@ -13,6 +13,8 @@ use super::checker::Checker;
 use super::counter::CounterAmounts;
 use super::history::{Anomaly, Guarantee, Operation, Outcome, Tags, Update};
 
+use crate::budget::Meter;
+
 const NAME: &str = "crdt";
 
 #[derive(Deserialize)]
@@ -25,8 +27,8 @@ struct Guarantees {
 ///
 /// # Errors
 /// The history is not one of the `crdt` workload.
-pub fn check_history(history: &History) -> Result<CheckResult> {
-    let operations = translate(history)?;
+pub(crate) fn check_history(history: &History, meter: &Meter) -> Result<CheckResult> {
+    let operations = translate(history, meter)?;
     let (mut anomalies, mut finals) = (Vec::new(), BTreeMap::<_, BTreeMap<_, _>>::new());
     for (index, read) in history
         .operations
@@ -48,14 +50,16 @@ pub fn check_history(history: &History) -> Result<CheckResult> {
             }
         }
     }
-    let checker = Checker::new(&operations);
-    anomalies.extend(
-        checker
-            .check_reads()
-            .err()
-            .map(|found| explain(history, &operations, &found, &[])),
-    );
+    let checker = Checker::within(&operations, meter)?;
+    for index in 0..operations.len() {
+        meter.check_time()?;
+        if let Err(found) = checker.check_read(index) {
+            anomalies.push(explain(history, &operations, &found, &[]));
+            break;
+        }
+    }
     for (key, by_node) in &finals {
+        meter.check_time()?;
         let reads: Vec<usize> = by_node.values().copied().collect();
         let values: Vec<_> = reads
             .iter()
@@ -95,7 +99,7 @@ pub fn check_history(history: &History) -> Result<CheckResult> {
 }
 
 /// The same operations, at the same indices.
-fn translate(history: &History) -> Result<Vec<Operation>> {
+fn translate(history: &History, meter: &Meter) -> Result<Vec<Operation>> {
     let stated = history.operations.iter().find(|it| it.f == "guarantees");
     let guarantees = Guarantees::deserialize(
         &stated
@@ -108,6 +112,8 @@ fn translate(history: &History) -> Result<Vec<Operation>> {
         *names.entry(name).or_insert(next)
     };
     for (index, it) in history.operations.iter().enumerate() {
+        meter.retain::<Operation>(1)?;
+        meter.retain::<u64>(it.result.as_array().map_or(0, Vec::len))?;
         let (key, update) = (
             number(it.key.as_str()),
             update(it).with_context(|| history.cite(index))?,
@@ -269,7 +275,7 @@ mod tests {
             ];
             let history = in_sequence(start.into_iter().chain(reads));
             assert_eq!(
-                findings(&super::check_history(&history).unwrap()),
+                findings(&super::check_history(&history, &super::Meter::unlimited()).unwrap()),
                 expected,
                 "{history:?}"
             );

@@ -15,10 +15,13 @@ use serde::Deserialize;
 
 use state::{Attempt, FinalState, Job};
 
+use crate::budget::Meter;
+
 const NAME: &str = "jobs";
 
 struct JobChecker<'h> {
     history: &'h History,
+    meter: &'h Meter,
     /// Each key's acknowledged `submit`, or else one that may have taken effect.
     submits: BTreeMap<&'h str, usize>,
     /// The final read.
@@ -26,9 +29,10 @@ struct JobChecker<'h> {
     anomalies: Vec<Anomaly>,
 }
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let (mut submits, mut reads) = (BTreeMap::new(), Vec::new());
     for (index, operation) in history.operations.iter().enumerate() {
+        meter.retain::<(&str, usize)>(2)?;
         match (operation.f.as_str(), operation.outcome) {
             ("submit", Outcome::Ok) => _ = submits.insert(operation.key.as_str(), index),
             ("submit", Outcome::Info) => _ = submits.entry(&operation.key).or_insert(index),
@@ -48,6 +52,13 @@ pub(crate) fn check(history: &History) -> Result<CheckResult> {
             "no final read of the jobs succeeded",
         ));
     };
+    let listed = |field: &str| {
+        history.operations[read].result[field]
+            .as_array()
+            .map_or(0, Vec::len)
+    };
+    meter.retain::<Job>(listed("jobs"))?;
+    meter.retain::<Attempt>(listed("attempts"))?;
     let state = FinalState::deserialize(&history.operations[read].result)
         .with_context(|| history.cite(read))?;
     let mut attempts = BTreeMap::<u64, Vec<&Attempt>>::new();
@@ -56,6 +67,7 @@ pub(crate) fn check(history: &History) -> Result<CheckResult> {
     }
     let mut checker = JobChecker {
         history,
+        meter,
         submits,
         read,
         anomalies: Vec::new(),
@@ -134,6 +146,7 @@ impl JobChecker<'_> {
                 self.report("lost-write", Some(key), &fact);
             }
             for job in &jobs {
+                self.meter.check_time()?;
                 let Some(attempts) = attempts.get(&job.id) else {
                     continue;
                 };

@@ -27,7 +27,13 @@ fn submit(key: &str, jobs: u64) -> Operation {
 
 fn check(submits: Vec<Operation>, state: Value) -> String {
     let read = finally(Operation::new(0, "read", "", ()).ok(state));
-    findings(&super::check(&in_sequence(submits.into_iter().chain([read]))).unwrap())
+    findings(
+        &super::check(
+            &in_sequence(submits.into_iter().chain([read])),
+            &super::Meter::unlimited(),
+        )
+        .unwrap(),
+    )
 }
 
 #[test]

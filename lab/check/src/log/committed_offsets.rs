@@ -5,6 +5,8 @@ use std::collections::BTreeMap;
 
 use quorate_history::{Anomaly, History, Outcome, Value};
 
+use crate::budget::{Exhausted, Meter};
+
 #[derive(Default)]
 struct Commits<'h> {
     /// The index of the last acknowledged commit.
@@ -14,10 +16,15 @@ struct Commits<'h> {
 }
 
 /// `order` lists the operations in order of return.
-pub(super) fn check(history: &History, order: &[usize]) -> Vec<Anomaly> {
+pub(super) fn check(
+    history: &History,
+    order: &[usize],
+    meter: &Meter,
+) -> Result<Vec<Anomaly>, Exhausted> {
     let mut groups = BTreeMap::<&str, Commits<'_>>::new();
     let mut anomalies = Vec::new();
     for &index in order {
+        meter.check_time()?;
         let operation = &history.operations[index];
         let commits = groups.entry(&operation.key).or_default();
         match (operation.f.as_str(), operation.outcome) {
@@ -40,5 +47,5 @@ pub(super) fn check(history: &History, order: &[usize]) -> Vec<Anomaly> {
             _ => {}
         }
     }
-    anomalies
+    Ok(anomalies)
 }

@@ -21,9 +21,11 @@ use quorate_history::{CheckResult, History};
 
 use partition::Partition;
 
+use crate::budget::Meter;
+
 const NAME: &str = "log";
 
-pub(crate) fn check(history: &History) -> Result<CheckResult> {
+pub(crate) fn check(history: &History, meter: &Meter) -> Result<CheckResult> {
     let mut order: Vec<usize> = (0..history.operations.len()).collect();
     order.sort_by_key(|&index| history.operations[index].returned);
     let mut partitions = BTreeMap::new();
@@ -38,7 +40,10 @@ pub(crate) fn check(history: &History) -> Result<CheckResult> {
         let partition = partitions
             .entry(&operation.key)
             .or_insert_with(|| Partition::new(history));
+        let known = partition.observed();
         add(partition, index).with_context(|| history.cite(index))?;
+        // A record is in up to five indexes.
+        meter.retain::<[u64; 3]>(1 + 5 * (partition.observed() - known))?;
     }
     let mut anomalies: Vec<_> = partitions
         .values()
@@ -46,7 +51,7 @@ pub(crate) fn check(history: &History) -> Result<CheckResult> {
         .collect();
     let lost = anomalies.len();
     anomalies.extend(partitions.values().flat_map(Partition::other_anomalies));
-    anomalies.extend(committed_offsets::check(history, &order));
+    anomalies.extend(committed_offsets::check(history, &order, meter)?);
 
     let acknowledged: usize = partitions.values().map(Partition::acknowledged).sum();
     if anomalies.is_empty() {

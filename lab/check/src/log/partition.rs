@@ -162,6 +162,11 @@ impl<'h> Partition<'h> {
         )
     }
 
+    /// The number of distinct pairs of offset and record.
+    pub(super) fn observed(&self) -> usize {
+        self.observers.len()
+    }
+
     pub(super) fn acknowledged(&self) -> usize {
         self.sends
             .values()

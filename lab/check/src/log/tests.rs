@@ -17,7 +17,7 @@ fn check(operations: &[Operation], log: &[u64]) -> String {
     let log: Vec<_> = (0..).zip(log.iter().copied()).collect();
     let last = [poll(0, &log), poll(log.len() as i64, &[])].map(finally);
     let history = in_sequence([&[send(10).ok(0)], operations, &last].concat());
-    findings(&super::check(&history).unwrap())
+    findings(&super::check(&history, &super::Meter::unlimited()).unwrap())
 }
 
 #[test]
@@ -80,11 +80,10 @@ fn a_group_resumes_at_its_last_commit_or_an_indeterminate_one() {
 #[test]
 fn a_partial_final_read_is_unknown_and_a_malformed_one_is_an_error() {
     let check = |last| {
-        super::check(&in_sequence([
-            send(10).ok(0),
-            send(11).ok(1),
-            finally(last),
-        ]))
+        super::check(
+            &in_sequence([send(10).ok(0), send(11).ok(1), finally(last)]),
+            &super::Meter::unlimited(),
+        )
     };
     assert_eq!(findings(&check(poll(0, &[(0, 10)])).unwrap()), "unknown");
     assert_eq!(findings(&check(poll(2, &[])).unwrap()), "unknown");

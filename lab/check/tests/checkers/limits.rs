@@ -144,3 +144,38 @@ fn a_command_answers_with_its_exit_code() {
         Verdict::Unknown
     );
 }
+
+#[test]
+fn a_budget_that_runs_out_during_the_check_is_unknown() {
+    use quorate_history::{Operation, json};
+
+    let guarantees = json!({ "sessions": [], "quorum": false });
+    for (name, f, value, result) in [
+        ("counter", "read", json!(null), json!(0)),
+        ("bank", "read", json!(null), json!([1])),
+        ("lock", "write", json!(1), json!(true)),
+        ("crdt", "guarantees", guarantees, json!(null)),
+        ("log", "send", json!(1), json!(0)),
+        ("queue", "enqueue", json!(1), json!(null)),
+        ("jobs", "submit", json!(1), json!(null)),
+        (
+            "rate",
+            "take",
+            json!({ "limit": 1, "seconds": 1 }),
+            json!(true),
+        ),
+    ] {
+        let history = vec![Operation::new(0, f, "x", value).ok(result); 1000].into();
+        // Enough for the index that every checker starts with.
+        for (memory, is_exhausted) in [(10_000, true), (1 << 20, false)] {
+            let budget = Budget {
+                time: Duration::MAX,
+                memory,
+            };
+            let result = run(&name.parse().unwrap(), &history, &budget).unwrap();
+            let is_reported =
+                result.verdict == Verdict::Unknown && result.summary.contains("memory budget");
+            assert_eq!(is_reported, is_exhausted, "{result}");
+        }
+    }
+}
