@@ -34,6 +34,16 @@ fn default_timeout() -> Duration {
 }
 
 impl Workload {
+    /// Whether a client sends a session token, on a target that has them.
+    pub fn keeps_session(&self, process: usize) -> bool {
+        match self.reads {
+            Some(Reads::Session) => true,
+            Some(Reads::Stale) => false,
+            // The other half keeps writing while sessions wait for a partition to heal.
+            _ => self.name == WorkloadName::Crdt && process % 2 == 1,
+        }
+    }
+
     /// A workload without options.
     pub fn new(name: WorkloadName) -> Self {
         Self {
@@ -56,6 +66,8 @@ impl Workload {
 pub enum WorkloadName {
     /// Reads, writes and compare-and-set.
     Register,
+    /// Registers whose requests each have a random consistency level.
+    Mixed,
     /// Increments and reads.
     Counter,
     /// Adds of unique elements, and reads of whole sets.

@@ -60,12 +60,9 @@ struct GeoStore {
 
 impl GeoStore {
     fn keeps_session(&self, process: usize) -> bool {
-        match self.workload.reads {
-            Some(Reads::Session) => true,
-            Some(Reads::Stale) => false,
-            // The other half keeps writing while sessions wait for a partition to heal.
-            _ => self.workload.name == Crdt && process < self.concurrency && process % 2 == 1,
-        }
+        let is_final_reader = process >= self.concurrency;
+        self.workload.keeps_session(process)
+            && (!is_final_reader || self.workload.reads == Some(Reads::Session))
     }
 }
 

@@ -229,7 +229,7 @@ impl World {
     }
 
     /// Flips a bit in a record or makes its sector unreadable. The broker finds it during recovery, a read or a scrub.
-    fn damage(&mut self, at: usize) {
+    pub(super) fn damage(&mut self, at: usize) {
         let disk = self.nodes[at].disk.fs.clone();
         let Some((file, _)) = &self.pick_segment(at) else {
             return;
@@ -252,6 +252,7 @@ impl World {
             false => ("bits flipped", disk.flip(file, byte, bit)),
         };
         self.counters.add_if(what, is_done);
+        self.nodes[at].disk.corruptions += u64::from(is_done);
         let now = self.now();
         self.trace.event(now, &[9, at as u64, byte], || {
             let end = disk.durable_len(file);

@@ -25,7 +25,13 @@ impl Target for CommitLog {
     const FEATURES: Features = Features {
         workloads: &[WorkloadName::Log],
         writes: &[Writes::One, Writes::All],
-        faults: &["terminate", "power-loss", "disk-slow", "disk-full"],
+        faults: &[
+            "terminate",
+            "power-loss",
+            "disk-slow",
+            "disk-full",
+            "disk-corrupt",
+        ],
         has_owners: true,
         fixed_keys: Some(32),
         ..Features::NONE
@@ -43,7 +49,10 @@ impl Target for CommitLog {
             producers: 0,
             consumers: 1,
             think_time: ms(20),
-            new_disks: false,
+            new_disks: plan
+                .actions()
+                .iter()
+                .any(|it| matches!(it, FaultAction::DiskCorrupt { .. })),
             damaged_tails: false,
             damaged_sole_replica: false,
             compacts: false,
@@ -97,6 +106,10 @@ impl Target for CommitLog {
     fn set_fault(world: &mut World, at: usize, action: &FaultAction, is_on: bool) {
         match action {
             FaultAction::Terminate if is_on => world.controlled_shutdown(at),
+            FaultAction::DiskCorrupt { .. } if is_on => {
+                world.damage(at);
+                world.kill(at);
+            }
             FaultAction::DiskFull if is_on => world.nodes[at].disk.fs.set_available(0),
             _ => {}
         }

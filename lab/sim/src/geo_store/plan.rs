@@ -26,6 +26,7 @@ impl Target for GeoStore {
             WorkloadName::Register,
             WorkloadName::Counter,
             WorkloadName::Set,
+            WorkloadName::Crdt,
         ],
         reads: &[Reads::Stale, Reads::Quorum, Reads::Session],
         writes: &[Writes::One, Writes::Quorum, Writes::All],
@@ -101,6 +102,7 @@ impl Target for GeoStore {
         let Workload { reads, writes, .. } = world.script().workload;
         // A final read at quorum would repair the replica that it is meant to check.
         let reads = reads.filter(|_| !call.is_final);
+        let has_session = !call.is_final && world.script().workload.keeps_session(call.process);
         let (data_type, value) = (None, text(call.id));
         let operation = match call.action {
             Action::Write => Operation::Set {
@@ -113,9 +115,11 @@ impl Target for GeoStore {
                 data_type,
                 elements: vec![value],
             },
-            Action::Increment => Operation::Increment {
+            Action::Remove { element } => Operation::Remove(vec![text(element)]),
+            Action::Delete => Operation::Delete,
+            Action::Increment { by } => Operation::Increment {
                 data_type,
-                by: 1,
+                by,
                 idempotency_key: None,
             },
             _ => get().operation,
@@ -135,7 +139,7 @@ impl Target for GeoStore {
             } else {
                 ReadLevel::One
             },
-            session: (reads == Some(Reads::Session)).then(|| {
+            session: has_session.then(|| {
                 world
                     .kind
                     .plan_sessions
@@ -145,6 +149,16 @@ impl Target for GeoStore {
             }),
         };
         world.step(at, Input::Request(call.id, request));
+    }
+
+    fn preamble(plan: &Plan) -> Option<quorate_history::Operation> {
+        let workload = &plan.workload;
+        let sessions = (0..plan.concurrency).filter(|it| workload.keeps_session(*it));
+        let quorum = workload.reads == Some(Reads::Quorum) && workload.writes != Some(Writes::One);
+        let value = json!({ "sessions": Vec::from_iter(sessions), "quorum": quorum });
+        let stated =
+            quorate_history::Operation::new(plan.concurrency as u64, "guarantees", "", value);
+        (workload.name == WorkloadName::Crdt).then(|| stated.ok(()))
     }
 
     fn servers(world: &World) -> Vec<usize> {

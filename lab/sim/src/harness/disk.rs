@@ -27,6 +27,12 @@ pub struct Disk {
     pub(super) syncs: u64,
     /// The next sync of the Raft member fails.
     pub(super) sync_fails: bool,
+    /// So does the first sync after each restart.
+    pub(super) keeps_failing: bool,
+    /// The number of failed syncs so far.
+    pub(super) errors: u64,
+    /// The number of files damaged so far.
+    pub corruptions: u64,
 }
 
 /// What a Raft member stores.
@@ -75,7 +81,7 @@ impl Disk {
     /// Ends all temporary faults.
     pub fn heal(&mut self) {
         (self.sync_stalled_until, self.state_stalled_until) = (0, 0);
-        self.slow_until = 0;
+        (self.slow_until, self.keeps_failing) = (0, false);
         self.free_space();
         self.fail_next_sync(false);
     }

@@ -55,7 +55,13 @@ impl<K: Kind> World<K> {
                     self.nodes[at].is_held_down = true;
                     self.stop(at, fault.action != FaultAction::Kill);
                 }
-                FaultAction::Terminate => self.nodes[at].is_held_down = true,
+                FaultAction::Terminate | FaultAction::DiskCorrupt { .. } => {
+                    self.nodes[at].is_held_down = true
+                }
+                FaultAction::DiskError { .. } => {
+                    self.nodes[at].disk.keeps_failing = true;
+                    self.nodes[at].disk.fail_next_sync(true);
+                }
                 FaultAction::Pause => self.pause_for(Time::MAX - self.now(), at),
                 FaultAction::DiskSlow { delay, .. } => {
                     self.nodes[at].disk.sync_latency += micros(delay)
@@ -116,6 +122,13 @@ impl<K: Kind> World<K> {
             FaultAction::Pause => (
                 nodes.map(|node| node.backlog.len() as u64).sum(),
                 "events held back",
+            ),
+            FaultAction::DiskError { .. } => {
+                (nodes.map(|node| node.disk.errors).sum(), "fsyncs failed")
+            }
+            FaultAction::DiskCorrupt { .. } => (
+                nodes.map(|node| node.disk.corruptions).sum(),
+                "files damaged",
             ),
             FaultAction::DiskSlow { .. } => {
                 (nodes.map(|node| node.disk.syncs).sum(), "fsyncs delayed")

@@ -77,7 +77,9 @@ impl<K: Kind> World<K> {
     /// Ends a process after an injected I/O error, as the runtime does, and restarts it.
     pub(super) fn exit_on_disk_error(&mut self, at: usize) {
         self.kill(at);
-        self.nodes[at].disk.fail_next_sync(false);
+        let disk = &mut self.nodes[at].disk;
+        disk.errors += 1;
+        disk.fail_next_sync(disk.keeps_failing);
         let delay = ms(self.rng.u64(1..100));
         self.start_after(delay, at);
     }

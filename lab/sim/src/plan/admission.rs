@@ -9,6 +9,7 @@ use quorate_lab_plan::{FaultAction, Plan, Routing, Workload, WorkloadName};
 use super::target::Features;
 
 const COMMON_FAULTS: [&str; 4] = ["kill", "pause", "partition", "delay"];
+const EIO: i32 = 5;
 const MAX_KEYS: u64 = 1000;
 /// Disks, reference models and the history are all in memory.
 const MAX_OPERATIONS: f64 = 1e6;
@@ -61,10 +62,15 @@ pub fn admit(plan: &Plan, features: &Features) -> Result<()> {
     let faults = [&COMMON_FAULTS, features.faults].concat();
     for action in plan.actions() {
         allow("nemeses", Some(action.name()), &faults)?;
-        if let FaultAction::DiskSlow { methods, .. } = &action {
+        if let FaultAction::DiskError { errno, .. } = action {
+            allow("nemeses: disk-error: errno", Some(errno), &[EIO])?;
+        }
+        if let FaultAction::DiskSlow { methods, .. } | FaultAction::DiskError { methods, .. } =
+            &action
+        {
             for method in methods {
                 allow(
-                    "nemeses: disk-slow: methods",
+                    &format!("nemeses: {}: methods", action.name()),
                     Some(method.as_str()),
                     &["fsync"],
                 )?;

@@ -56,7 +56,7 @@ impl<K: Target> Clients<K> {
             world,
             names,
             generator: Generator::new(plan, features),
-            operations: Vec::new(),
+            operations: Vec::from_iter(K::preamble(plan)),
             offered: 0,
             origin: 0,
             is_running: false,
@@ -166,14 +166,15 @@ impl<K: Target> Clients<K> {
     }
 
     fn describe(&self, call: Call) -> Operation {
-        let key = call.key.to_string();
+        let key = self.generator.key_name(call.key);
         let (f, key, value) = match call.action {
             Action::Read | Action::ReadSet | Action::ReadCounter => ("read", key, Value::Null),
             Action::Write => ("write", key, json!(call.id)),
             Action::Cas { expected } => ("cas", key, json!([expected, call.id])),
             Action::Delete => ("delete", key, Value::Null),
             Action::Add => ("add", key, json!(call.id)),
-            Action::Increment => ("add", key, json!(1)),
+            Action::Remove { element } => ("remove", key, json!(element)),
+            Action::Increment { by } => ("add", key, json!(by)),
             Action::Send => ("send", key, json!(call.id)),
             Action::Poll { offset } => ("poll", key, json!(offset)),
             Action::Submit => ("submit", call.id.to_string(), json!(1)),

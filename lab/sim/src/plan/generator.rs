@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
+use quorate_check::geo_store::{CounterAmounts, MAX_INCREMENTS};
 use quorate_lab_plan::{Plan, WorkloadName};
 use serde_json::Value;
 
@@ -24,6 +25,8 @@ pub struct Generator {
     latest: BTreeMap<u64, u64>,
     /// The next offset, by process and partition.
     offsets: BTreeMap<(usize, u64), i64>,
+    /// The IDs of the updates of each key of the `crdt` workload.
+    updates: BTreeMap<u64, Vec<u64>>,
 }
 
 impl Generator {
@@ -37,6 +40,7 @@ impl Generator {
             last_id: 0,
             latest: BTreeMap::new(),
             offsets: BTreeMap::new(),
+            updates: BTreeMap::new(),
         }
     }
 
@@ -58,7 +62,8 @@ impl Generator {
             (WorkloadName::Register, 1, _) if self.has_deletes => Action::Delete,
             (WorkloadName::Register, ..4, _) => Action::Write,
             (WorkloadName::Set, ..7, _) => Action::Add,
-            (WorkloadName::Counter, ..6, _) => Action::Increment,
+            (WorkloadName::Counter, ..6, _) => Action::Increment { by: 1 },
+            (WorkloadName::Crdt, choice @ ..5, _) => self.update_crdt(key, choice, rng),
             (WorkloadName::Log, ..4, _) => Action::Send,
             (WorkloadName::Jobs, ..) => Action::Submit,
             (WorkloadName::Rate, ..) => Action::Take,
@@ -70,6 +75,30 @@ impl Generator {
             key,
             action,
             is_final: false,
+        }
+    }
+
+    fn update_crdt(&mut self, key: u64, choice: u8, rng: &mut Rng) -> Action {
+        let updates = self.updates.entry(key).or_default();
+        let (count, earlier) = (updates.len() as u64, rng.choice(updates.iter().copied()));
+        updates.push(self.last_id);
+        match (crdt(key).1, earlier) {
+            (read, _) if count >= MAX_INCREMENTS => read,
+            (Action::ReadCounter, _) => Action::Increment {
+                by: CounterAmounts::Signed.amount(count),
+            },
+            (Action::ReadSet, _) if choice == 0 && rng.bool() => Action::Delete,
+            (Action::ReadSet, Some(element)) if choice == 1 => Action::Remove { element },
+            (Action::ReadSet, _) => Action::Add,
+            _ => Action::Write,
+        }
+    }
+
+    /// A key's name in the history. The `crdt` checker takes the type from it.
+    pub fn key_name(&self, key: u64) -> String {
+        match self.workload {
+            WorkloadName::Crdt => format!("{}-{key}", crdt(key).0),
+            _ => key.to_string(),
         }
     }
 
@@ -90,6 +119,7 @@ impl Generator {
             WorkloadName::Register => Some(Action::Read),
             WorkloadName::Set => Some(Action::ReadSet),
             WorkloadName::Counter => Some(Action::ReadCounter),
+            WorkloadName::Crdt => Some(crdt(key).1),
             WorkloadName::Jobs => Some(Action::ReadJobs),
             WorkloadName::Log => Some(Action::Poll {
                 offset: self.offsets.get(&(process, key)).copied().unwrap_or(0),
@@ -113,5 +143,14 @@ impl Generator {
             }
             _ => {}
         }
+    }
+}
+
+/// The type of a key of the `crdt` workload, and its read.
+fn crdt(key: u64) -> (&'static str, Action) {
+    match key % 3 {
+        0 => ("counter", Action::ReadCounter),
+        1 => ("set", Action::ReadSet),
+        _ => ("register", Action::Read),
     }
 }

@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 
 use anyhow::{Context, Result};
 use fastrand::Rng;
+use quorate_history::Operation;
 use quorate_lab_plan::{FaultAction, Plan, Reads, WorkloadName, Writes};
 use serde_json::Value;
 
@@ -61,6 +62,11 @@ pub trait Target: Kind {
 
     /// Handles a call at a running process. [`World::respond`] completes it.
     fn call(world: &mut World<Self>, at: usize, call: Call);
+
+    /// The first operation of the history, if the checker needs parameters.
+    fn preamble(_plan: &Plan) -> Option<Operation> {
+        None
+    }
 
     /// The nodes that serve clients.
     fn servers(world: &World<Self>) -> Vec<usize> {

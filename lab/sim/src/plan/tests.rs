@@ -44,14 +44,26 @@ fn every_kind_is_valid_and_reproducible_under_its_faults() {
             RAFT,
             "{type: register, deletes: true}",
             Checker::Linearizable,
-            &["disk-slow", "disk-full", scale][..],
+            &[
+                "disk-slow",
+                "disk-full",
+                "disk-error",
+                scale,
+                "disk-corrupt",
+            ][..],
         ),
         (CACHE, "set", Checker::Set, &["terminate", scale]),
         (
             LOG,
             "log",
             Checker::Log,
-            &["terminate", "disk-slow", "disk-full"],
+            &["terminate", "disk-slow", "disk-full", "disk-corrupt"],
+        ),
+        (
+            "target: GeoStore",
+            "{type: crdt, routing: random}",
+            Checker::Crdt,
+            &[],
         ),
         (
             "target: GeoStore",

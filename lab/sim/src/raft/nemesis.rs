@@ -159,14 +159,36 @@ impl World {
             return;
         };
         // Beyond the position that the WAL records as synced, a bit flip is indistinguishable from a torn write.
-        let last = file.extension().is_some_and(|extension| extension == "log")
-            && file
-                .file_stem()
-                .and_then(|stem| stem.to_str()?.parse().ok())
-                == Some(confirmed_durable.segment);
+        let last = is_segment(&file, confirmed_durable.segment);
         let end = if last { confirmed_durable.offset } else { len };
         if end > 0 && disk.flip(&file, self.rng.u64(..end), self.rng.u8(..8)) {
             self.kind.nemesis.lost = Some(id);
+            self.kind.volumes[slot].damaged = true;
+        }
+    }
+
+    /// Kills a member and flips a synced bit of its WAL, unless the group could not survive that.
+    pub(super) fn corrupt_log(&mut self, slot: usize) {
+        let log = self.nodes[slot]
+            .member
+            .as_ref()
+            .and_then(|it| it.log.as_ref());
+        let Some(log) = log.filter(|_| self.may_lose(slot)) else {
+            return;
+        };
+        let (synced, id) = (log.log().confirmed_durable(), self.identity(slot));
+        self.kill(slot);
+        let (disk, mut files) = (&mut self.nodes[slot].disk, Vec::new());
+        list(&disk.raft.fs, Path::new(""), &mut files);
+        if let Some(file) = files.iter().find(|file| is_segment(file, synced.segment))
+            && synced.offset > 0
+            && disk
+                .raft
+                .fs
+                .flip(file, self.rng.u64(..synced.offset), self.rng.u8(..8))
+        {
+            disk.corruptions += 1;
+            self.kind.nemesis.lost = id;
             self.kind.volumes[slot].damaged = true;
         }
     }
@@ -222,6 +244,14 @@ impl World {
         }
         self.kind.nemesis.read_only.clear();
     }
+}
+
+fn is_segment(file: &Path, segment: u64) -> bool {
+    file.extension().is_some_and(|extension| extension == "log")
+        && file
+            .file_stem()
+            .and_then(|stem| stem.to_str()?.parse().ok())
+            == Some(segment)
 }
 
 /// All files below a folder.

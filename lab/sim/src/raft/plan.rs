@@ -20,7 +20,14 @@ impl Target for Raft {
         workloads: &[WorkloadName::Register, WorkloadName::Set],
         reads: &[Reads::Linearizable, Reads::Stale],
         writes: &[Writes::Quorum],
-        faults: &["power-loss", "disk-slow", "disk-full", "scale"],
+        faults: &[
+            "power-loss",
+            "disk-slow",
+            "disk-full",
+            "disk-error",
+            "disk-corrupt",
+            "scale",
+        ],
         has_cas: true,
         ..Features::NONE
     };
@@ -71,8 +78,10 @@ impl Target for Raft {
     }
 
     fn set_fault(world: &mut World, slot: usize, action: &FaultAction, is_on: bool) {
-        if *action == FaultAction::DiskFull {
-            world.push_input(slot, Input::ReadOnly(is_on));
+        match action {
+            FaultAction::DiskFull => world.push_input(slot, Input::ReadOnly(is_on)),
+            FaultAction::DiskCorrupt { .. } if is_on => world.corrupt_log(slot),
+            _ => {}
         }
     }
 
