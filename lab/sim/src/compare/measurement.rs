@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_check::{Budget, Checker};
 use quorate_history::{Operation, Verdict};
-use quorate_lab_plan::{Plan, WorkloadName};
+use quorate_lab_plan::{Expect, Plan, WorkloadName};
 
 use super::host::Host;
 use super::multi_master::MultiMaster;
@@ -77,6 +77,14 @@ pub fn compare(
     ensure!(
         plan.nemeses.iter().all(|nemesis| !nemesis.await_ready),
         "nemeses: awaitReady would give each protocol another schedule; remove it"
+    );
+    ensure!(
+        plan.checkers.is_empty(),
+        "checkers: a comparison always checks the same models; remove the field"
+    );
+    ensure!(
+        plan.expect == Expect::default(),
+        "expect: a comparison has no verdict; remove the field"
     );
     admit(plan, &FEATURES)?;
     let measure = |(protocol, runner): (&'static str, Runner)| {

@@ -68,6 +68,15 @@ fn without_faults_every_protocol_serves_every_request() {
 fn a_plan_that_favors_one_protocol_is_refused() {
     for (fields, cause) in [
         ("target: Cache, workload: set", "for a RaftCluster"),
+        ("target: RaftCluster, workload: bank", "workload.type"),
+        (
+            "target: RaftCluster, workload: set, checkers: [set]",
+            "checkers:",
+        ),
+        (
+            "target: RaftCluster, workload: set, expect: {maxErrors: 0}",
+            "expect:",
+        ),
         (
             "target: RaftCluster, workload: {type: set, reads: stale}",
             "workload.reads",
