@@ -435,6 +435,16 @@ impl Oracle {
             true => op.quota.limit,
             false => op.quota.limit / members,
         };
+        // Approximate counters forget what peers took above the limit, so only the own hits are bounded.
+        let (count, max) = if is_approximate(op) {
+            let own = taken.iter().filter(|(by, ..)| *by == own);
+            (
+                own.map(|(.., cost)| cost).sum::<u32>() + op.cost,
+                max_hits(op, op.quota.limit, 0),
+            )
+        } else {
+            (count, max)
+        };
         assert!(
             count <= max,
             "bound: {} knew of {count} of {max} in a window, and still allowed the request",

@@ -179,7 +179,7 @@ impl Parameters {
             rule("day", days, &["tenant"], Effect::Limit(daily)),
             Rule {
                 sharing: Sharing::Gossip,
-                ..rule("all", gossip, &["tenant"], Effect::Limit(quota(tenant)))
+                ..rule("all", gossip, &["tenant"], Effect::Limit(short))
             },
         ];
         // The counters of these two rules can have different owners, so requests need a two-phase commit.
