@@ -1,6 +1,6 @@
 //! `quorate demo`: lists or runs the demos.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use quorate_demos::PlanDemo;
@@ -36,7 +36,9 @@ async fn run_plan(demo: &PlanDemo, is_brief: bool) -> Result<()> {
     if is_brief {
         command.arg(format!("--duration={}s", demo.brief_seconds));
     }
+    let (started, output) = (Instant::now(), tempfile::NamedTempFile::new()?);
     let mut lab = command
+        .stdout(output.reopen()?)
         .stderr(std::io::stdout())
         .spawn()
         .context("cannot start quorate-lab")?;
@@ -52,7 +54,13 @@ async fn run_plan(demo: &PlanDemo, is_brief: bool) -> Result<()> {
         lab.wait().await?;
         bail!("interrupted");
     }
-    if !lab.wait().await?.success() {
+    let output = std::fs::read_to_string(output)?;
+    let assertions = demo.assertions(&output);
+    for assertion in &assertions {
+        println!("{}", timed(started.elapsed(), &assertion.to_string()));
+    }
+    if !lab.wait().await?.success() || assertions.iter().any(|it| !it.holds) {
+        print(&output)?;
         bail!(
             "the demo failed; its files are kept in {}",
             folder.keep().display()

@@ -19,6 +19,7 @@ pub(super) const KIND: Kind = Kind {
         about: "primaries are killed, paused and terminated: replicas take over, and no acknowledged write is lost",
         plan: "cache-failover",
         brief_seconds: 8,
+        evidence: None,
     }],
     demos: &[
         Demo {

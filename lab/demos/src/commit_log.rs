@@ -20,6 +20,7 @@ pub(super) const KIND: Kind = Kind {
         about: "leaders are killed, paused and terminated: followers take over, and no record is lost or duplicated",
         plan: "commit-log-failover",
         brief_seconds: 14,
+        evidence: None,
     }],
     demos: &[
         Demo {

@@ -53,6 +53,27 @@ pub struct PlanDemo {
     pub plan: &'static str,
     /// Replaces the plan's duration with `--brief`. It must cover one turn of each nemesis.
     pub brief_seconds: u64,
+    /// The words after a count in the lab's output that must not be zero.
+    pub evidence: Option<&'static str>,
+}
+
+impl PlanDemo {
+    /// An assertion for each result in the lab's output, and one for the evidence.
+    pub fn assertions(&self, output: &str) -> Vec<Assertion> {
+        let results = output.lines().filter_map(|line| {
+            let (checker, rest) = line.split_once(": ")?;
+            let (verdict, summary) = rest.split_once(": ")?;
+            matches!(verdict, "valid" | "invalid" | "unknown")
+                .then(|| Assertion::new(verdict == "valid", format!("{checker}: {summary}")))
+        });
+        let evidence = self.evidence.map(|words| {
+            let count = output
+                .split_once(words)
+                .and_then(|(before, _)| before.split_whitespace().last()?.parse::<u64>().ok());
+            Assertion::new(count > Some(0), format!("some {words}"))
+        });
+        results.chain(evidence).collect()
+    }
 }
 
 #[derive(Debug)]
@@ -81,13 +102,15 @@ pub(crate) type DemoFuture<'s> = Pin<Box<dyn Future<Output = anyhow::Result<Vec<
 
 /// A property that a demo checks, and whether it held. It depends on observed results, never on speed.
 #[derive(Debug)]
-pub(crate) struct Assertion {
+pub struct Assertion {
+    /// Whether it held.
     pub holds: bool,
+    /// The property in words.
     pub text: String,
 }
 
 impl Assertion {
-    pub fn new(holds: bool, text: impl Into<String>) -> Self {
+    pub(crate) fn new(holds: bool, text: impl Into<String>) -> Self {
         let text = text.into();
         Self { holds, text }
     }

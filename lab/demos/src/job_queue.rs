@@ -17,6 +17,7 @@ pub(super) const KIND: Kind = Kind {
         about: "the leading scheduler and a worker are killed, and every job succeeds",
         plan: "job-queue-failover",
         brief_seconds: 9,
+        evidence: Some("attempts were repeated"),
     }],
     demos: &[
         Demo {

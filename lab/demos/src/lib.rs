@@ -18,7 +18,7 @@ use tokio::signal::unix::{SignalKind, signal};
 use cache::KIND as CACHES;
 use commit_log::KIND as LOGS;
 use geo_store::KIND as GEO_STORES;
-pub use harness::PlanDemo;
+pub use harness::{Assertion, PlanDemo};
 use harness::{Demo, Harness, Kind};
 use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
@@ -135,6 +135,27 @@ mod tests {
     use std::collections::BTreeSet;
 
     use super::*;
+
+    #[test]
+    fn a_plan_demo_needs_valid_results_and_its_evidence() {
+        for (output, expected) in [
+            (
+                "valid\njobs: valid: 10 attempts were repeated",
+                [true, true],
+            ),
+            (
+                "valid\njobs: valid: 0 attempts were repeated",
+                [true, false],
+            ),
+            ("unknown\njobs: unknown: no final read", [false, false]),
+        ] {
+            let assertions = JOB_QUEUES.plans[0].assertions(output);
+            assert_eq!(
+                Vec::from_iter(assertions.iter().map(|it| it.holds)),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn every_demo_has_a_unique_name_and_a_resource_of_its_kind() {

@@ -16,6 +16,7 @@ pub(super) const KIND: Kind = Kind {
         about: "members restart one at a time under load, and no counter is reset",
         plan: "rate-limiter-handover",
         brief_seconds: 6,
+        evidence: None,
     }],
     demos: &[
         Demo {
