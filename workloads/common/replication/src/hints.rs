@@ -27,6 +27,44 @@ pub struct HintLimits {
     pub retransmit_after: Duration,
 }
 
+/// The message that carries a batch from a [`HintQueue`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct HintBatch {
+    /// The number of the first hint.
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    /// The hints, in order.
+    #[prost(bytes = "bytes", repeated, tag = "2")]
+    pub hints: Vec<Bytes>,
+}
+
+impl HintBatch {
+    /// The response to send once the batch is on disk.
+    #[must_use]
+    pub fn ack(&self) -> HintAck {
+        let first = self.first;
+        let end = first.saturating_add(self.hints.len() as u64);
+        HintAck { first, end }
+    }
+}
+
+/// The response to a [`HintBatch`].
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct HintAck {
+    #[prost(uint64, tag = "1")]
+    first: u64,
+    #[prost(uint64, tag = "2")]
+    end: u64,
+}
+
+impl HintAck {
+    /// The numbers of the acknowledged hints.
+    #[must_use]
+    pub fn numbers(&self) -> Range<u64> {
+        self.first..self.end
+    }
+}
+
 /// The hints for one peer.
 #[derive(Debug)]
 pub struct HintQueue {

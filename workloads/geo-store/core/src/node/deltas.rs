@@ -3,9 +3,10 @@
 
 use std::ops::Range;
 
+use quorate_replication::{HintAck, HintBatch};
 use quorate_store::Read;
 
-use super::message::{Deltas, DeltasAck, Message};
+use super::message::Message;
 use super::state::Node;
 use crate::causal::Partition;
 use crate::replica::{Delta, ReplicaError};
@@ -46,39 +47,35 @@ impl<S: Read> Node<S> {
             if self.peers[index].is_disconnected || !self.peers[index].is_reachable(now) {
                 continue;
             }
-            while let Some((first, deltas)) = self.peers[index].hints.next_batch(now) {
+            while let Some((first, hints)) = self.peers[index].hints.next_batch(now) {
                 self.send(
                     self.peers[index].id.clone(),
-                    Message::Deltas(Deltas { first, deltas }),
+                    Message::Deltas(HintBatch { first, hints }),
                 );
             }
         }
     }
 
-    pub(super) fn on_deltas(&mut self, from: usize, batch: &Deltas) -> Result<(), ReplicaError> {
+    pub(super) fn on_deltas(&mut self, from: usize, batch: &HintBatch) -> Result<(), ReplicaError> {
         if self.is_disk_full {
             return Ok(());
         }
         // A sender in this region counts the acknowledgement towards a quorum, even if its ring differs from this member's.
         let is_local = self.is_local(&self.peers[from]);
-        for delta in &batch.deltas {
+        for delta in &batch.hints {
             let partition = self.replica.partition_of(delta)?;
             if is_local || self.owned.contains(partition) {
                 self.replica.apply(delta, self.now.unix_ms)?;
             }
         }
-        let count = batch.deltas.len() as u64;
-        self.counters.deltas_received += count;
-        let ack = DeltasAck {
-            first: batch.first,
-            end: batch.first.saturating_add(count),
-        };
+        self.counters.deltas_received += batch.hints.len() as u64;
+        let ack = batch.ack();
         self.send(self.peers[from].id.clone(), Message::DeltasAck(ack));
         Ok(())
     }
 
-    pub(super) fn on_deltas_ack(&mut self, from: usize, ack: &DeltasAck) {
-        let numbers = ack.first..ack.end;
+    pub(super) fn on_deltas_ack(&mut self, from: usize, ack: &HintAck) {
+        let numbers = ack.numbers();
         self.peers[from]
             .hints
             .acknowledge(numbers.clone(), self.now.monotonic);

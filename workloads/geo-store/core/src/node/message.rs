@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_replication::{HintAck, HintBatch};
 
 use super::io::{MAX_MESSAGE_BYTES, MemberId};
 use crate::causal::{Actor, Dot, VersionVector};
@@ -48,9 +49,9 @@ pub(super) enum Message {
     #[prost(message, tag = "7")]
     Report(Report),
     #[prost(message, tag = "8")]
-    Deltas(Deltas),
+    Deltas(HintBatch),
     #[prost(message, tag = "9")]
-    DeltasAck(DeltasAck),
+    DeltasAck(HintAck),
     #[prost(message, tag = "10")]
     Forward(Forward),
     #[prost(message, tag = "11")]
@@ -150,24 +151,6 @@ pub(super) struct PartitionVersion {
     /// Whether the dots replace the known version vector instead of advancing it.
     #[prost(bool, tag = "3")]
     pub is_complete: bool,
-}
-
-/// A batch from a hint queue.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Deltas {
-    #[prost(uint64, tag = "1")]
-    pub first: u64,
-    #[prost(bytes = "bytes", repeated, tag = "2")]
-    pub deltas: Vec<Bytes>,
-}
-
-/// The deltas numbered `first..end` are on the sender's disk.
-#[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct DeltasAck {
-    #[prost(uint64, tag = "1")]
-    pub first: u64,
-    #[prost(uint64, tag = "2")]
-    pub end: u64,
 }
 
 /// A client request for a replica to coordinate.

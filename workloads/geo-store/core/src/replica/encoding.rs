@@ -8,8 +8,8 @@
 //! ```
 
 use bytes::Bytes;
+use quorate_replication::LOGICAL_BITS;
 
-use super::clock::LOGICAL_BITS;
 use super::codec::{Decoder, put_bytes, put_dot, put_signed, put_varint};
 use super::entry::{Absorbed, Entry, EntryId, Kind, Removal};
 use super::row::Row;

@@ -22,7 +22,6 @@
 //! | `merge`, `pages`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
 
 mod buffer;
-mod clock;
 mod codec;
 mod conflicts;
 mod counters;
@@ -56,11 +55,10 @@ mod value;
 mod versions;
 
 use bytes::Bytes;
-use quorate_replication::MerkleTree;
+use quorate_replication::{HybridClock, MerkleTree};
 use quorate_store::{Batch, Read, StateError};
 
 use self::buffer::WriteBuffer;
-use self::clock::Clock;
 pub use self::read_set::ReadSet;
 use self::reader::{Observed, Reader};
 use self::table::Table;
@@ -234,7 +232,7 @@ pub struct Replica<S> {
     table: Table<S>,
     /// By partition.
     versions: Vec<Versions>,
-    clock: Clock,
+    clock: HybridClock,
     is_new: bool,
     uses_masks: bool,
     local_state: Bytes,
@@ -252,7 +250,7 @@ impl<S: Read> Replica<S> {
         Ok(Self {
             config,
             versions: versions.collect::<Result<_, _>>()?,
-            clock: Clock::default(),
+            clock: HybridClock::default(),
             is_new,
             uses_masks: true,
             local_state: metadata::read_local_state(&buffer)?,

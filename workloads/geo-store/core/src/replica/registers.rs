@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use quorate_replication::{LOGICAL_BITS, timestamp_at};
 use quorate_store::Read;
 use serde_json::value::RawValue;
 
 use super::ReplicaError;
-use super::clock::{LOGICAL_BITS, timestamp_at};
 use super::entry::{Entry, EntryId, Kind};
 use super::row::Row;
 use super::transaction::Transaction;

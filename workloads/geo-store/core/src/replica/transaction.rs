@@ -3,9 +3,9 @@
 //! A delta holds the entries that carry its dot, so a change must be saved before the delta is sealed.
 
 use bytes::Bytes;
+use quorate_replication::HybridClock;
 use quorate_store::{Read, StateError};
 
-use super::clock::Clock;
 use super::encoding::{encode_row, estimated_bytes, put_row, start_delta};
 use super::entry::{Entry, EntryId, Kind};
 use super::mask::Mask;
@@ -31,7 +31,7 @@ pub struct Environment<'a> {
 pub struct Transaction<'a, S> {
     pub config: ReplicaConfig,
     pub environment: Environment<'a>,
-    pub clock: Clock,
+    pub clock: HybridClock,
     /// See [`Replica::set_uses_masks`].
     pub uses_masks: bool,
     /// The dot of the delta that is being built.

@@ -1,5 +1,6 @@
 //! A hybrid logical clock (Kulkarni et al., 2014). A timestamp is Unix milliseconds above a 16-bit logical counter.
 
+/// The width of the logical counter.
 pub const LOGICAL_BITS: u32 = 16;
 
 /// The first timestamp of a millisecond.
@@ -9,11 +10,11 @@ pub fn timestamp_at(unix_ms: u64) -> u64 {
 
 /// The clock of one replica.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Clock {
+pub struct HybridClock {
     latest: u64,
 }
 
-impl Clock {
+impl HybridClock {
     /// A timestamp above all earlier ones, even if the wall clock has stepped backwards.
     pub fn tick(&mut self, now_ms: u64) -> u64 {
         self.latest = timestamp_at(now_ms).max(self.latest.saturating_add(1));
@@ -25,5 +26,20 @@ impl Clock {
         if timestamp >> LOGICAL_BITS <= limit_ms {
             self.latest = self.latest.max(timestamp);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_clock_never_goes_back_and_follows_peers_up_to_the_limit() {
+        let mut clock = HybridClock::default();
+        assert_eq!(clock.tick(100), timestamp_at(100));
+        assert_eq!(clock.tick(50), timestamp_at(100) + 1);
+        clock.observe(timestamp_at(200), 200);
+        clock.observe(timestamp_at(201), 200);
+        assert_eq!(clock.tick(100), timestamp_at(200) + 1);
     }
 }
