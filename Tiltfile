@@ -18,6 +18,7 @@ FORWARDS = {
     'commit-log': [],
     'geo-store': [port_forward(8082, 8082, name='client')],
     'job-queue': [],
+    'kv-store': [port_forward(8083, 7070, name='client'), port_forward(8000, 8000, name='dynamodb')],
 }
 
 config.define_string_list('kinds', args=True, usage=', '.join(FORWARDS))

@@ -15,6 +15,7 @@ pub mod geo_store;
 mod group;
 pub mod group_limits;
 pub mod job_queue;
+pub mod kv_store;
 mod leadership;
 mod limit;
 mod member;

@@ -12,6 +12,7 @@ pub mod commit_log;
 pub mod common;
 pub mod geo_store;
 pub mod job_queue;
+pub mod kv_store;
 pub mod quantity;
 pub mod raft_cluster;
 pub mod rate_limiter;
@@ -33,6 +34,10 @@ pub use geo_store::{
 pub use job_queue::{
     JobQueue, JobQueuePoolStatus, JobQueueScoring, JobQueueSpec, JobQueueStatus, JobQueueTenant,
     JobQueueWorkerPool,
+};
+pub use kv_store::{
+    KvStore, KvStoreLimits, KvStoreMember, KvStoreRanges, KvStoreSpec, KvStoreStatus, KvStoreTable,
+    KvStoreWrites,
 };
 pub use raft_cluster::*;
 pub use rate_limiter::{

@@ -5,6 +5,7 @@ pub mod cache;
 pub mod commit_log;
 pub mod geo_store;
 pub mod job_queue;
+pub mod kv_store;
 pub mod raft_cluster;
 pub mod rate_limiter;
 

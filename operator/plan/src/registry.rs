@@ -1,7 +1,7 @@
 //! The list of all custom resource kinds that the operator supports.
 
 use crate::kind::{
-    AnyKind, Erased, cache, commit_log, geo_store, job_queue, raft_cluster, rate_limiter,
+    AnyKind, Erased, cache, commit_log, geo_store, job_queue, kv_store, raft_cluster, rate_limiter,
 };
 
 /// A list of kinds, as passed to a host or a test.
@@ -15,13 +15,15 @@ pub fn kinds() -> Registry {
     static COMMIT_LOGS: Erased<commit_log::CommitLogs> = Erased::new();
     static GEO_STORES: Erased<geo_store::GeoStores> = Erased::new();
     static JOB_QUEUES: Erased<job_queue::JobQueues> = Erased::new();
-    static ALL: [&dyn AnyKind; 6] = [
+    static KV_STORES: Erased<kv_store::KvStores> = Erased::new();
+    static ALL: [&dyn AnyKind; 7] = [
         &RAFT_CLUSTERS,
         &CACHES,
         &RATE_LIMITERS,
         &COMMIT_LOGS,
         &GEO_STORES,
         &JOB_QUEUES,
+        &KV_STORES,
     ];
     &ALL
 }

@@ -141,6 +141,15 @@ fn clients_apply_to_an_external_listener_but_not_to_remote_regions() {
 }
 
 #[test]
+fn clients_apply_to_the_dynamodb_port() {
+    let app = json!({ "podSelector": { "matchLabels": { "app": "web" } } });
+    let peers = |spec| admitted(&policies(kind("KvStore"), spec)[0], "dynamodb");
+    assert_eq!(peers(json!({})), None);
+    let narrowed = peers(json!({ "networkPolicy": { "clients": [app] } }));
+    assert!(narrowed.unwrap().contains(&app));
+}
+
+#[test]
 fn egress_always_includes_members_and_dns() {
     let s3 = json!({ "ports": [{ "port": 443 }] });
     let dns =

@@ -168,6 +168,10 @@ pub struct Endpoints {
     /// The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`.
     #[serde(default)]
     pub client: Vec<String>,
+    /// The URLs of further client ports, by port name. A kind declares them in its own schema.
+    #[serde(flatten)]
+    #[schemars(skip)]
+    pub other: std::collections::BTreeMap<String, Vec<String>>,
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@ use quorate_api::Auth;
 use crate::pool::{Program, Secret};
 
 /// Where its Secret is mounted.
-const FOLDER: &str = "/etc/quorate-auth";
+pub(crate) const FOLDER: &str = "/etc/quorate-auth";
 
 /// Mounts the password Secret into the program, if there is one.
 pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Program {

@@ -16,6 +16,14 @@ pub enum Voters {
     First(i32),
 }
 
+impl Voters {
+    /// The first 3 or 5 of this many members. Every majority then includes one of the first three,
+    /// which all others contact.
+    pub(crate) fn three_or_five(members: i32) -> Self {
+        Self::First(if members < 5 { 3 } else { 5 })
+    }
+}
+
 /// A group, as a kind specifies it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GroupSpec {

@@ -51,7 +51,7 @@ pub use observed_members::{Member, ObservedMembers};
 pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods, may_reconcile};
 pub(crate) use prune::{delete_disabled_policies, prune};
 pub use removed_tokens::RemovedTokens;
-pub(crate) use report::{member_entries, report_status, saturating};
+pub(crate) use report::{endpoint_urls, member_entries, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,

@@ -10,10 +10,9 @@ use crate::pod::named_port;
 /// Writes endpoints, replica counts and version. The first pool is the one that scales. `scheme` is the clients' URL scheme.
 pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut Status) {
     let statuses = || pools.iter().flat_map(|pool| pool.statuses());
-    let members = pools.iter().flat_map(|pool| pool.members.values());
-    let pods = members.filter_map(|member| member.pod);
     status.endpoints = Endpoints {
-        client: pods.filter_map(|pod| client_url(pod, scheme)).collect(),
+        client: endpoint_urls(pools, scheme, "client"),
+        ..Endpoints::default()
     };
     if let Some(first) = pools.first() {
         // `kubectl get` shows both, so they come from one observation.
@@ -50,15 +49,22 @@ pub fn saturating(number: u64) -> i64 {
     i64::try_from(number).unwrap_or(i64::MAX)
 }
 
-/// The URL of the client listener at the pod's IP address.
-fn client_url(pod: &Pod, scheme: &str) -> Option<String> {
+/// The URL of a named port at each pod's IP address.
+pub fn endpoint_urls(pools: &[&ObservedMembers<'_>], scheme: &str, port: &str) -> Vec<String> {
+    let members = pools.iter().flat_map(|pool| pool.members.values());
+    members
+        .filter_map(|member| url(member.pod?, scheme, port))
+        .collect()
+}
+
+fn url(pod: &Pod, scheme: &str, port: &str) -> Option<String> {
     let address = pod
         .status
         .as_ref()?
         .pod_ip
         .as_deref()
         .filter(|_| pod.metadata.deletion_timestamp.is_none())?;
-    let port = named_port(pod, "client")?;
+    let port = named_port(pod, port)?;
     let host = if address.contains(':') {
         format!("[{address}]")
     } else {

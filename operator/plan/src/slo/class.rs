@@ -43,8 +43,13 @@ pub struct Histogram {
 impl RequestClass {
     /// Requests to the clients' HTTP listener.
     pub fn http(name: &'static str, methods: &[&str]) -> Self {
+        Self::of_listener(name, "client", methods)
+    }
+
+    /// The requests with these methods on a named HTTP listener.
+    pub(crate) fn of_listener(name: &'static str, listener: &str, methods: &[&str]) -> Self {
         let client_series = |metric| {
-            let series = Series::of(metric).with("listener", &["client"]);
+            let series = Series::of(metric).with("listener", &[listener]);
             series.with("method", methods)
         };
         Self {

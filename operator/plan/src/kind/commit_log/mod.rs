@@ -52,17 +52,11 @@ const REQUESTS: [&str; 8] = {
     [a, b, c, d, e, f, g, Resize::NAME]
 };
 
-/// The first 3 or 5 brokers vote, so every majority includes one of the first three, which all others contact.
-/// Leaving brokers keep their vote while they exist.
+/// The metadata group. Leaving brokers keep their vote while they exist.
 fn group_of(valid: &ValidCommitLog, current_replicas: i32) -> Option<GroupSpec> {
-    let voters = if valid.brokers.max(current_replicas) < 5 {
-        3
-    } else {
-        5
-    };
     valid.is_cluster().then_some(GroupSpec {
         number: GROUP,
-        voters: Voters::First(voters),
+        voters: Voters::three_or_five(valid.brokers.max(current_replicas)),
         salvage_hint: "the records of each partition are files on the volumes, in topics/",
         other_data: Some("records"),
     })

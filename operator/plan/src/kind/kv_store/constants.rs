@@ -1,0 +1,32 @@
+//! The operator's constants for KvStore resources: object names, Raft group ID and ports.
+
+use crate::pool::{Audience, KindNames, PoolName, Port};
+
+/// The kind.
+#[derive(Clone, Copy, Debug)]
+pub struct KvStores;
+
+/// Its label, name tag and ports.
+pub(super) const NAMES: KindNames = KindNames {
+    app: "kv-store",
+    tag: "kvs",
+    ports: &PORTS,
+};
+
+/// The only pool.
+pub const POOL: PoolName = PoolName::new("member", "");
+
+/// The number of the metadata group.
+pub(super) const GROUP: u64 = 1;
+
+/// Its name is also that of the listener and of the entry in `status.endpoints`.
+pub(super) const DYNAMODB_PORT: Port = Port::new("dynamodb", 8000, Audience::Clients);
+
+pub(super) const PORTS: [Port; 6] = [
+    Port::new("client", 7070, Audience::Clients),
+    DYNAMODB_PORT,
+    Port::PEER,
+    Port::ADMIN,
+    Port::HEALTH,
+    Port::BUS,
+];

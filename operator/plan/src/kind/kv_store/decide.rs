@@ -1,0 +1,105 @@
+//! The operator's decisions for a KvStore. It manages the metadata group and the pods. The members
+//! place the ranges, and report which pods may restart or leave.
+
+use jiff::Timestamp;
+use quorate_api::{KvStore, KvStoreStatus};
+use quorate_wire::kv_store::{KvStoreMemberStatus, Resize};
+
+use super::constants::{GROUP, KvStores};
+use super::status::placement;
+use crate::common::owner::spec_version;
+use crate::group::{
+    self, Drain, DrainProgress, Group, GroupHooks, GroupSpec, RestartRules, Voters,
+};
+use crate::pool::{MemberSet, Reason, Step, View};
+use crate::{Decision, Desired, Observed};
+
+pub(super) fn decide(
+    desired: &Desired<KvStores>,
+    observed: &Observed,
+    now: Timestamp,
+) -> Decision<KvStoreStatus> {
+    let set = observed.stateful_sets.get(&desired.pools[0].set);
+    let current = set.and_then(|set| set.spec.as_ref()?.replicas).unwrap_or(0);
+    let spec = GroupSpec {
+        number: GROUP,
+        // Leaving members keep their vote while they exist.
+        voters: Voters::three_or_five(desired.valid.replicas.max(current)),
+        salvage_hint: "GET /kv?consistency=local lists its keys without a leader, at the addresses in status.endpoints",
+        other_data: Some("ranges"),
+    };
+    let hooks = GroupHooks::<KvStore> {
+        pool: |resource, pool, view| drain(resource).pool(pool, view),
+        after_phases: |resource, group, before| {
+            drain(resource)
+                .step(group, before)
+                .and(await_replication(group))
+        },
+        restarts: Some(restart_rules),
+    };
+    group::decide(desired, observed, now, Some(spec), Some(hooks), |status| {
+        &mut status.group
+    })
+}
+
+fn drain(resource: &KvStore) -> Drain {
+    let status = resource.status.as_ref().map(|status| &status.common);
+    let request = Resize {
+        generation: spec_version(&resource.metadata, status),
+        replicas: resource.spec.replicas.unsigned_abs(),
+    };
+    Drain {
+        group: GROUP,
+        generation: request.generation,
+        members: resource.spec.replicas,
+        request: request.into(),
+        progress: |leader| {
+            placement(leader).map(|it| DrainProgress {
+                generation: it.generation,
+                needed: it.needed,
+                remaining: it.draining_ranges,
+            })
+        },
+        members_noun: "members",
+        units_noun: "ranges",
+    }
+}
+
+/// Keeps the resource from being Ready until every range has all its replicas.
+fn await_replication(group: &Group<'_>) -> Step {
+    let Some(lead) = group.leader_view() else {
+        return Step::default();
+    };
+    let placement = placement(&group.view().member(lead.ordinal)).filter(|it| it.ranges > 0);
+    match placement.map(|it| it.under_replicated_ranges) {
+        None => Step::waits(
+            Reason::WAITING,
+            "waiting for the members to report their ranges",
+        ),
+        Some(0) => Step::default(),
+        Some(count) => Step::waits(
+            Reason::WAITING,
+            format!("{count} ranges are under-replicated"),
+        ),
+    }
+}
+
+/// A member restarts only if every range keeps its quorum. Only a range's leader knows which voters
+/// have caught up, so each member's restart depends on the status of all others.
+fn restart_rules(resource: &KvStore, view: &View<'_>) -> RestartRules {
+    let mut rules = RestartRules::wait_for_silent_members(view);
+    for leader in view.members.values() {
+        let status = leader.kind_status::<KvStoreMemberStatus>();
+        let required = status.iter().flat_map(|status| &status.required_members);
+        for ordinal in required.filter_map(|name| view.ordinal(name)) {
+            let leader = view.pod_name(leader.ordinal);
+            let reason = format!("a range that {leader} leads would lose its quorum");
+            rules.sole_copies.insert(ordinal, reason);
+        }
+    }
+    if resource.spec.replication_factor == 1 {
+        rules.impact =
+            Some("its ranges have no other replica and are unavailable meanwhile".into());
+    }
+    rules
+}

@@ -1,0 +1,134 @@
+//! The operator's support for KvStore resources: one StatefulSet, whose first members form the
+//! metadata Raft group.
+
+mod config;
+mod constants;
+mod decide;
+#[cfg(feature = "testing")]
+mod example;
+mod monitoring;
+mod status;
+mod validate;
+
+use jiff::Timestamp;
+use quorate_api::{KvStore, KvStoreStatus};
+use quorate_wire::GroupRequest;
+use quorate_wire::kv_store::{RANGES_UNAVAILABLE, Resize};
+use serde_json::Value;
+
+use crate::common::auth::{export, with_password};
+use crate::common::curl::curl;
+use crate::group::Voters;
+use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
+use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
+use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Rules};
+
+pub use constants::{KvStores, POOL};
+use constants::{NAMES, PORTS};
+pub use validate::{ValidKvStore, validate};
+
+/// Startup replays the log, which is slow on a slow disk.
+const STARTUP_TIMEOUT_SECONDS: i32 = 600;
+
+const PROBLEMS: [Problem; 1] = [Problem {
+    code: RANGES_UNAVAILABLE,
+    affects_readiness: true,
+}];
+
+/// The admin requests to the metadata group and to the placement controller.
+const REQUESTS: [&str; 8] = {
+    let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
+    [a, b, c, d, e, f, g, Resize::NAME]
+};
+
+impl Kind for KvStores {
+    type Resource = KvStore;
+    type Valid = ValidKvStore;
+    type Status = KvStoreStatus;
+    const RULES: &'static Rules<KvStore> = &validate::RULES;
+    const NAMES: KindNames = NAMES;
+    const BINARY: &'static str = "quorate-kv-store";
+    const POOLS: &'static [PoolName] = &[POOL];
+    const VOLATILE: &'static [&'static str] = &["ranges", "leaderRanges"];
+    const REQUESTS: &'static [&'static str] = &REQUESTS;
+    #[cfg(feature = "testing")]
+    const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
+
+    fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Invalid>> {
+        validate(resource, env)
+    }
+
+    fn pools(valid: &ValidKvStore) -> Vec<Pool> {
+        let program = Program {
+            binary: Self::BINARY,
+            ports: PORTS.to_vec(),
+            is_zone_aware: true,
+            environment: Vec::new(),
+            secrets: Vec::new(),
+            config: config::lines(valid),
+            live_file: None,
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
+            problems: &PROBLEMS,
+        };
+        let program = with_password(program, valid.auth.as_ref());
+        vec![Pool {
+            flags: config::flags(valid),
+            ..Pool::new(&valid.common, POOL, valid.replicas, program)
+        }]
+    }
+
+    fn voters(valid: &ValidKvStore) -> Option<Voters> {
+        Some(Voters::three_or_five(valid.replicas))
+    }
+
+    fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
+        status::fake(request)
+    }
+
+    fn classes() -> Vec<RequestClass> {
+        monitoring::classes()
+    }
+
+    fn panels() -> KindPanels {
+        monitoring::panels()
+    }
+
+    fn disk_reserve(_: &ValidKvStore) -> Option<DiskReserve> {
+        Some(DiskReserve::GROUP)
+    }
+
+    fn alerts(_: &ValidKvStore) -> Vec<AlertSpec> {
+        monitoring::alerts()
+    }
+
+    fn decide(
+        desired: &Desired<Self>,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Decision<KvStoreStatus> {
+        decide::decide(desired, observed, now)
+    }
+
+    fn report_status(
+        resource: &KvStore,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut KvStoreStatus,
+    ) {
+        status::report(resource, pools, status);
+    }
+
+    /// A write and a read, by curl.
+    fn example_commands(resource: &KvStore, endpoint: &str) -> Vec<String> {
+        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+        let mut lines = Vec::new();
+        if let Some(auth) = &resource.spec.auth {
+            lines.push(export("PASSWORD", auth, &resource.metadata));
+            curl += r#" --oauth2-bearer "$PASSWORD""#;
+        }
+        lines.extend([
+            format!("{curl} -X PUT --data 'hello' {url}/kv/greeting"),
+            format!("{curl} '{url}/kv/greeting?consistency=strong'"),
+        ]);
+        lines
+    }
+}
