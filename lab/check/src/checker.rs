@@ -11,6 +11,8 @@ use serde::{Deserialize, Serialize};
 pub enum Checker {
     /// Linearizability of registers, appendable strings and mutexes.
     Linearizable,
+    /// Strong operations stay linearizable among eventual writes, and quorum reads see quorum writes.
+    MixedLevels,
     /// Sequential consistency of registers, across keys.
     Sequential,
     /// Causal consistency of registers and sets, across keys.

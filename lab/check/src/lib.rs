@@ -19,6 +19,7 @@ mod linearizable;
 mod lock;
 mod log;
 mod minimize;
+mod mixed_levels;
 mod model;
 mod ordering;
 mod queue;

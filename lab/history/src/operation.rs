@@ -114,7 +114,10 @@ impl Operation {
     pub fn is_read(&self) -> bool {
         match (self.f.as_str(), &self.value) {
             ("txn", Value::Array(steps)) => steps.iter().all(|step| step[0] == "r"),
-            (f, _) => matches!(f, "read" | "get" | "poll" | "committed"),
+            (f, _) => matches!(
+                f,
+                "read" | "eventual-read" | "quorum-read" | "get" | "poll" | "committed"
+            ),
         }
     }
 }

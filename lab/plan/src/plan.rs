@@ -158,7 +158,7 @@ fn stringify_commands(document: &mut Value) -> Result<()> {
 /// Whether a checker knows the operations of a workload.
 fn applies(checker: &Checker, workload: WorkloadName) -> bool {
     use WorkloadName::{
-        Bank, Counter, Crdt, Jobs, ListAppend, Lock, Log, Queue, Rate, Register, Set,
+        Bank, Counter, Crdt, Jobs, ListAppend, Lock, Log, Mixed, Queue, Rate, Register, Set,
     };
     match checker {
         Checker::Linearizable => workload == Register,
@@ -169,6 +169,7 @@ fn applies(checker: &Checker, workload: WorkloadName) -> bool {
         | Checker::MonotonicReads => matches!(workload, Register | Set),
         Checker::Serializable | Checker::StrictSerializable => workload == ListAppend,
         Checker::Counter | Checker::EventualCounter => workload == Counter,
+        Checker::MixedLevels => workload == Mixed,
         Checker::Set => workload == Set,
         Checker::Bank => workload == Bank,
         Checker::Lock => workload == Lock,
