@@ -16,12 +16,18 @@ use crate::planted::planted;
 use crate::sessions::{Sessions, Verdict};
 use crate::types::GroupId;
 use crate::types::Outcome;
+use crate::work::CreatedGroup;
+
+/// The term of a created group's initial position. Its entries all have later terms.
+pub(crate) const INITIAL_TERM: Term = 1;
 
 /// The result of applying a batch of entries.
 pub(crate) struct Applied {
     pub index: Index,
     pub level: u32,
     pub outcomes: Vec<(Index, Term, Outcome)>,
+    pub created: Vec<CreatedGroup>,
+    pub notified: bool,
 }
 
 /// Applies `entries` in order and skips those already applied. Writes nothing on error.
@@ -36,6 +42,7 @@ pub(crate) fn apply(
     let mut overlay = Overlay::new(store);
     let mut outcomes = Vec::with_capacity(entries.len());
     let mut swept_at_ms = None;
+    let (mut created, mut notified) = (Vec::new(), false);
     for entry in entries {
         if entry.index <= meta.applied.index {
             continue;
@@ -58,6 +65,8 @@ pub(crate) fn apply(
             meta: &mut meta,
             overlay: &mut overlay,
             swept_at_ms: &mut swept_at_ms,
+            created: &mut created,
+            notified: &mut notified,
         };
         let outcome = applier.apply(entry).map_err(|error| match error {
             StateError::Unsupported(why) => StateError::Unsupported(format!(
@@ -79,10 +88,16 @@ pub(crate) fn apply(
     }
     batch.writes.push(meta_write);
     store.write(batch)?;
+    if !created.is_empty() {
+        // The new group's log will start after its initial state, which a crash must not lose.
+        store.flush()?;
+    }
     Ok(Applied {
         index: meta.applied.index,
         level: meta.level,
         outcomes,
+        created,
+        notified,
     })
 }
 
@@ -114,6 +129,8 @@ struct EntryApplier<'t, 'b> {
     overlay: &'t mut Overlay<'b>,
     /// See [`Sessions::advance`].
     swept_at_ms: &'t mut Option<u64>,
+    created: &'t mut Vec<CreatedGroup>,
+    notified: &'t mut bool,
 }
 
 impl EntryApplier<'_, '_> {
@@ -201,8 +218,29 @@ impl EntryApplier<'_, '_> {
 
     fn apply_to_machine(&mut self, index: Index, command: Bytes) -> Result<Outcome, StateError> {
         let mut txn = Txn::new(self.group, self.overlay);
-        Ok(Outcome::Response(
-            self.machine.apply(&mut txn, index, command)?,
-        ))
+        let response = self.machine.apply(&mut txn, index, command)?;
+        *self.notified |= txn.notified;
+        for group in txn.created {
+            let applied = SnapshotMeta {
+                index,
+                term: INITIAL_TERM,
+                configuration: self.meta.applied.configuration.clone(),
+                configuration_index: index,
+            };
+            let level = self.meta.level;
+            let meta = Meta {
+                applied: applied.clone(),
+                level,
+                ..Meta::default()
+            };
+            self.overlay
+                .put(keys::key(group, Space::Meta, keys::META), meta.encode());
+            self.created.push(CreatedGroup {
+                group,
+                applied,
+                level,
+            });
+        }
+        Ok(Outcome::Response(response))
     }
 }

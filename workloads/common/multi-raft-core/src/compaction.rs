@@ -94,6 +94,13 @@ impl Compaction {
         cut.min(self.flushed)
     }
 
+    /// Frees the sizes of all but the latest `held` entries.
+    pub(crate) fn retain(&mut self, held: usize) {
+        let dropped = self.sizes.len().saturating_sub(held);
+        self.bytes -= self.sizes.drain(..dropped).sum::<usize>();
+        self.sizes.shrink_to(held * 4);
+    }
+
     /// Records that a snapshot at `index` was installed durably.
     pub(crate) fn installed(&mut self, index: Index) {
         self.flushed = self.flushed.max(index);

@@ -22,6 +22,13 @@ pub struct Config {
     pub heartbeat_interval: Duration,
     /// Whether a group may be bootstrapped on a disk that knows another group.
     pub many_groups: bool,
+    /// If set, only this group determines the member's state and readiness. All others are data
+    /// groups: commands create them, they quiesce when idle, and their replicas move between members.
+    pub metadata_group: Option<crate::GroupId>,
+    /// With data groups, all logs are compacted when together they hold more bytes in memory.
+    pub max_log_bytes: u64,
+    /// Maximum number of data groups that send a snapshot at the same time.
+    pub max_snapshot_sends: usize,
     /// How many entries a member may be behind and still count as caught up.
     pub lag_bound_entries: u64,
     /// Maximum number of pending client requests across all groups.
@@ -69,6 +76,9 @@ impl Config {
             election_timeout: ms(limits::ELECTION_TIMEOUT_MS),
             heartbeat_interval: ms(limits::HEARTBEAT_INTERVAL_MS),
             many_groups: false,
+            metadata_group: None,
+            max_log_bytes: 48 << 20,
+            max_snapshot_sends: 2,
             lag_bound_entries: limits::LAG_BOUND_ENTRIES.default as u64,
             max_pending_requests: limits::MAX_PENDING_REQUESTS.default as usize,
             max_pending_bytes: limits::MAX_PENDING_BYTES.default as usize,
@@ -93,6 +103,11 @@ impl Config {
         log.min(16 << 20).max(log / 4)
     }
 
+    pub(crate) fn is_data_group(&self, group: crate::GroupId) -> bool {
+        self.metadata_group
+            .is_some_and(|metadata| metadata != group)
+    }
+
     /// The Raft configuration of one group.
     pub(crate) fn raft(
         &self,
@@ -104,6 +119,7 @@ impl Config {
             heartbeat_interval: self.heartbeat_interval,
             max_uncommitted_bytes: self.max_pending_bytes,
             lag_bound: self.lag_bound_entries,
+            members_may_rejoin: self.is_data_group(group),
             ..quorate_raft::Config::new(id, self.seed ^ group.wrapping_mul(0x9e37_79b9_7f4a_7c15))
         }
     }

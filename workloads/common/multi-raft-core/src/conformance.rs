@@ -5,14 +5,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use quorate_raft::{Entry, Payload};
-use quorate_store::{Batch, BatchWrite, Disk, MapStore, MemFs, Read, StateStore};
+use quorate_store::{Batch, BatchWrite, Disk, MapStore, MemFs, Read, StateError, StateStore};
 
 use crate::command::{Body, Command};
 use crate::keys::{self, Space};
 use crate::machine::{StateMachine, check_command};
+use crate::meta::Meta;
 use crate::request::{Refused, Write};
 use crate::tasks::{Context, run};
-use crate::types::GroupId;
+use crate::types::{GroupId, Outcome};
 use crate::work::{Task, TaskResult};
 
 const GROUP: GroupId = 1;
@@ -44,6 +45,27 @@ pub fn assert_stops_at_state(machine: &dyn StateMachine, known: &Bytes, key: &[u
         .write(Batch { writes })
         .expect("a write to the in-memory store failed");
     assert_stops(machine, &store, vec![write(known, 0)], "log index 1 ");
+}
+
+/// Applies a command at the group's next log index, and returns the machine's response.
+pub fn apply_command(
+    machine: &dyn StateMachine,
+    store: &dyn StateStore,
+    group: GroupId,
+    command: Bytes,
+) -> Result<Bytes, StateError> {
+    let entry = Entry {
+        index: Meta::read(store, group)?.applied.index + 1,
+        term: 1,
+        payload: write(&command, 0),
+    };
+    match crate::apply::apply(store, machine, 1, group, vec![entry])?
+        .outcomes
+        .pop()
+    {
+        Some((.., Outcome::Response(response))) => Ok(response),
+        other => panic!("a write without a session has a response, not {other:?}"),
+    }
 }
 
 fn assert_stops(machine: &dyn StateMachine, store: &MapStore, entries: Vec<Payload>, at: &str) {

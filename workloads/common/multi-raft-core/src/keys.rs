@@ -2,6 +2,7 @@
 //! Raft group id and a key space.
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use quorate_store::BatchWrite;
 
 use crate::types::GroupId;
 
@@ -57,4 +58,11 @@ pub(crate) fn number(group: GroupId, space: Space, number: u64) -> Bytes {
 /// The first key that a group could have.
 pub(crate) fn first(group: GroupId) -> [u8; 8] {
     group.to_be_bytes()
+}
+
+/// The write that removes all keys of a group.
+pub(crate) fn delete_group(group: GroupId) -> BatchWrite {
+    let [start, end] = [prefix(group, Space::Meta), end(group, Space::Machine)]
+        .map(|key| Bytes::copy_from_slice(&key));
+    BatchWrite::DeleteRange(start, end)
 }

@@ -50,6 +50,26 @@ impl LogIndex {
         first.map(|(segment, _)| *segment)
     }
 
+    /// Forgets leading groups that no longer need the oldest segment, so that the check after each
+    /// write does not visit them again.
+    pub(crate) fn prune(&mut self, start: impl Fn(GroupId) -> Index) {
+        if let Some(oldest) = self.segments.values_mut().next() {
+            while oldest
+                .first_key_value()
+                .is_some_and(|(group, index)| *index <= start(*group))
+            {
+                oldest.pop_first();
+            }
+        }
+    }
+
+    /// Records that `segment` holds a group's whole log.
+    pub(crate) fn rewritten(&mut self, segment: u64, group: GroupId) {
+        for (_, groups) in self.segments.range_mut(..segment) {
+            groups.remove(&group);
+        }
+    }
+
     /// The groups that need the oldest segment, and up to which index.
     pub(crate) fn holders(&self, start: impl Fn(GroupId) -> Index) -> Vec<(GroupId, Index)> {
         let oldest = self.segments.first_key_value().map(|(_, groups)| groups);

@@ -63,11 +63,59 @@ pub fn check_command(
 pub struct Txn<'a, 'b> {
     group: GroupId,
     overlay: &'a mut Overlay<'b>,
+    /// The groups that this command has created on this member.
+    pub(crate) created: Vec<GroupId>,
+    pub(crate) notified: bool,
 }
 
 impl<'a, 'b> Txn<'a, 'b> {
     pub(crate) fn new(group: GroupId, overlay: &'a mut Overlay<'b>) -> Self {
-        Self { group, overlay }
+        Self {
+            group,
+            overlay,
+            created: Vec::new(),
+            notified: false,
+        }
+    }
+
+    /// The group whose command is applied.
+    pub fn group(&self) -> GroupId {
+        self.group
+    }
+
+    /// Reports a [`crate::ReplicaChange`] once this command is applied.
+    pub fn notify(&mut self) {
+        self.notified = true;
+    }
+
+    /// Creates a data group that holds `pairs`, atomically with this command. It inherits this group's
+    /// configuration and feature level, and its log starts at this command's index. A group id must
+    /// never be used twice.
+    pub fn create_group(
+        &mut self,
+        group: GroupId,
+        pairs: Vec<(Bytes, Bytes)>,
+    ) -> Result<(), StateError> {
+        assert_ne!(group, self.group, "a group cannot create itself");
+        self.notify();
+        // A lagging member may already have a later snapshot of the group, or its tombstone.
+        let mut exists = false;
+        let (start, end) = (
+            keys::prefix(group, Space::Meta),
+            keys::end(group, Space::Meta),
+        );
+        self.overlay.scan(&start, &end, &mut |_, _| {
+            exists = true;
+            false
+        })?;
+        if !exists {
+            for (key, value) in pairs {
+                self.overlay
+                    .put(keys::key(group, Space::Machine, &key), value);
+            }
+            self.created.push(group);
+        }
+        Ok(())
     }
 
     /// The value of a key.
@@ -94,14 +142,31 @@ impl<'a, 'b> Txn<'a, 'b> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
         let prefix = machine_prefix(self.group);
-        let end = match end {
-            Some(end) => self.key(end),
-            None => Bytes::copy_from_slice(&keys::end(self.group, Space::Machine)),
-        };
         self.overlay
-            .scan(&self.key(start), &end, &mut |key, value| {
+            .scan(&self.key(start), &self.end(end), &mut |key, value| {
                 visit(&key[prefix.len()..], value)
             })
+    }
+
+    /// Like [`Self::scan`], in descending key order.
+    pub fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: Option<&[u8]>,
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        let prefix = machine_prefix(self.group);
+        self.overlay
+            .scan_reverse(&self.key(start), &self.end(end), &mut |key, value| {
+                visit(&key[prefix.len()..], value)
+            })
+    }
+
+    fn end(&self, end: Option<&[u8]>) -> Bytes {
+        match end {
+            Some(end) => self.key(end),
+            None => Bytes::copy_from_slice(&keys::end(self.group, Space::Machine)),
+        }
     }
 
     fn key(&self, key: &[u8]) -> Bytes {

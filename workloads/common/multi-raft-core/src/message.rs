@@ -1,7 +1,7 @@
 //! Messages between Raft members: the Raft protocol, forwarded commands, snapshot transfer and removal notices.
 
 use bytes::Bytes;
-use quorate_raft::Message;
+use quorate_raft::{Message, Position};
 
 use crate::health::NodeHealth;
 use crate::request::Reply;
@@ -69,4 +69,26 @@ pub enum PeerBody {
     },
     /// The receiver was removed from the group and must stop taking part.
     RemovalNotice,
+    /// A data group's committed configuration lacks the receiver.
+    ReplicaRemoved {
+        /// A committed entry at which that is so. Its term is 0 if unknown.
+        at: Position,
+    },
+    /// The leader of an idle data group stops its heartbeats.
+    Quiesce {
+        /// Its last entry, which is committed and of its own term.
+        last: Position,
+    },
+    /// Wakes a data group's leader. Any replica responds if the sender was removed.
+    Probe,
+    /// One heartbeat for all quiescent groups that the sender leads and the receiver follows.
+    MemberHeartbeat {
+        /// A hash of these groups and their last entries.
+        digest: u64,
+    },
+    /// The response to a `MemberHeartbeat`.
+    MemberHeartbeatReply {
+        /// Whether the follower has the same digest.
+        matches: bool,
+    },
 }

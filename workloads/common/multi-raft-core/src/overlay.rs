@@ -1,6 +1,7 @@
 //! A write buffer over the store that holds a Raft group's applied state. Reads see buffered writes, and the buffer becomes one
 //! atomic batch.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
@@ -50,11 +51,47 @@ impl<'a> Overlay<'a> {
             return Ok(());
         }
         let range = (Bound::Included(start), Bound::Excluded(end));
-        let mut own = self.writes.range::<[u8], _>(range).peekable();
+        let own = self.writes.range::<[u8], _>(range);
+        Self::merge(
+            own,
+            |visit| self.base.scan(start, end, visit),
+            Ordering::Less,
+            visit,
+        )
+    }
+
+    /// Like [`Self::scan`], in descending order.
+    pub(crate) fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: Visit<'_>,
+    ) -> Result<(), StateError> {
+        if start >= end {
+            return Ok(());
+        }
+        let range = (Bound::Included(start), Bound::Excluded(end));
+        let own = self.writes.range::<[u8], _>(range).rev();
+        Self::merge(
+            own,
+            |visit| self.base.scan_reverse(start, end, visit),
+            Ordering::Greater,
+            visit,
+        )
+    }
+
+    /// Merges buffered writes into a scan of the store. In both, a key compares as `order` to the next.
+    fn merge<'w>(
+        own: impl Iterator<Item = (&'w Bytes, &'w Option<Bytes>)>,
+        scan_base: impl FnOnce(Visit<'_>) -> Result<(), StateError>,
+        order: Ordering,
+        visit: Visit<'_>,
+    ) -> Result<(), StateError> {
+        let mut own = own.peekable();
         let mut more = true;
-        self.base.scan(start, end, &mut |key, value| {
+        scan_base(&mut |key, value| {
             while let Some((own_key, own_value)) =
-                own.next_if(|(own_key, _)| more && own_key.as_ref() < key)
+                own.next_if(|(own_key, _)| more && own_key[..].cmp(key) == order)
             {
                 more = own_value
                     .as_ref()
@@ -132,8 +169,10 @@ mod tests {
             }
             let (start, end) = ([range.0], [range.1]);
             let over = collect(|visit| overlay.scan(&start, &end, visit), max);
+            let reverse = collect(|visit| overlay.scan_reverse(&start, &end, visit), max);
             let gets: Vec<_> = (0..20).map(|key| overlay.get(&[key]).unwrap()).collect();
             store.write(overlay.into_batch()).unwrap();
+            prop_assert_eq!(reverse, collect(|visit| store.scan_reverse(&start, &end, visit), max));
             prop_assert_eq!(over, collect(|visit| store.scan(&start, &end, visit), max));
             for (key, value) in gets.into_iter().enumerate() {
                 prop_assert_eq!(value, store.get(&[key as u8]).unwrap());

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use quorate_raft::{ConfigError, MemberId, Now, Raft, Restored};
+use quorate_raft::{ConfigError, MemberId, Now, Position, Raft, Restored};
 use quorate_store::{
     Disk, FileSystem, LogError, LogOptions, NEWEST, SegmentLog, StateError, StateStore, TornTail,
 };
@@ -207,12 +207,23 @@ fn start(
     install::finish(disk, store, group)?;
     let meta = Meta::read(store, group)?;
     let removed = install::removed(store, group)?;
-    let (vote, log_start, entries) = log.finish().map_err(in_group)?;
+    let tombstone = crate::tombstone::read(store, group)?;
+    let (vote, log_start, entries) = if Some(log.start.index) <= tombstone {
+        // The entries are the destroyed replica's, and their segments may be gone.
+        (log.vote, Position::default(), Vec::new())
+    } else {
+        log.finish().map_err(in_group)?
+    };
+    if tombstone.is_some() && meta.applied.index == 0 {
+        disk.remove_dir_all(&paths::snapshots(group))
+            .map_err(StateError::from)?;
+    }
     let (level, known) = (meta.level, config.feature_level);
     if level > known {
         return Err(RecoveryFailure::Error(RecoverError::Newer { level, known }));
     }
     let configuration = meta.applied.configuration.clone();
+    let configuration_index = meta.applied.configuration_index;
     let compaction = Compaction::recovered(meta.applied.index, &entries, config);
     let restored = Restored {
         vote,
@@ -225,10 +236,13 @@ fn start(
     Ok(GroupInit {
         raft,
         configuration,
+        configuration_index,
         removed,
         log_start,
         compaction,
         level,
+        is_data: config.is_data_group(group),
+        tombstone,
     })
 }
 

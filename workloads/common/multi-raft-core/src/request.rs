@@ -56,6 +56,12 @@ pub enum Request {
     },
     /// Flushes the state, compacts the log and writes a snapshot file.
     Snapshot,
+    /// Destroys this member's replica of a data group. The reply is `Done` or `Refused`.
+    Destroy {
+        /// The index of a committed configuration that lacks this member. `None` deletes the group on
+        /// all members, for good.
+        removed_at: Option<Index>,
+    },
     /// Gives up a damaged member's data: the next start quarantines it and generates a new member ID. Idempotent.
     Quarantine {
         /// The member ID that must be on the disk.

@@ -139,8 +139,9 @@ impl<'a> Import<'a> {
             ..Configuration::default()
         };
         let mut overlay = Overlay::new(self.store);
-        self.machine
-            .finish_restore(&mut Txn::new(group, &mut overlay), meta.applied.index)?;
+        let mut txn = Txn::new(group, &mut overlay);
+        self.machine.finish_restore(&mut txn, meta.applied.index)?;
+        assert!(txn.created.is_empty(), "only a command can create a group");
         overlay.put(keys::key(group, Space::Meta, keys::META), meta.encode());
         overlay.delete(marker(group));
         self.store.write(overlay.into_batch())?;
@@ -161,13 +162,8 @@ pub(crate) fn discard_unfinished(store: &dyn StateStore, group: GroupId) -> Resu
     if store.get(&marker(group))?.is_none() {
         return Ok(());
     }
-    let [start, end] = [
-        keys::prefix(group, Space::Meta),
-        keys::end(group, Space::Machine),
-    ]
-    .map(|key| Bytes::copy_from_slice(&key));
     store.write(Batch {
-        writes: vec![BatchWrite::DeleteRange(start, end)],
+        writes: vec![keys::delete_group(group)],
     })
 }
 

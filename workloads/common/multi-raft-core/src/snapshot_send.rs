@@ -266,6 +266,25 @@ impl Sender {
         actions
     }
 
+    /// Aborts the transfers to members that are not `active`.
+    pub(crate) fn abort_inactive(&mut self, active: impl Fn(MemberId) -> bool) -> Vec<Action> {
+        let mut actions = Vec::new();
+        self.transfers.retain(|&to, _| {
+            let keep = active(to);
+            if !keep {
+                actions.push(Action::Done { to, index: None });
+            }
+            keep
+        });
+        actions
+    }
+
+    /// Removes all files that no transfer uses.
+    pub(crate) fn release_files(&mut self) -> Vec<Action> {
+        self.old.extend(self.current.take());
+        self.remove_unused()
+    }
+
     /// Drops all transfers, because this member is no longer the leader.
     pub(crate) fn stop(&mut self) {
         self.transfers.clear();

@@ -1,7 +1,7 @@
 //! State that all Raft groups share while they handle a batch of inputs: admission limits, request ids, WAL records and
 //! outgoing messages.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use quorate_raft::{CorrelationId, Index, LogStart, MemberAddress, MemberId, Now, WriteId};
@@ -9,6 +9,7 @@ use quorate_raft::{CorrelationId, Index, LogStart, MemberAddress, MemberId, Now,
 use crate::config::Config;
 use crate::health::HealthMonitor;
 use crate::io::Effect;
+use crate::liveness::Liveness;
 use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
 use crate::record::Record;
@@ -39,6 +40,15 @@ pub(crate) struct Shared {
     pub sends: Vec<Effect>,
     /// Describes acknowledged data that this batch found missing from the disk.
     pub data_loss: Option<String>,
+    pub liveness: Liveness,
+    /// The groups for the next [`crate::Groups::take_changes`].
+    pub changed: BTreeSet<GroupId>,
+    /// The groups that wait for the next [`Task::FlushStore`].
+    pub flush_requests: BTreeSet<GroupId>,
+    /// The data groups that are sending a snapshot.
+    pub snapshot_senders: BTreeSet<GroupId>,
+    /// The groups whose whole log is among `records`.
+    pub rewritten: Vec<GroupId>,
 }
 
 /// Pending requests across all groups.
@@ -63,6 +73,11 @@ impl Shared {
             records: Vec::new(),
             sends: Vec::new(),
             data_loss: None,
+            liveness: Liveness::default(),
+            changed: BTreeSet::new(),
+            flush_requests: BTreeSet::new(),
+            snapshot_senders: BTreeSet::new(),
+            rewritten: Vec::new(),
         }
     }
 
@@ -140,6 +155,10 @@ impl StepContext<'_> {
             correlation_id,
             reply,
         });
+    }
+
+    pub(crate) fn replica_changed(&mut self) {
+        self.shared.changed.insert(self.group);
     }
 
     pub(crate) fn task(&mut self, task: Task) {

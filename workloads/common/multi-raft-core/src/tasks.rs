@@ -44,11 +44,15 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
                 index,
                 level,
                 outcomes,
+                created,
+                notified,
             } = applied;
             TaskResult::Applied {
                 index,
                 level,
                 outcomes,
+                created,
+                notified,
             }
         })
         .map_err(SnapshotError::from),
@@ -57,6 +61,18 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
             .flush()
             .map(|()| TaskResult::Flushed { applied })
             .map_err(SnapshotError::from),
+        Task::FlushStore => context
+            .store
+            .flush()
+            .map(|()| TaskResult::StoreFlushed)
+            .map_err(SnapshotError::from),
+        Task::Destroy { tombstone } => {
+            // A file task may still be writing there. The next start removes what is left.
+            let _ = disk.remove_dir_all(&paths::snapshots(group));
+            crate::tombstone::write(context.store, group, tombstone)
+                .map(|()| TaskResult::Destroyed)
+                .map_err(SnapshotError::from)
+        }
         Task::TakeSnapshot => take_snapshot(disk, context.store, group),
         Task::ReadChunk {
             snapshot,

@@ -6,12 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_raft::{Entry, Index, MemberId, SnapshotMeta, Term};
 
-use crate::types::{Outcome, SnapshotFile};
+use crate::types::{GroupId, Outcome, SnapshotFile};
 
 /// Which queue a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TaskQueue {
-    /// Tasks that change the group's state. They run one at a time, in order.
+    /// Tasks that change the group's state. They run one at a time, in order. With data groups that
+    /// holds across groups, because an apply may write the state of a new group.
     State,
     /// File tasks, which may run concurrently with any other task.
     File,
@@ -26,6 +27,13 @@ pub enum Task {
     Flush {
         /// The index that is applied already.
         applied: Index,
+    },
+    /// Make the applied state of all groups durable, while applies continue.
+    FlushStore,
+    /// Durably replace the replica's state with a tombstone.
+    Destroy {
+        /// The log index at which the replica was no longer a member.
+        tombstone: Index,
     },
     /// Write a snapshot file of the state as it is now.
     TakeSnapshot,
@@ -73,7 +81,9 @@ impl Task {
     /// Which queue of the group it belongs to.
     pub fn queue(&self) -> TaskQueue {
         match self {
-            Task::Apply(_) | Task::Flush { .. } | Task::Install { .. } => TaskQueue::State,
+            Task::Apply(_) | Task::Flush { .. } | Task::Install { .. } | Task::Destroy { .. } => {
+                TaskQueue::State
+            }
             _ => TaskQueue::File,
         }
     }
@@ -83,6 +93,8 @@ impl Task {
         match self {
             Task::Apply(_) => TaskKind::Apply,
             Task::Flush { .. } => TaskKind::Flush,
+            Task::FlushStore => TaskKind::Flush,
+            Task::Destroy { .. } => TaskKind::Destroy,
             Task::TakeSnapshot => TaskKind::TakeSnapshot,
             Task::ReadChunk { to, .. } => TaskKind::ReadChunk(*to),
             Task::OpenPart { .. } => TaskKind::OpenPart,
@@ -100,8 +112,10 @@ impl Task {
 pub enum TaskKind {
     /// [`Task::Apply`].
     Apply,
-    /// [`Task::Flush`].
+    /// [`Task::Flush`] or [`Task::FlushStore`].
     Flush,
+    /// [`Task::Destroy`].
+    Destroy,
     /// [`Task::TakeSnapshot`].
     TakeSnapshot,
     /// [`Task::ReadChunk`], for this member.
@@ -120,6 +134,17 @@ pub enum TaskKind {
     Quarantine,
 }
 
+/// A data group whose initial state an apply has written durably.
+#[derive(Debug)]
+pub struct CreatedGroup {
+    /// The new group.
+    pub group: GroupId,
+    /// Its initial log position and configuration.
+    pub applied: SnapshotMeta,
+    /// Its feature level; 0 if never raised.
+    pub level: u32,
+}
+
 /// The result of a [`Task`].
 #[derive(Debug)]
 pub enum TaskResult {
@@ -131,7 +156,15 @@ pub enum TaskResult {
         level: u32,
         /// Index, term and outcome of each applied command.
         outcomes: Vec<(Index, Term, Outcome)>,
+        /// The groups that the commands created.
+        created: Vec<CreatedGroup>,
+        /// Whether a command called [`crate::Txn::notify`].
+        notified: bool,
     },
+    /// [`Task::FlushStore`] is done.
+    StoreFlushed,
+    /// The replica's tombstone is durable.
+    Destroyed,
     /// Everything up to `applied` is durable in the state.
     Flushed {
         /// The index from the task.

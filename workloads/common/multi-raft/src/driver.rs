@@ -7,8 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_multi_raft_core::{
-    Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Refused, Reply, Request,
-    Task, TaskResult,
+    Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Reply, Request, Task,
+    TaskResult,
 };
 use quorate_raft::{CorrelationId, MemberAddress, MemberId, Now, WriteId};
 use tokio::sync::mpsc;
@@ -16,7 +16,7 @@ use tokio::time::Sleep;
 
 use crate::budget::RequestBudget;
 use crate::degradation::{describe, label};
-use crate::events::{Admission, Event};
+use crate::events::{Admission, Callback, Event, ReplicaWatcher};
 use crate::fatal::Fatal;
 use crate::handle::{Call, PROPOSAL, Pending};
 use crate::latency::Latencies;
@@ -78,6 +78,7 @@ pub(crate) struct DriverState {
     spans: Spans,
     latencies: Latencies,
     shutdown: Option<Shutdown>,
+    watcher: Option<Box<ReplicaWatcher>>,
 }
 
 /// A graceful shutdown in progress.
@@ -103,7 +104,7 @@ impl Driver {
             if self.is_shutdown_complete(now) {
                 self.inbox.calls.close();
                 while let Ok(call) = self.inbox.calls.try_recv() {
-                    refuse(call);
+                    call.refuse();
                 }
                 return Ok(());
             }
@@ -165,6 +166,13 @@ impl Driver {
             self.groups.step(Input::Tick, now, effects);
         }
         self.groups.flush(now, effects);
+        if let Some(watcher) = &mut self.state.watcher {
+            let changes = self.groups.take_changes();
+            if !changes.is_empty() {
+                watcher(changes);
+                self.publisher.mark_dirty();
+            }
+        }
         Ok(())
     }
 
@@ -190,12 +198,17 @@ impl Driver {
                     .member_address(from)
                     .map(|address| &address.name);
                 let _ = response_sender.send(if self.groups.is_removed(from) {
-                    Admission::Removed(self.groups.ids().collect())
+                    Admission::Removed(self.groups.listed_ids().collect())
                 } else if let Some(known) = known.filter(|known| **known != name) {
                     Admission::NameMismatch(known.clone())
                 } else {
                     Admission::Accepted
                 });
+            }
+            Event::WatchReplicas(Callback(mut watcher)) => {
+                assert!(self.state.watcher.is_none(), "replicas have one watcher");
+                watcher(self.groups.take_changes());
+                self.state.watcher = Some(watcher);
             }
             Event::Imported(imported) => self.groups.add_imported(imported, now, effects),
             Event::Shutdown(timeout) => self.begin_shutdown(timeout, now, effects),
@@ -223,6 +236,9 @@ impl Driver {
             }
             Input::Done { group, result } => {
                 self.state.tasks = self.state.tasks.saturating_sub(1);
+                if let TaskResult::Destroyed = result {
+                    self.state.latencies.forget(*group);
+                }
                 if let TaskResult::Applied { index, .. } = result {
                     self.state.latencies.applied(
                         *group,
@@ -261,7 +277,7 @@ impl Driver {
 
     fn handle_call(&mut self, mut call: Call, now: Now, effects: &mut Vec<Effect>) {
         if self.state.shutdown.is_some() {
-            return refuse(call);
+            return call.refuse();
         }
         let correlation_id = self.state.new_correlation_id();
         let input = Input::Request {
@@ -281,15 +297,7 @@ impl Driver {
 
     /// Transfers leadership of every group that this member leads, and refuses new requests.
     fn begin_shutdown(&mut self, timeout: Duration, now: Now, effects: &mut Vec<Effect>) {
-        let led: Vec<_> = self
-            .groups
-            .ids()
-            .filter(|group| {
-                self.groups
-                    .status(*group)
-                    .is_some_and(|status| status.role == quorate_wire::Role::Leader)
-            })
-            .collect();
+        let led: Vec<_> = self.groups.led_ids().collect();
         tracing::info!(
             groups_led = led.len(),
             timeout_ms = timeout.as_millis() as u64,
@@ -443,7 +451,7 @@ impl Driver {
         let times = pending
             .timed
             .and_then(|(group, proposed)| self.state.spans.write_times(group, &reply, proposed));
-        let _ = pending.reply.send((reply, times));
+        pending.reply.send(reply, times);
     }
 
     /// Closes unused peer connections and updates the queue depth metrics.
@@ -481,9 +489,4 @@ fn fill<T>(items: &mut Vec<T>, max: usize, mut next: impl FnMut() -> Option<T>) 
     {
         items.push(item);
     }
-}
-
-fn refuse(call: Call) {
-    let refused = Refused::OutOfService("this member is stopping".into());
-    let _ = call.pending.reply.send((Reply::Refused(refused), None));
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quorate_multi_raft_core::{GroupId, Imported, Input};
+use quorate_multi_raft_core::{GroupId, Imported, Input, ReplicaChange};
 use quorate_raft::MemberId;
 use tokio::sync::{mpsc, oneshot};
 
@@ -20,12 +20,25 @@ pub(crate) enum Event {
         name: String,
         response: oneshot::Sender<Admission>,
     },
+    /// Report replica changes from now on.
+    WatchReplicas(Callback<ReplicaWatcher>),
     /// An import has committed.
     Imported(Imported),
     /// Transfer leadership and stop within the given timeout.
     Shutdown(Duration),
     /// Stop at once.
     Fatal(Fatal),
+}
+
+pub(crate) type ReplicaWatcher = dyn FnMut(Vec<ReplicaChange>) + Send;
+
+/// A workload's function that the driver calls.
+pub(crate) struct Callback<F: ?Sized>(pub(crate) Box<F>);
+
+impl<F: ?Sized> std::fmt::Debug for Callback<F> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("Callback")
+    }
 }
 
 /// Whether a connecting peer is admitted.

@@ -3,7 +3,9 @@
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant, SystemTime};
 
-use quorate_multi_raft_core::{GroupId, Input, Refused, Reply, Request, StateMachine};
+use quorate_multi_raft_core::{
+    GroupId, Input, Refused, ReplicaChange, Reply, Request, StateMachine,
+};
 use quorate_raft::Now;
 use quorate_server_base::trace::{self, SpanKind, TraceContext};
 use quorate_store::{StateError, StateStore};
@@ -12,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
 use crate::budget::{Permit, RequestBudget};
-use crate::events::{Event, Events};
+use crate::events::{Callback, Event, Events};
 use crate::fatal::Fatal;
 use crate::options::Options;
 use crate::spans::{WriteTimes, outcome};
@@ -31,12 +33,46 @@ pub(crate) struct Call {
 /// The state kept until a request is answered.
 #[derive(Debug)]
 pub(crate) struct Pending {
-    pub(crate) reply: oneshot::Sender<(Reply, Option<WriteTimes>)>,
+    pub(crate) reply: Responder,
     /// The group and the start time, if this member exports the commit and apply spans.
     pub(crate) timed: Option<(GroupId, SystemTime)>,
     pub(crate) started: Instant,
     pub(crate) kind: &'static str,
     pub(crate) _permit: Permit,
+}
+
+type OnReply = dyn FnOnce(Reply, Option<WriteTimes>) + Send;
+
+/// Delivers exactly one reply: `Unknown` if the driver stops first.
+#[derive(Debug)]
+pub(crate) struct Responder(Option<Callback<OnReply>>);
+
+impl Responder {
+    fn new(on_reply: impl FnOnce(Reply, Option<WriteTimes>) + Send + 'static) -> Self {
+        Self(Some(Callback(Box::new(on_reply))))
+    }
+
+    pub(crate) fn send(mut self, reply: Reply, times: Option<WriteTimes>) {
+        if let Some(Callback(on_reply)) = self.0.take() {
+            on_reply(reply, times);
+        }
+    }
+}
+
+impl Drop for Responder {
+    fn drop(&mut self) {
+        if let Some(Callback(on_reply)) = self.0.take() {
+            on_reply(Reply::Unknown, None);
+        }
+    }
+}
+
+impl Call {
+    /// Refuses the request because the member is stopping.
+    pub(crate) fn refuse(self) {
+        let refused = Refused::OutOfService("this member is stopping".into());
+        self.pending.reply.send(Reply::Refused(refused), None);
+    }
 }
 
 /// Access to the groups of this process; clones share it.
@@ -61,41 +97,16 @@ impl Handle {
     /// if the member stops first. At debug level, a span is recorded here and on the committing member, as part of the
     /// client's trace ([`trace::current`]) if there is one.
     pub async fn request(&self, group: GroupId, request: Request) -> Reply {
-        let bytes = size(&request);
-        if bytes > self.max_command_bytes {
-            let why = format!(
-                "a command of {bytes} bytes exceeds the peer message limit ({})",
-                self.max_command_bytes
-            );
-            return Reply::Refused(Refused::OutOfService(why));
-        }
-        let permit = match self.budget.take(bytes) {
-            Ok(permit) => permit,
-            Err(full) => return Reply::Refused(Refused::Busy(full)),
-        };
         let span = tracing::debug_span!("request", group, trace = tracing::field::Empty);
         let mut exported = trace::Span::child("raft.request", SpanKind::Internal);
         let trace = join_trace(&span, exported.context());
         let (reply_sender, reply_receiver) = oneshot::channel();
-        let pending = Pending {
-            reply: reply_sender,
-            timed: trace::is_exporting().then(|| (group, SystemTime::now())),
-            started: Instant::now(),
-            kind: kind(&request),
-            _permit: permit,
-        };
-        if self
-            .calls
-            .send(Call {
-                group,
-                request,
-                trace,
-                pending,
-            })
-            .is_err()
-        {
-            return Reply::Refused(Refused::OutOfService("this member is stopping".into()));
-        }
+        self.enqueue(
+            group,
+            request,
+            trace,
+            Responder::new(|reply, times| _ = reply_sender.send((reply, times))),
+        );
         let (reply, times) = reply_receiver
             .instrument(span.clone())
             .await
@@ -112,6 +123,79 @@ impl Handle {
         }
         span.in_scope(|| tracing::debug!(outcome = outcome(&reply), "answered"));
         reply
+    }
+
+    /// Like [`Handle::request`], from any thread. `on_reply` runs exactly once, on the driver or within
+    /// this call, and must not block.
+    pub fn submit(
+        &self,
+        group: GroupId,
+        request: Request,
+        on_reply: impl FnOnce(Reply) + Send + 'static,
+    ) {
+        self.submit_traced(group, request, None, on_reply);
+    }
+
+    /// Like [`Handle::submit`], and exports a write's commit and apply spans as children of `trace`.
+    pub fn submit_traced(
+        &self,
+        group: GroupId,
+        request: Request,
+        trace: Option<TraceContext>,
+        on_reply: impl FnOnce(Reply) + Send + 'static,
+    ) {
+        let responder = Responder::new(move |reply, times| {
+            if let Some((times, parent)) = times.zip(trace) {
+                times.export(parent);
+            }
+            on_reply(reply);
+        });
+        self.enqueue(group, request, trace, responder);
+    }
+
+    fn enqueue(
+        &self,
+        group: GroupId,
+        request: Request,
+        trace: Option<TraceContext>,
+        reply: Responder,
+    ) {
+        let permit = match self.admit(size(&request)) {
+            Ok(permit) => permit,
+            Err(refused) => return reply.send(Reply::Refused(refused), None),
+        };
+        let pending = Pending {
+            reply,
+            timed: trace::is_exporting().then(|| (group, SystemTime::now())),
+            started: Instant::now(),
+            kind: kind(&request),
+            _permit: permit,
+        };
+        if let Err(unsent) = self.calls.send(Call {
+            group,
+            request,
+            trace,
+            pending,
+        }) {
+            unsent.0.refuse();
+        }
+    }
+
+    fn admit(&self, bytes: usize) -> Result<Permit, Refused> {
+        if bytes > self.max_command_bytes {
+            return Err(Refused::OutOfService(format!(
+                "a command of {bytes} bytes exceeds the peer message limit ({})",
+                self.max_command_bytes
+            )));
+        }
+        self.budget.take(bytes).map_err(Refused::Busy)
+    }
+
+    /// Calls `watcher` with all replicas, and from then on with those that change, before the replies
+    /// of the same round. It runs on the driver and must not block. There can be only one watcher.
+    pub fn watch_replicas(&self, watcher: impl FnMut(Vec<ReplicaChange>) + Send + 'static) {
+        self.events
+            .send(Event::WatchReplicas(Callback(Box::new(watcher))));
     }
 
     /// See [`crate::GroupHandle::trace_last_write`].
@@ -202,6 +286,7 @@ fn kind(request: &Request) -> &'static str {
         | Request::Transfer { .. }
         | Request::RaiseLevel { .. }
         | Request::Snapshot
+        | Request::Destroy { .. }
         | Request::Quarantine { .. } => "admin",
     }
 }

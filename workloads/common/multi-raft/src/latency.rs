@@ -48,6 +48,11 @@ pub(crate) struct Latencies {
 }
 
 impl Latencies {
+    pub(crate) fn forget(&mut self, group: GroupId) {
+        self.to_commit.0.remove(&group);
+        self.to_apply.0.remove(&group);
+    }
+
     /// Starts the commit stage for records submitted to the WAL.
     pub(crate) fn logged(&mut self, records: &[Record], at: Instant) {
         for record in records {

@@ -37,7 +37,7 @@ pub struct GroupsStatus {
     pub ready: bool,
     /// What a restart would interrupt now.
     pub restart_blockers: Vec<RestartBlocker>,
-    /// The groups, ordered by id.
+    /// The groups except data groups, ordered by id.
     pub groups: Vec<GroupStatus>,
     /// The addresses of all group members.
     pub addresses: BTreeMap<MemberId, MemberAddress>,
@@ -51,7 +51,7 @@ impl GroupsStatus {
 
     pub(crate) fn of(groups: &Groups) -> Self {
         let statuses: Vec<_> = groups
-            .ids()
+            .listed_ids()
             .filter_map(|group| groups.status(group))
             .collect();
         let members: BTreeSet<MemberId> = statuses
@@ -153,6 +153,8 @@ impl Publisher {
             .any(|group| group.role == quorate_wire::Role::Leader);
         self.log_changes(&status);
         self.update_metrics(&status);
+        self.metrics.groups.set(groups.ids().len() as i64);
+        self.metrics.groups_led.set(groups.led_ids().len() as i64);
         self.sender.send_replace(Arc::new(status));
         true
     }
@@ -219,8 +221,6 @@ impl Publisher {
         self.metrics.commit_lag.set(uncommitted);
         let unapplied = highest(|group| group.commit.saturating_sub(group.applied));
         self.metrics.apply_lag.set(unapplied);
-        self.metrics.groups.set(status.groups.len() as i64);
-        self.metrics.groups_led.set(led.clone().count() as i64);
         let mut lags: BTreeMap<&str, u64> = BTreeMap::new();
         for group in led {
             for member in &group.configuration.members {

@@ -73,6 +73,7 @@ impl Worker {
                 self.metrics.snapshots_received.inc();
                 tracing::info!(group, index = meta.index, seconds, "snapshot installed");
             }
+            TaskResult::Destroyed => tracing::info!(group, seconds, "replica destroyed"),
             TaskResult::SnapshotTaken(file) => {
                 tracing::info!(
                     group,

@@ -36,6 +36,9 @@ pub struct Config {
     /// Seeds election timeouts and the request ids of forwarded reads. Must differ between members and between restarts
     /// of a member, so that a reply to a read from before the restart cannot match a new read.
     pub seed: u64,
+    /// Whether a removed member may discard its log and return under the same id. A learner may then
+    /// lose what it acknowledged, and is promoted only once it holds the current configuration.
+    pub members_may_rejoin: bool,
 }
 
 impl Config {
@@ -52,6 +55,7 @@ impl Config {
             lag_bound: 1024,
             max_apply_bytes: 1 << 20,
             seed,
+            members_may_rejoin: false,
         }
     }
 

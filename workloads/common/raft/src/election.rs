@@ -24,6 +24,13 @@ impl Raft {
         self.election_deadline = self.now + base + Now::from_nanos(self.rng.u64(0..spread));
     }
 
+    /// Skips the election timeout if no leader is known, so that a new group serves at once.
+    pub fn campaign_at_next_tick(&mut self) {
+        if self.leader.is_none() {
+            self.election_deadline = self.now;
+        }
+    }
+
     /// Whether this member leads or heard the leader within an election timeout. If so, it ignores vote requests.
     pub(crate) fn in_leader_lease(&self) -> bool {
         match self.role {

@@ -11,6 +11,7 @@
 //! | `membership`, `configurations`, `quorum` | joint consensus, learners and quorums |
 //! | `transfer` | leadership transfer |
 //! | `log`, `disk`, `progress` | the in-memory log; its durability; follower progress |
+//! | `quiescence` | stopping and restarting the clock of an idle node |
 //! | `restore` | recovery after a restart |
 //! | `leader_clock` | the replicated time by which client sessions expire |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -26,6 +27,7 @@ mod log;
 mod membership;
 mod planted;
 mod progress;
+mod quiescence;
 mod quorum;
 mod raft;
 mod read;

@@ -102,6 +102,7 @@ impl Log {
             unreachable!("compaction beyond the last entry is the caller's error: {index}")
         };
         self.slots.drain(..(index - self.start.index) as usize);
+        self.slots.shrink_to(self.slots.len() * 4);
         self.start = Position { index, term };
         self.start_end = end;
     }

@@ -108,7 +108,9 @@ impl Raft {
         if let Change::Reconfigure { promote, .. } = change {
             for id in promote {
                 self.check_caught_up(*id)?;
-                if !self.is_active(*id) {
+                // Without the entry that added it, the member would still obey an earlier removal.
+                let may_leave = self.config.members_may_rejoin && self.matched(*id) < in_force;
+                if may_leave || !self.is_active(*id) {
                     return Err(self.lagging(*id));
                 }
             }

@@ -431,6 +431,12 @@ impl Raft {
         self.log.start()
     }
 
+    /// All entries after the log's start.
+    pub fn entries(&self) -> Vec<Entry> {
+        self.log
+            .slice(self.log.start().index + 1, Index::MAX, usize::MAX)
+    }
+
     /// The term of the entry at an index, from the log's start on.
     pub fn term_at(&self, index: Index) -> Option<Term> {
         self.log.term(index)

@@ -63,6 +63,15 @@ impl Raft {
         progress.acked_read_round = progress.acked_read_round.max(read_round);
         match result {
             Ok(matched) => progress.acknowledged(matched),
+            // The learner obeyed a delayed removal, and starts again with an empty log.
+            Err(Conflict { hint_index: 0, .. })
+                if self.config.members_may_rejoin
+                    && progress.matched > 0
+                    && !self.configurations.current().is_voter(from) =>
+            {
+                progress.matched = 0;
+                progress.probe(1);
+            }
             Err(conflict) => {
                 let agree = self
                     .log

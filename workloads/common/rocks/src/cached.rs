@@ -82,6 +82,15 @@ impl Read for CachedStore {
     ) -> Result<(), StateError> {
         self.store.scan(start, end, visit)
     }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        self.store.scan_reverse(start, end, visit)
+    }
 }
 
 /// A cache with FIFO eviction. Keys with the same hash share one slot.

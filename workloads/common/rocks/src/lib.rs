@@ -160,6 +160,15 @@ impl Read for RocksStore {
             visit,
         )
     }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        self.view()?.scan_reverse(start, end, visit)
+    }
 }
 
 self_cell::self_cell!(
@@ -192,6 +201,28 @@ impl Read for View {
             end,
             visit,
         )
+    }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        if start >= end {
+            return Ok(());
+        }
+        let mut options = scan_options(end);
+        options.set_iterate_lower_bound(start);
+        let mut iterator = self.borrow_dependent().raw_iterator_opt(options);
+        iterator.seek_to_last();
+        while iterator
+            .item()
+            .is_some_and(|(key, value)| visit(key, value))
+        {
+            iterator.prev();
+        }
+        iterator.status().map_err(state_error)
     }
 }
 

@@ -23,6 +23,7 @@ type Model = BTreeMap<Bytes, Bytes>;
 pub fn run<R: Fixture>(mut fresh: impl FnMut() -> R) {
     reads_and_writes(&mut fresh());
     ranges(&mut fresh());
+    reverse_scans(&mut fresh());
     order_within_a_batch(&mut fresh());
     frozen_views(&mut fresh());
     views_outlive_the_store(&mut fresh());
@@ -101,6 +102,32 @@ fn reads_and_writes<R: Fixture>(fixture: &mut R) {
     assert_eq!(value(&store, "a").as_deref(), Some("2"));
     assert_eq!(value(&store, "b"), None);
     write(&store, []);
+}
+
+fn reverse_scans<R: Fixture>(fixture: &mut R) {
+    let store = fixture.open();
+    write(&store, ["a", "b", "ba", "bb", "d"].map(|key| put(key, key)));
+    store.flush().expect("a flush failed");
+    write(&store, [put("c", "c"), delete("bb")]);
+    let view = store.view().expect("a view failed");
+    for read in [&store as &dyn Read, &view] {
+        for (start, end, max) in [
+            ("b", "d", 9),
+            ("", "z", 2),
+            ("aa", "bz", 9),
+            ("c", "c", 9),
+            ("d", "a", 9),
+        ] {
+            let mut found = Vec::new();
+            let scanned = read.scan_reverse(start.as_bytes(), end.as_bytes(), &mut |key, _| {
+                found.push(String::from_utf8_lossy(key).into_owned());
+                found.len() < max
+            });
+            scanned.expect("a reverse scan failed");
+            let expected = keys(read, start, end, 9).into_iter().rev().take(max);
+            assert_eq!(found, expected.collect::<Vec<_>>(), "{start}..{end}");
+        }
+    }
 }
 
 fn ranges<R: Fixture>(fixture: &mut R) {

@@ -119,6 +119,15 @@ impl Read for MapStore {
         // Not under the lock: `visit` may write.
         View(self.snapshot()?).scan(start, end, visit)
     }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        View(self.snapshot()?).scan_reverse(start, end, visit)
+    }
 }
 
 struct View(Arc<Map>);
@@ -141,6 +150,24 @@ impl Read for View {
             .0
             .range::<[u8], _>((Bound::Included(start), Bound::Excluded(end)))
         {
+            if !visit(key, value) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        if start >= end {
+            return Ok(());
+        }
+        let bounds = (Bound::Included(start), Bound::Excluded(end));
+        for (key, value) in self.0.range::<[u8], _>(bounds).rev() {
             if !visit(key, value) {
                 break;
             }

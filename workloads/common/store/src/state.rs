@@ -48,6 +48,27 @@ pub trait Read: Send {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError>;
+
+    /// Like [`Read::scan`], in descending key order. The default buffers the whole range, so a store
+    /// that serves clients overrides it.
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        let mut pairs = Vec::new();
+        self.scan(start, end, &mut |key, value| {
+            pairs.push((key.to_vec(), value.to_vec()));
+            true
+        })?;
+        for (key, value) in pairs.iter().rev() {
+            if !visit(key, value) {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
 
 /// The state store. A batch is visible at once and durable by the next [`StateStore::flush`]. A crash keeps a prefix of
@@ -73,5 +94,14 @@ impl Read for Box<dyn Read> {
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
         (**self).scan(start, end, visit)
+    }
+
+    fn scan_reverse(
+        &self,
+        start: &[u8],
+        end: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        (**self).scan_reverse(start, end, visit)
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use prost::Message as _;
+use quorate_raft::Position;
 
 use crate::health::NodeHealth;
 use crate::message::{PeerBody, PeerMessage};
@@ -55,6 +56,11 @@ pub fn encode_message(message: &PeerMessage) -> Bytes {
             crc: *crc,
         }),
         PeerBody::RemovalNotice => Kind::YouWereRemoved(true),
+        PeerBody::ReplicaRemoved { at } => Kind::ReplicaRemoved((*at).into()),
+        PeerBody::Quiesce { last } => Kind::Quiesce((*last).into()),
+        PeerBody::Probe => Kind::Probe(true),
+        PeerBody::MemberHeartbeat { digest } => Kind::MemberHeartbeat(*digest),
+        PeerBody::MemberHeartbeatReply { matches } => Kind::MemberHeartbeatReply(*matches),
     };
     Envelope {
         group: message.group,
@@ -101,6 +107,11 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
             crc: chunk.crc,
         },
         Kind::YouWereRemoved(_) => PeerBody::RemovalNotice,
+        Kind::ReplicaRemoved(at) => PeerBody::ReplicaRemoved { at: at.into() },
+        Kind::Quiesce(last) => PeerBody::Quiesce { last: last.into() },
+        Kind::Probe(_) => PeerBody::Probe,
+        Kind::MemberHeartbeat(digest) => PeerBody::MemberHeartbeat { digest },
+        Kind::MemberHeartbeatReply(matches) => PeerBody::MemberHeartbeatReply { matches },
     };
     Ok(PeerMessage {
         group: envelope.group,
@@ -113,7 +124,7 @@ pub fn decode_message(bytes: Bytes) -> Result<PeerMessage, CodecError> {
 struct Envelope {
     #[prost(uint64, tag = "1")]
     group: u64,
-    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8")]
+    #[prost(oneof = "Kind", tags = "2, 3, 4, 5, 6, 7, 8, 10, 11, 12, 13, 14")]
     kind: Option<Kind>,
     #[prost(message, optional, tag = "9")]
     health: Option<NodeHealthProto>,
@@ -170,6 +181,36 @@ enum Kind {
     Chunk(Chunk),
     #[prost(bool, tag = "8")]
     YouWereRemoved(bool),
+    #[prost(message, tag = "10")]
+    ReplicaRemoved(PositionProto),
+    #[prost(message, tag = "11")]
+    Quiesce(PositionProto),
+    #[prost(bool, tag = "12")]
+    Probe(bool),
+    #[prost(fixed64, tag = "13")]
+    MemberHeartbeat(u64),
+    #[prost(bool, tag = "14")]
+    MemberHeartbeatReply(bool),
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+struct PositionProto {
+    #[prost(uint64, tag = "1")]
+    index: u64,
+    #[prost(uint64, tag = "2")]
+    term: u64,
+}
+
+impl From<Position> for PositionProto {
+    fn from(Position { index, term }: Position) -> Self {
+        Self { index, term }
+    }
+}
+
+impl From<PositionProto> for Position {
+    fn from(PositionProto { index, term }: PositionProto) -> Self {
+        Self { index, term }
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

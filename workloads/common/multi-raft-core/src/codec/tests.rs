@@ -113,6 +113,15 @@ fn bodies() -> Vec<PeerBody> {
             crc: 1,
         },
         PeerBody::RemovalNotice,
+        PeerBody::ReplicaRemoved {
+            at: Position { index: 9, term: 2 },
+        },
+        PeerBody::Quiesce {
+            last: Position { index: 9, term: 2 },
+        },
+        PeerBody::Probe,
+        PeerBody::MemberHeartbeat { digest: 0 },
+        PeerBody::MemberHeartbeatReply { matches: false },
     ]);
     bodies.extend(
         replies()

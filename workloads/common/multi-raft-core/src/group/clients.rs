@@ -20,6 +20,10 @@ impl Group {
         request: Request,
         ctx: &mut StepContext<'_>,
     ) {
+        if self.is_uninitialized() || (self.is_data && self.self_removed) {
+            return ctx.reply(correlation_id, Reply::Refused(Refused::NoGroup(ctx.group)));
+        }
+        self.wake(ctx);
         if self.self_removed {
             let why = "this member was removed from the group".to_owned();
             return ctx.reply(correlation_id, Reply::Refused(Refused::OutOfService(why)));
@@ -68,6 +72,9 @@ impl Group {
                 self.awaiting_flush.push(correlation_id);
                 self.compaction.request(0);
             }),
+            Request::Destroy { removed_at } => {
+                self.request_destroy(correlation_id, removed_at, ctx)
+            }
             // The group already exists.
             Request::Bootstrap { .. } => {
                 ctx.reply(correlation_id, Reply::Done);

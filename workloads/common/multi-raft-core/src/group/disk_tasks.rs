@@ -21,6 +21,9 @@ impl Group {
     /// Starts the next task of the state queue unless one is running.
     pub(super) fn schedule_state_task(&mut self, ctx: &mut StepContext<'_>) {
         self.flush_wanted |= self.compaction.begin_flush(&ctx.shared.config);
+        if ctx.shared.config.metadata_group.is_some() && std::mem::take(&mut self.flush_wanted) {
+            ctx.shared.flush_requests.insert(ctx.group);
+        }
         if self.state_busy {
             return;
         }
@@ -54,6 +57,10 @@ impl Group {
                 applied: self.raft.applied(),
             });
         }
+        self.schedule_apply(ctx);
+    }
+
+    pub(super) fn schedule_apply(&mut self, ctx: &mut StepContext<'_>) {
         if !self.queue.is_empty() {
             self.state_busy = true;
             let count = self.queue.len().min(MAX_APPLY);
@@ -63,18 +70,19 @@ impl Group {
         }
     }
 
-    /// Handles a task result. An error means that this member must stop serving.
-    pub(crate) fn done(
-        &mut self,
-        result: TaskResult,
-        ctx: &mut StepContext<'_>,
-    ) -> Result<(), String> {
+    /// Handles a task result.
+    pub(crate) fn done(&mut self, result: TaskResult, ctx: &mut StepContext<'_>) {
         match result {
             TaskResult::Applied {
                 index,
                 level,
                 outcomes,
+                notified,
+                ..
             } => {
+                if notified || level > self.level {
+                    ctx.replica_changed();
+                }
                 self.level = level.max(FIRST_LEVEL);
                 self.applied(index, outcomes, ctx);
             }
@@ -121,11 +129,12 @@ impl Group {
             }
             TaskResult::Removed | TaskResult::MarkedRemoved | TaskResult::QuarantineFailed(_) => {}
             TaskResult::Failed { task, why } => self.failed(task, &why, ctx),
-            TaskResult::Fatal(why) | TaskResult::Unusable(why) | TaskResult::Unsupported(why) => {
-                return Err(why);
-            }
+            TaskResult::StoreFlushed
+            | TaskResult::Destroyed
+            | TaskResult::Fatal(_)
+            | TaskResult::Unusable(_)
+            | TaskResult::Unsupported(_) => unreachable!("`Groups` handles this result"),
         }
-        Ok(())
     }
 
     fn applied(
@@ -147,8 +156,14 @@ impl Group {
             self.send_replies(addressed_reply, ctx);
         }
         while let Some((at, configuration)) = self.upcoming.pop_front_if(|(at, _)| *at <= index) {
-            self.removed
-                .extend(removed_members(&self.configuration, &configuration));
+            if self.is_data {
+                self.notify_removed(at, &configuration, ctx);
+            } else {
+                self.removed
+                    .extend(removed_members(&self.configuration, &configuration));
+            }
+            ctx.replica_changed();
+            self.configuration_index = at;
             self.configuration = configuration;
             if self.configuration.outgoing.is_empty() {
                 let done = self.requests.settled(ctx.shared, at);
@@ -167,7 +182,7 @@ impl Group {
     }
 
     /// Compacts the log after the state became durable up to `flushed`.
-    fn flushed(&mut self, flushed: Index, ctx: &mut StepContext<'_>) {
+    pub(crate) fn flushed(&mut self, flushed: Index, ctx: &mut StepContext<'_>) {
         let (config, applied) = (&ctx.shared.config, self.raft.applied());
         let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
         let hold = self.sender.lowest().filter(|_| room);
@@ -180,6 +195,10 @@ impl Group {
         if start != before {
             ctx.log_start(start.index, start.term);
             self.starts.push_back((ctx.shared.write, start.index));
+            if self.is_data {
+                self.compaction
+                    .retain((self.raft.applying() - start.index) as usize);
+            }
         }
         let waiters = std::mem::take(&mut self.awaiting_flush);
         if !waiters.is_empty() {
@@ -197,17 +216,19 @@ impl Group {
     ) {
         self.state_busy = false;
         let index = meta.index;
-        self.configuration = meta.configuration.clone();
-        self.removed = removed;
+        if !self.is_data {
+            self.removed = removed;
+        }
+        self.lifecycle.early_append = None;
+        self.wake(ctx);
         while self
             .queue
             .pop_front_if(|entry| entry.index <= index)
             .is_some()
         {}
         while self.upcoming.pop_front_if(|(at, _)| *at <= index).is_some() {}
-        self.compaction.installed(index);
         self.on_state_progress(ctx);
-        self.step_raft(CoreInput::Installed(meta), ctx);
+        self.adopt_state(meta, ctx);
         let covered = self.requests.covered(ctx.shared, index);
         self.send_replies(covered, ctx);
         self.release_reads(ctx);
@@ -216,6 +237,19 @@ impl Group {
             self.send(to, PeerBody::SnapshotWant { snapshot, offset }, None, ctx);
         }
         self.self_removed |= self.removed.contains(&ctx.shared.id);
+    }
+
+    /// Moves the group to a state that is durable in the store.
+    pub(super) fn adopt_state(&mut self, meta: SnapshotMeta, ctx: &mut StepContext<'_>) {
+        if self.is_uninitialized() {
+            // The election timer did not run, and may be long overdue.
+            self.raft.resume(ctx.now, ctx.now);
+        }
+        self.configuration = meta.configuration.clone();
+        self.configuration_index = meta.configuration_index;
+        self.compaction.installed(meta.index);
+        self.step_raft(CoreInput::Installed(meta), ctx);
+        ctx.replica_changed();
     }
 
     fn failed(&mut self, task: TaskKind, why: &str, ctx: &mut StepContext<'_>) {
@@ -231,10 +265,11 @@ impl Group {
                 self.send_snapshots(actions, ctx);
             }
             TaskKind::OpenPart | TaskKind::WritePart => self.receiver.failed(),
-            // The first three never fail this way. The others leave nothing that is not redone later.
+            // The first four never fail this way. The others leave nothing that is not redone later.
             TaskKind::Apply
             | TaskKind::Flush
             | TaskKind::Install
+            | TaskKind::Destroy
             | TaskKind::RemoveSnapshot
             | TaskKind::MarkRemoved
             | TaskKind::Quarantine => {}

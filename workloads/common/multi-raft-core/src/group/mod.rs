@@ -3,14 +3,17 @@
 mod auto_transfer;
 mod clients;
 mod disk_tasks;
+mod lifecycle;
 mod peers;
+mod quiescence;
 mod status;
+mod wal;
 
 use std::collections::{BTreeSet, VecDeque};
 
 use quorate_raft::{
     Configuration, CorrelationId, Effect as Core, Entry, Index, Input as CoreInput, MemberAddress,
-    MemberId, Now, Payload, Position, Raft, Role, TransferOutcome, Write, WriteId,
+    MemberId, Now, Payload, Position, Raft, Role, TransferOutcome, WriteId,
 };
 
 use crate::compaction::Compaction;
@@ -20,13 +23,14 @@ use crate::pending_requests::{
     AddressedReply, ForwardDedup, Origin, PendingRequests, to_client_refusal,
 };
 use crate::reads::Reads;
-use crate::record::Record;
 use crate::request::{Refused, Reply};
 use crate::snapshot_receive::Receiver;
 use crate::snapshot_send::Sender;
 use crate::step_context::StepContext;
 
 use auto_transfer::AutoTransfer;
+use lifecycle::Lifecycle;
+use quiescence::Activity;
 
 /// The feature level of a group that was never raised.
 pub const FIRST_LEVEL: u32 = 1;
@@ -36,6 +40,7 @@ pub(crate) struct GroupInit {
     pub raft: Raft,
     /// The last applied configuration.
     pub configuration: Configuration,
+    pub configuration_index: Index,
     /// The identities that were removed from the group.
     pub removed: BTreeSet<MemberId>,
     /// The durable start of the group's log.
@@ -44,6 +49,8 @@ pub(crate) struct GroupInit {
     pub compaction: Compaction,
     /// The group's feature level; 0 if never raised.
     pub level: u32,
+    pub is_data: bool,
+    pub tombstone: Option<Index>,
 }
 
 pub(crate) struct Group {
@@ -57,6 +64,7 @@ pub(crate) struct Group {
     /// The last applied configuration. `upcoming` holds the committed ones not yet applied.
     configuration: Configuration,
     upcoming: VecDeque<(Index, Configuration)>,
+    /// The identities that may never return. Empty in a data group.
     removed: BTreeSet<MemberId>,
     /// This member was removed from the group, which now ignores all input.
     self_removed: bool,
@@ -79,6 +87,16 @@ pub(crate) struct Group {
     auto_transfer: AutoTransfer,
     /// The feature level as applied on this member.
     level: u32,
+    /// The log index of `configuration`.
+    configuration_index: Index,
+    /// See [`crate::Config::metadata_group`].
+    is_data: bool,
+    lifecycle: Lifecycle,
+    activity: Activity,
+    /// The caught-up replicas as of the last tick or change of role.
+    caught_up: BTreeSet<MemberId>,
+    /// The log should be copied to the newest WAL segment.
+    rewrite_wanted: bool,
 }
 
 impl Group {
@@ -86,11 +104,17 @@ impl Group {
         let GroupInit {
             raft,
             configuration,
-            removed,
+            configuration_index,
+            mut removed,
             log_start,
             compaction,
             level,
+            is_data,
+            tombstone,
         } = start;
+        if is_data {
+            removed.clear();
+        }
         Self {
             compaction,
             self_removed: removed.contains(&id),
@@ -114,6 +138,17 @@ impl Group {
             durable_start: log_start.index,
             auto_transfer: AutoTransfer::default(),
             level: level.max(FIRST_LEVEL),
+            configuration_index,
+            is_data,
+            lifecycle: Lifecycle {
+                tombstone,
+                ..Lifecycle::default()
+            },
+            activity: Activity::Awake {
+                last_used: Now::ZERO,
+            },
+            caught_up: BTreeSet::new(),
+            rewrite_wanted: false,
         }
     }
 
@@ -144,7 +179,7 @@ impl Group {
 
     /// When [`Group::tick`] is due.
     pub(crate) fn deadline(&self) -> Option<Now> {
-        if self.self_removed {
+        if self.self_removed || self.is_quiescent() || self.is_uninitialized() {
             return None;
         }
         let others = [
@@ -164,6 +199,15 @@ impl Group {
         if self.self_removed {
             return;
         }
+        self.update_caught_up(ctx);
+        if self.is_data {
+            self.try_quiesce(ctx);
+            if self.is_quiescent() {
+                return;
+            }
+            self.probe_if_leaderless(ctx);
+            self.abort_stalled_snapshots(ctx);
+        }
         self.observe_health(ctx);
         self.step_raft(CoreInput::Tick, ctx);
         self.transfer_if_degraded(ctx);
@@ -179,7 +223,7 @@ impl Group {
 
     /// The connection to a member broke.
     pub(crate) fn unreachable(&mut self, member: MemberId, ctx: &mut StepContext<'_>) {
-        if self.self_removed {
+        if self.self_removed || self.is_quiescent() {
             return;
         }
         self.step_raft(CoreInput::Unreachable(member), ctx);
@@ -187,37 +231,15 @@ impl Group {
         self.send_replies(lost, ctx);
     }
 
-    /// Handles the WAL becoming durable up to write `up_to`.
-    pub(crate) fn written(&mut self, up_to: WriteId, ctx: &mut StepContext<'_>) {
-        let mut durable = None;
-        while let Some((raft_write, _)) = self
-            .writes
-            .pop_front_if(|(_, wal_write)| *wal_write <= up_to)
-        {
-            durable = Some(raft_write);
-        }
-        while let Some((_, start)) = self
-            .starts
-            .pop_front_if(|(wal_write, _)| *wal_write <= up_to)
-        {
-            self.durable_start = start;
-        }
-        if let Some(raft_write) = durable
-            && !self.self_removed
-        {
-            self.step_raft(CoreInput::Written(raft_write), ctx);
-        }
-    }
-
-    /// Requests compaction up to `index` even if no threshold is reached, because the group pins a WAL segment.
-    pub(crate) fn request_compaction(&mut self, index: Index) {
-        if index <= self.raft.applied() {
-            self.compaction.request(index);
-        }
-    }
-
     /// Ends an input batch.
     pub(crate) fn flush(&mut self, ctx: &mut StepContext<'_>) {
+        if self.is_data {
+            self.remove_if_not_member(ctx);
+            if self.self_removed {
+                ctx.shared.snapshot_senders.remove(&ctx.group);
+                return self.schedule_destroy(ctx);
+            }
+        }
         if self.self_removed {
             return;
         }
@@ -225,33 +247,45 @@ impl Group {
             self.step_raft(CoreInput::Read { correlation_id }, ctx);
         }
         let mut effects = Vec::new();
-        self.raft.flush(ctx.now, &mut effects);
+        self.raft.flush(self.raft_time(ctx), &mut effects);
         self.handle_effects(effects, ctx);
         if self.raft.role() != Role::Leader {
             self.sender.stop();
+        }
+        if self.is_data && !self.sender.is_busy() {
+            ctx.shared.snapshot_senders.remove(&ctx.group);
+            // Keeping a file per group would double the disk usage.
+            let actions = self.sender.release_files();
+            self.send_snapshots(actions, ctx);
+        }
+        if std::mem::take(&mut self.rewrite_wanted) {
+            self.rewrite_log(ctx);
         }
         self.schedule_state_task(ctx);
     }
 
     /// Takes the group out of service and fails all pending requests.
-    pub(crate) fn retire(&mut self, why: &str, ctx: &mut StepContext<'_>) {
+    pub(crate) fn retire(&mut self, refused: &Refused, ctx: &mut StepContext<'_>) {
         let waiting = self.requests.abandon(ctx.shared);
         self.send_replies(waiting, ctx);
         let readers = self.reads.abandon();
-        let refused = Refused::OutOfService(why.into());
-        self.refuse_reads(readers, &refused, ctx);
+        self.refuse_reads(readers, refused, ctx);
         let snapshots = [
             std::mem::take(&mut self.awaiting_flush),
             std::mem::take(&mut self.awaiting_snapshot_file),
         ]
         .concat();
-        self.refuse_reads(snapshots, &refused, ctx);
+        self.refuse_reads(snapshots, refused, ctx);
         self.queue.clear();
+        if let Some(correlation_id) = self.lifecycle.destroy_request.take() {
+            ctx.reply(correlation_id, Reply::Unknown);
+        }
+        ctx.replica_changed();
     }
 
     fn step_raft(&mut self, input: CoreInput, ctx: &mut StepContext<'_>) {
         let mut effects = Vec::new();
-        self.raft.step(input, ctx.now, &mut effects);
+        self.raft.step(input, self.raft_time(ctx), &mut effects);
         self.handle_effects(effects, ctx);
     }
 
@@ -298,10 +332,7 @@ impl Group {
                             .transferred(ctx.shared, correlation_id, outcome);
                     self.send_replies(addressed_reply, ctx);
                 }
-                Core::NeedSnapshot { to, at_least } => {
-                    let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
-                    self.send_snapshots(actions, ctx);
-                }
+                Core::NeedSnapshot { to, at_least } => self.start_snapshot(to, at_least, ctx),
                 Core::LostAckedEntry { index } => {
                     let description = format!(
                         "group {}: the disk has lost entry {index}, which this member had acknowledged",
@@ -309,41 +340,21 @@ impl Group {
                     );
                     ctx.shared.data_loss.get_or_insert(description);
                 }
-                Core::Changed => ctx.out.push(Effect::Changed),
+                Core::Changed => {
+                    self.update_caught_up(ctx);
+                    ctx.replica_changed();
+                    if !self.is_data {
+                        ctx.out.push(Effect::Changed);
+                    }
+                }
             }
         }
     }
 
-    /// Adds a write of the Raft core to this input batch's WAL write.
-    fn write(&mut self, write: Write, ctx: &mut StepContext<'_>) {
-        let Write {
-            id,
-            vote,
-            reset,
-            entries,
-        } = write;
-        let (group, wal_write) = (ctx.group, ctx.shared.write);
-        self.writes.push_back((id, wal_write));
-        let records = &mut ctx.shared.records;
-        if let Some(start) = reset {
-            records.push(Record::Start { group, start });
-            self.starts.push_back((wal_write, start.index));
-        }
-        records.extend(vote.map(|vote| Record::Vote { group, vote }));
-        if !entries.is_empty() {
-            records.push(Record::Entries { group, entries });
-        }
-    }
-
-    /// The WAL write that contains the core's write `raft_write`; `None` if it is already durable.
-    fn wal_write_id(&self, raft_write: WriteId) -> Option<WriteId> {
-        self.writes
-            .iter()
-            .find(|(write, _)| *write >= raft_write)
-            .map(|(_, wal_write)| *wal_write)
-    }
-
     fn committed(&mut self, entries: Vec<Entry>, ctx: &mut StepContext<'_>) {
+        if let Activity::Awake { last_used } = &mut self.activity {
+            *last_used = ctx.now;
+        }
         let lost = self
             .requests
             .committed(ctx.shared, &entries, self.raft.leader());

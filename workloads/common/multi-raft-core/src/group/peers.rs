@@ -1,6 +1,6 @@
 //! Handles a Raft group's peer messages and drives snapshot transfers.
 
-use quorate_raft::{Input as CoreInput, MemberId};
+use quorate_raft::{Index, Input as CoreInput, MemberId};
 
 use super::{Group, send_config};
 use crate::message::PeerBody;
@@ -22,6 +22,12 @@ impl Group {
             }
             return;
         }
+        let body = if self.is_data {
+            self.filter_message(from, body, ctx)
+        } else {
+            Some(body)
+        };
+        let Some(body) = body else { return };
         match body {
             PeerBody::Raft(message) => self.step_raft(CoreInput::Receive { from, message }, ctx),
             PeerBody::Forward { term, id, command } => {
@@ -55,6 +61,11 @@ impl Group {
             // Only a member of this cluster can send this, and only after a committed removal. The sender need not be in
             // the locally known configuration, because all members may have been replaced since.
             PeerBody::RemovalNotice => self.self_removed = true,
+            PeerBody::ReplicaRemoved { .. }
+            | PeerBody::Quiesce { .. }
+            | PeerBody::Probe
+            | PeerBody::MemberHeartbeat { .. }
+            | PeerBody::MemberHeartbeatReply { .. } => {}
         }
     }
 
@@ -69,7 +80,7 @@ impl Group {
         if term < self.raft.term() || snapshot.size == 0 {
             return;
         }
-        if self.raft.wants_snapshot(&snapshot.meta) {
+        if self.raft.wants_snapshot(&snapshot.meta) && self.is_own_snapshot(&snapshot.meta) {
             let action = self.receiver.offered(from, snapshot);
             self.receive_snapshots(action, ctx);
         } else {
@@ -119,6 +130,39 @@ impl Group {
                 }),
             }
         }
+    }
+
+    pub(super) fn start_snapshot(
+        &mut self,
+        to: MemberId,
+        mut at_least: Index,
+        ctx: &mut StepContext<'_>,
+    ) {
+        if self.is_data {
+            let senders = &mut ctx.shared.snapshot_senders;
+            let has_slot = senders.len() < ctx.shared.config.max_snapshot_sends
+                || senders.contains(&ctx.group);
+            // The receiver accepts only a snapshot that lists it. Raft asks again after a heartbeat.
+            if !has_slot || !self.configuration.contains(to) {
+                return self.step_raft(CoreInput::SnapshotDone { to, index: None }, ctx);
+            }
+            senders.insert(ctx.group);
+            at_least = at_least.max(self.configuration_index);
+        }
+        let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
+        self.send_snapshots(actions, ctx);
+    }
+
+    /// Frees the slot of a snapshot whose receiver is down or removed.
+    pub(super) fn abort_stalled_snapshots(&mut self, ctx: &mut StepContext<'_>) {
+        let is_active = |id| {
+            self.raft
+                .progress()
+                .iter()
+                .any(|peer| peer.id == id && peer.active)
+        };
+        let actions = self.sender.abort_inactive(is_active);
+        self.send_snapshots(actions, ctx);
     }
 
     pub(super) fn send_snapshots(&mut self, actions: Vec<Send>, ctx: &mut StepContext<'_>) {

@@ -7,9 +7,39 @@ use quorate_wire as wire;
 
 use super::{Group, is_member};
 use crate::config::Config;
+use crate::replica::ReplicaStatus;
+use crate::step_context::StepContext;
 use crate::types::GroupId;
 
 impl Group {
+    pub(crate) fn replica_status(&self) -> Option<ReplicaStatus> {
+        let raft = &self.raft;
+        (!self.self_removed && !self.is_uninitialized()).then(|| ReplicaStatus {
+            term: raft.term(),
+            leader: raft.leader(),
+            configuration: self.configuration.clone(),
+            configuration_index: self.configuration_index,
+            is_reconfiguring: raft.is_joint()
+                || raft.configuration_index() != self.configuration_index,
+            caught_up: self.caught_up.clone(),
+            level: self.level,
+            applied: raft.applied(),
+        })
+    }
+
+    pub(super) fn update_caught_up(&mut self, ctx: &mut StepContext<'_>) {
+        let peers = self.raft.progress().into_iter();
+        let caught_up = peers
+            .filter(|peer| peer.active && peer.caught_up && !peer.needs_snapshot)
+            .map(|peer| peer.id)
+            .chain((self.raft.role() == Role::Leader).then_some(ctx.shared.id))
+            .collect();
+        if self.caught_up != caught_up {
+            self.caught_up = caught_up;
+            ctx.replica_changed();
+        }
+    }
+
     pub(crate) fn status(&self, group: GroupId, config: &Config) -> wire::GroupStatus {
         let raft = &self.raft;
         let learner = raft.configuration().learners.contains(&raft.id());

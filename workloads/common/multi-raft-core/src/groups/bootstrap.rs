@@ -76,6 +76,11 @@ impl Groups {
                 "this disk holds the member ID {id}, not {member_id}: it is another disk"
             ));
         }
+        if self.shared.config.is_data_group(group) {
+            return Err(format!(
+                "group {group} is a data group, which only a command can create"
+            ));
+        }
         if let Some(known) = self.groups.get(&group) {
             // The request only asks that the group exists. It does not matter how this member joined it.
             let serves = known.raft().last_index() > 0;
@@ -85,7 +90,9 @@ impl Groups {
                 Err(format!("this member is still joining group {group}"))
             };
         }
-        if !self.may_add(group) {
+        // Data groups prove that the metadata group exists elsewhere.
+        let has_data = self.shared.config.metadata_group.is_some() && !self.groups.is_empty();
+        if has_data || !self.may_add(group) {
             let known = self.groups.keys().next().copied().unwrap_or_default();
             return Err(format!(
                 "this disk already belongs to group {known}, not to group {group}"

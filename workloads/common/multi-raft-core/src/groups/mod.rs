@@ -1,29 +1,34 @@
 //! Multi-Raft: all groups of one process, sharing one WAL.
 
 mod bootstrap;
+mod data_groups;
+mod log_budget;
 mod pending;
 mod quarantine;
 mod status;
+mod wal;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_raft::{Body, CorrelationId, Index, MemberId, Now, Raft, Restored, WriteId};
+use quorate_raft::{Body, CorrelationId, MemberId, Now, Raft, Restored, Role};
 
 use crate::compaction::Compaction;
 use crate::config::Config;
 use crate::group::{Group, GroupInit};
-use crate::io::{Durable, Effect, Input};
+use crate::io::{Effect, Input};
 use crate::log_index::LogIndex;
 use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
-use crate::record::Record;
 use crate::request::{Refused, Reply, Request};
 use crate::step_context::{Shared, StepContext};
 use crate::types::GroupId;
 use crate::work::TaskResult;
 
+use data_groups::AbsentReplica;
+use log_budget::LogBudget;
 use pending::{Bootstraps, QuarantineState};
+use wal::PendingWrite;
 
 /// Maximum number of groups on one member.
 const MAX_GROUPS: usize = 1 << 16;
@@ -46,16 +51,10 @@ pub struct Groups {
     /// Why this member's data cannot be trusted.
     damage: Option<String>,
     quarantine: QuarantineState,
-}
-
-/// A WAL write that is not yet durable.
-#[derive(Debug)]
-struct PendingWrite {
-    id: WriteId,
-    /// When the write was issued, on the health monitor's clock.
-    at: Now,
-    /// The highest index of each group's entries in it; 0: none.
-    groups: BTreeMap<GroupId, Index>,
+    absent: BTreeMap<GroupId, AbsentReplica>,
+    /// The groups that this member leads.
+    led: BTreeSet<GroupId>,
+    log_budget: LogBudget,
 }
 
 impl Groups {
@@ -65,13 +64,14 @@ impl Groups {
         groups: BTreeMap<GroupId, GroupInit>,
         index: LogIndex,
     ) -> Self {
+        let (absent, groups): (BTreeMap<_, _>, BTreeMap<_, _>) = groups
+            .into_iter()
+            .map(|(group, start)| (group, Group::new(start, id)))
+            .partition(|(_, group)| group.is_uninitialized());
         let touched = groups.keys().copied().collect();
         let mut groups = Self {
             shared: Shared::new(config, id),
-            groups: groups
-                .into_iter()
-                .map(|(group, start)| (group, Group::new(start, id)))
-                .collect(),
+            groups,
             timers: BTreeSet::new(),
             armed: BTreeMap::new(),
             touched,
@@ -80,10 +80,17 @@ impl Groups {
             bootstraps: Bootstraps::default(),
             damage: None,
             quarantine: QuarantineState::default(),
+            absent: absent
+                .iter()
+                .map(|(id, group)| (*id, AbsentReplica::of(group)))
+                .collect(),
+            led: BTreeSet::new(),
+            log_budget: LogBudget::default(),
         };
         // Arm the timers now: a single-member group never receives a message that would do it.
         for group in groups.touched.clone() {
             groups.arm_timer(group);
+            groups.shared.changed.insert(group);
         }
         groups
     }
@@ -117,7 +124,9 @@ impl Groups {
                 self.receive(from, message, now, out);
             }
             Input::Unreachable(member) => {
-                let groups: Vec<GroupId> = self.groups.keys().copied().collect();
+                // A group without a timer has nothing in flight.
+                let groups: BTreeSet<GroupId> =
+                    self.armed.keys().chain(&self.touched).copied().collect();
                 for group in groups {
                     self.with_group(group, now, out, |group, ctx| group.unreachable(member, ctx));
                 }
@@ -146,11 +155,33 @@ impl Groups {
         self.shared.advance_time(now);
         if self.shared.evaluate_health() {
             out.push(Effect::Changed);
+            if self.shared.config.metadata_group.is_some() {
+                self.wake(self.led.clone(), now, out);
+            }
         }
+        let is_heartbeat_due = self
+            .shared
+            .liveness
+            .deadline()
+            .is_some_and(|due| due <= now);
+        if is_heartbeat_due {
+            self.wake(
+                self.shared.liveness.expired(now, &self.shared.config),
+                now,
+                out,
+            );
+        }
+        self.enforce_log_budget(now);
         for group in std::mem::take(&mut self.touched) {
             self.with_group(group, now, out, |group, ctx| group.flush(ctx));
             self.arm_timer(group);
+            self.update_totals(group);
         }
+        if is_heartbeat_due {
+            // After the groups' messages, so that the receiver has woken the same groups.
+            self.send_member_heartbeats(now);
+        }
+        self.start_store_flush(out);
         // The flush has covered everything that touched a group in this batch.
         self.touched.clear();
         if let Some(why) = self.shared.data_loss.take() {
@@ -163,7 +194,11 @@ impl Groups {
 
     /// When [`Input::Tick`] is due at the latest; may lie in the past.
     pub fn deadline(&self) -> Option<Now> {
-        self.timers.first().map(|(deadline, _)| *deadline)
+        let group = self.timers.first().map(|(deadline, _)| *deadline);
+        group
+            .into_iter()
+            .chain(self.shared.liveness.deadline())
+            .min()
     }
 
     fn tick(&mut self, now: Now, out: &mut Vec<Effect>) {
@@ -187,14 +222,20 @@ impl Groups {
         if let Some(health) = health {
             self.shared.health.record_peer(from, health);
         }
-        if !self.groups.contains_key(&group) && !self.join(group, &body, now) {
+        if self.observe_peer(from, &body, now, out) {
+            return;
+        }
+        if !self.groups.contains_key(&group) && !self.join(group, from, &body, now) {
             return;
         }
         self.with_group(group, now, out, |group, ctx| group.receive(from, body, ctx));
     }
 
     /// Creates a group when a peer's message shows that this member is or was in its configuration.
-    fn join(&mut self, group: GroupId, body: &PeerBody, now: Now) -> bool {
+    fn join(&mut self, group: GroupId, from: MemberId, body: &PeerBody, now: Now) -> bool {
+        if self.shared.config.is_data_group(group) {
+            return self.join_data_group(group, from, body, now);
+        }
         let is_or_was_member = match body {
             PeerBody::Raft(message) => matches!(message.body, Body::Append { .. }),
             PeerBody::SnapshotOffer { .. } | PeerBody::RemovalNotice => true,
@@ -205,11 +246,18 @@ impl Groups {
 
     fn may_add(&self, group: GroupId) -> bool {
         let alone = self.groups.is_empty() && self.bootstraps.is_empty();
-        let room = alone || (self.shared.config.many_groups && self.groups.len() < MAX_GROUPS);
+        let config = &self.shared.config;
+        let many = config.many_groups || config.metadata_group.is_some();
+        let room = alone || (many && self.groups.len() < MAX_GROUPS);
         room && !self.bootstraps.contains(group)
     }
 
-    fn add(&mut self, group: GroupId, restored: Restored, level: u32, now: Now) -> bool {
+    fn add(&mut self, group: GroupId, mut restored: Restored, level: u32, now: Now) -> bool {
+        let absent = self.absent.remove(&group);
+        if let Some(absent) = absent {
+            restored.vote = absent.vote;
+        }
+        let configuration_index = restored.snapshot.configuration_index;
         let configuration = restored.snapshot.configuration.clone();
         // The configuration was validated at startup, and the log was built here.
         let Ok(raft) = Raft::new(
@@ -226,6 +274,9 @@ impl Groups {
             configuration,
             removed: BTreeSet::new(),
             level,
+            configuration_index,
+            is_data: self.shared.config.is_data_group(group),
+            tombstone: absent.and_then(|absent| absent.tombstone),
         };
         self.groups.insert(group, Group::new(start, self.shared.id));
         self.touched.insert(group);
@@ -258,14 +309,22 @@ impl Groups {
         });
     }
 
-    fn done(&mut self, group: GroupId, result: TaskResult, now: Now, out: &mut Vec<Effect>) {
-        let mut fatal = None;
-        self.with_group(group, now, out, |group, ctx| {
-            fatal = group.done(result, ctx).err()
-        });
-        if let Some(why) = fatal {
-            self.mark_damaged(why, now, out);
+    fn done(&mut self, group: GroupId, mut result: TaskResult, now: Now, out: &mut Vec<Effect>) {
+        match &mut result {
+            TaskResult::StoreFlushed => return self.store_flushed(now, out),
+            TaskResult::Destroyed => return self.forget_destroyed(group, now, out),
+            TaskResult::Applied { created, .. } => {
+                for created in std::mem::take(created) {
+                    self.add_created(group, created, now, out);
+                }
+            }
+            // The store is shared, so this holds even if the task's group is gone.
+            TaskResult::Fatal(why) | TaskResult::Unusable(why) | TaskResult::Unsupported(why) => {
+                return self.mark_damaged(std::mem::take(why), now, out);
+            }
+            _ => {}
         }
+        self.with_group(group, now, out, |group, ctx| group.done(result, ctx));
     }
 
     fn mark_damaged(&mut self, why: String, now: Now, out: &mut Vec<Effect>) {
@@ -274,73 +333,11 @@ impl Groups {
         self.damage = Some(why);
     }
 
-    fn written(&mut self, durable: Durable, now: Now, out: &mut Vec<Effect>) {
-        let mut new_segment = false;
-        let mut up_to = 0;
-        for (id, segment) in durable.writes {
-            up_to = up_to.max(id);
-            while let Some(written) = self.writes.pop_front_if(|written| written.id <= id) {
-                self.shared.health.write_finished(written.at);
-                new_segment |= self.index.touch(segment);
-                for (group, index) in written.groups {
-                    self.index.note(segment, group, index);
-                    self.touched.insert(group);
-                }
-            }
-        }
-        let groups: Vec<GroupId> = self.touched.iter().copied().collect();
-        for group in groups {
-            self.with_group(group, now, out, |group, ctx| group.written(up_to, ctx));
-        }
-        self.bootstrapped(up_to, now, out);
-        self.drop_segments(new_segment, out);
-    }
-
-    /// Drops WAL segments that no group needs. If too many remain, compacts the groups that pin the oldest.
-    fn drop_segments(&mut self, new_segment: bool, out: &mut Vec<Effect>) {
-        let groups = &self.groups;
-        let start = |group: GroupId| groups.get(&group).map_or(0, Group::durable_start);
-        if let Some(below) = self.index.first_needed(start)
-            && self.index.drop_below(below)
-        {
-            out.push(Effect::DropSegments { below });
-        }
-        if new_segment && self.index.len() > self.shared.config.max_segments {
-            for (group, index) in self.index.holders(start) {
-                if let Some(holder) = self.groups.get_mut(&group) {
-                    holder.request_compaction(index);
-                    self.touched.insert(group);
-                }
-            }
-        }
-    }
-
-    /// Emits the input batch's records as one WAL write.
-    fn write(&mut self, out: &mut Vec<Effect>) {
-        let records = std::mem::take(&mut self.shared.records);
-        if records.is_empty() {
-            return;
-        }
-        let mut groups: BTreeMap<GroupId, Index> = BTreeMap::new();
-        for record in &records {
-            let highest = groups.entry(record.group()).or_default();
-            if let Record::Entries { entries, .. } = record {
-                *highest = entries
-                    .last()
-                    .map_or(*highest, |last| last.index.max(*highest));
-            }
-        }
-        let id = self.shared.write;
-        self.shared.write += 1;
-        let at = self.shared.health.write_started();
-        self.writes.push_back(PendingWrite { id, at, groups });
-        out.push(Effect::Log { id, records });
-    }
-
     fn retire(&mut self, why: &str, now: Now, out: &mut Vec<Effect>) {
+        let refused = Refused::OutOfService(why.into());
         let groups: Vec<GroupId> = self.groups.keys().copied().collect();
         for group in groups {
-            self.with_group(group, now, out, |group, ctx| group.retire(why, ctx));
+            self.with_group(group, now, out, |group, ctx| group.retire(&refused, ctx));
         }
         self.bootstraps.retire(why, out);
         // Replies to forwarded commands are still sent. Messages that wait for a write are dropped.
@@ -352,6 +349,7 @@ impl Groups {
         );
         self.shared.records.clear();
         self.timers.clear();
+        self.shared.liveness = Default::default();
         out.push(Effect::Changed);
     }
 
@@ -373,6 +371,17 @@ impl Groups {
                 },
             );
             self.touched.insert(id);
+        }
+    }
+
+    fn update_totals(&mut self, id: GroupId) {
+        let raft = self.groups.get(&id).map(Group::raft);
+        self.log_budget
+            .set_bytes(id, raft.map_or(0, Raft::bytes_held));
+        if raft.is_some_and(|raft| raft.role() == Role::Leader) {
+            self.led.insert(id);
+        } else {
+            self.led.remove(&id);
         }
     }
 

@@ -4,7 +4,6 @@
 use quorate_raft::{CorrelationId, MemberId, Now};
 
 use super::Groups;
-use crate::group::Group;
 use crate::io::{Effect, Input};
 use crate::request::{Refused, Reply, Request};
 use crate::types::GroupId;
@@ -20,12 +19,12 @@ impl Groups {
             && self.quarantine.failed.is_none()
     }
 
-    /// Takes the member out of service, durably, once all its groups have removed it.
+    /// Takes the member out of service, durably, once all its listed groups have removed it.
     pub(super) fn retire_if_removed(&mut self, now: Now, out: &mut Vec<Effect>) {
-        let group = self.groups.keys().next().copied();
+        let group = self.listed_ids().next();
         if let Some(group) = group
             && !self.quarantine.marked
-            && self.groups.values().all(Group::is_self_removed)
+            && self.listed().all(|(_, group)| group.is_self_removed())
         {
             self.quarantine.marked = true;
             self.retire("this member was removed from its group", now, out);

@@ -6,6 +6,7 @@ use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
 use super::Groups;
 use crate::group::Group;
 use crate::health::Degradation;
+use crate::replica::{ReplicaChange, ReplicaStatus};
 use crate::types::GroupId;
 
 impl Groups {
@@ -19,7 +20,7 @@ impl Groups {
         match &self.damage {
             _ if self.quarantine.is_marked() => MemberState::Removed,
             Some(_) => MemberState::Damaged,
-            None if self.groups.is_empty() => MemberState::Empty,
+            None if self.listed().next().is_none() => MemberState::Empty,
             None => MemberState::Running,
         }
     }
@@ -35,19 +36,58 @@ impl Groups {
         }
     }
 
-    /// Whether it can serve: a voter within its lag bound in every group that it has.
+    /// Whether it can serve: a voter within its lag bound in every listed group.
     pub fn ready(&self) -> bool {
         self.state() == MemberState::Running
             && !self.is_left_behind()
             && self
-                .groups
-                .values()
-                .all(|group| group.ready(&self.shared.config) || group.is_self_removed())
+                .listed()
+                .all(|(_, group)| group.ready(&self.shared.config) || group.is_self_removed())
     }
 
     /// The ids of this member's groups.
-    pub fn ids(&self) -> impl Iterator<Item = GroupId> + '_ {
+    pub fn ids(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
         self.groups.keys().copied()
+    }
+
+    /// The groups that determine the member's status: all but the data groups.
+    pub fn listed_ids(&self) -> impl Iterator<Item = GroupId> + '_ {
+        self.listed().map(|(id, _)| *id)
+    }
+
+    pub(super) fn listed(&self) -> impl Iterator<Item = (&GroupId, &Group)> {
+        let metadata = self.shared.config.metadata_group;
+        self.groups
+            .range(metadata.map_or(0..=GroupId::MAX, |id| id..=id))
+    }
+
+    /// The groups that this member led at the last flush.
+    pub fn led_ids(&self) -> impl ExactSizeIterator<Item = GroupId> + '_ {
+        self.led.iter().copied()
+    }
+
+    /// This member's replica of a group, if it holds state and is in service.
+    pub fn replica(&self, group: GroupId) -> Option<ReplicaStatus> {
+        self.groups
+            .get(&group)
+            .filter(|_| self.out_of_service().is_none())?
+            .replica_status()
+    }
+
+    /// The replicas that may have changed since the last call; at first, all. Call it after a flush.
+    pub fn take_changes(&mut self) -> Vec<ReplicaChange> {
+        let changed = std::mem::take(&mut self.shared.changed).into_iter();
+        changed
+            .map(|group| ReplicaChange {
+                group,
+                status: self.replica(group),
+            })
+            .collect()
+    }
+
+    /// Whether a group has stopped its timers on this member.
+    pub fn is_quiescent(&self, group: GroupId) -> bool {
+        self.groups.get(&group).is_some_and(Group::is_quiescent)
     }
 
     /// One group as this member sees it.
@@ -62,10 +102,7 @@ impl Groups {
         if self.state() != MemberState::Running {
             return Vec::new();
         }
-        let groups = self
-            .groups
-            .iter()
-            .filter(|(_, group)| !group.is_self_removed());
+        let groups = self.listed().filter(|(_, group)| !group.is_self_removed());
         groups
             .flat_map(|(id, group)| group.blockers(*id, &self.shared.config))
             .collect()
@@ -82,17 +119,16 @@ impl Groups {
     /// Whether an identity is known to be removed from all the groups here that ever had it.
     pub fn is_removed(&self, id: MemberId) -> bool {
         let removed = |group: &Group| group.removed().contains(&id);
-        self.groups.values().any(removed)
+        self.listed().any(|(_, group)| removed(group))
             && !self
-                .groups
-                .values()
-                .any(|group| !removed(group) && group.member_address(id).is_some())
+                .listed()
+                .any(|(_, group)| !removed(group) && group.member_address(id).is_some())
     }
 
     /// This member's degradation, if it is running.
     pub fn degradation(&self) -> Option<Degradation> {
         let degradation = self.shared.health.degradation();
-        degradation.filter(|_| self.state() == MemberState::Running)
+        degradation.filter(|_| !self.groups.is_empty() && self.out_of_service().is_none())
     }
 
     /// Whether the disk is stalled while a group advances without it. Such a member cannot serve.

@@ -139,7 +139,13 @@ pub(crate) fn approximate_size(message: &PeerMessage) -> usize {
         PeerBody::SnapshotOffer { snapshot, .. } | PeerBody::SnapshotWant { snapshot, .. } => {
             configuration_size(snapshot)
         }
-        PeerBody::ForwardReply { .. } | PeerBody::RemovalNotice => 0,
+        PeerBody::ForwardReply { .. }
+        | PeerBody::RemovalNotice
+        | PeerBody::ReplicaRemoved { .. }
+        | PeerBody::Quiesce { .. }
+        | PeerBody::Probe
+        | PeerBody::MemberHeartbeat { .. }
+        | PeerBody::MemberHeartbeatReply { .. } => 0,
     };
     REST + payload
 }
