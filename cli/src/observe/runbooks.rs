@@ -43,6 +43,8 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     // Tombstones cannot be pruned, because a member is unreachable.
     "QuoratePruningStalled",
     "QuorateQueueStalled",
+    "QuorateRangesUnavailable",
+    "QuorateRangesUnderReplicated",
     // Replication lag between regions burns its error budget too fast.
     "QuorateRegionsDiverge",
     // The error rate burns the availability error budget too fast.

@@ -168,6 +168,7 @@ mod tests {
     mod geo_store;
     mod job_queue;
     mod kubernetes;
+    mod kv_store;
 
     use quorate_plan::testing::all;
     use quorate_plan::{ErrorBudget, Observed};
