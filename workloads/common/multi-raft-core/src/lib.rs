@@ -78,7 +78,7 @@ pub use io::*;
 pub use log_writer::LogWriter;
 pub use machine::{StateMachine, Txn, check_command, machine_prefix, undecodable};
 pub use message::*;
-pub use meta::read_state;
+pub use meta::{applied_meta, read_state};
 pub use paths::quarantine_dir;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};

@@ -101,6 +101,15 @@ pub fn read_state(
     Ok(Installing::read(&*view, group)?.is_none().then_some(view))
 }
 
+/// The log position and configuration of a group's state. The index is 0 if there is no state, or
+/// while a snapshot replaces it.
+pub fn applied_meta(read: &dyn Read, group: GroupId) -> Result<SnapshotMeta, StateError> {
+    if Installing::read(read, group)?.is_some() {
+        return Ok(SnapshotMeta::default());
+    }
+    Ok(Meta::read(read, group)?.applied)
+}
+
 /// The corruption error for group state that cannot be decoded.
 pub(crate) fn damaged(group: GroupId, error: impl std::fmt::Display) -> StateError {
     StateError::Corrupt(format!("group {group}: {error}"))

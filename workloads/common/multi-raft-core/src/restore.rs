@@ -3,6 +3,8 @@
 //! The first record is the applied metadata, and the others are the state machine's pairs. Sessions and membership belong to
 //! the old group, and are left out. An import is atomic: until its last write, recovery discards all of it.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use quorate_raft::{Configuration, Index, MemberAddress, MemberId, SnapshotMeta};
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
@@ -44,6 +46,7 @@ pub struct Import<'a> {
     min_index: Index,
     /// The new group's metadata, once the first record has arrived.
     meta: Option<Meta>,
+    data_groups: BTreeSet<GroupId>,
 }
 
 /// A group whose imported state is durable, for [`crate::Groups::add_imported`].
@@ -51,6 +54,8 @@ pub struct Import<'a> {
 pub struct Imported {
     pub(crate) group: GroupId,
     pub(crate) meta: Meta,
+    /// They start with the same metadata.
+    pub(crate) data_groups: BTreeSet<GroupId>,
 }
 
 impl<'a> Import<'a> {
@@ -63,13 +68,7 @@ impl<'a> Import<'a> {
         feature_level: u32,
         min_index: Index,
     ) -> Result<Self, StateError> {
-        if Meta::read(store, group)?.applied.index > 0 {
-            return Err(std::io::Error::other("this member already has data").into());
-        }
-        discard_unfinished(store, group)?;
-        store.write(Batch {
-            writes: vec![BatchWrite::Put(marker(group), Bytes::new())],
-        })?;
+        mark_unfinished(store, group)?;
         Ok(Self {
             store,
             machine,
@@ -77,6 +76,7 @@ impl<'a> Import<'a> {
             feature_level,
             min_index,
             meta: None,
+            data_groups: BTreeSet::new(),
         })
     }
 
@@ -98,6 +98,32 @@ impl<'a> Import<'a> {
             }
         }
         self.store.write(Batch { writes })
+    }
+
+    /// Writes state machine pairs unchanged, into the imported group or into a data group that the
+    /// commit also creates. Without a metadata record, the groups start at the first feature level.
+    pub fn write_group(
+        &mut self,
+        group: GroupId,
+        pairs: Vec<(Bytes, Bytes)>,
+    ) -> Result<(), StateError> {
+        if self.meta.is_none() {
+            self.meta = Some(self.new_meta(&Meta::default().encode())?);
+        }
+        if group != self.group && !self.data_groups.contains(&group) {
+            mark_unfinished(self.store, group)?;
+            self.data_groups.insert(group);
+        }
+        let put = |(key, value): (Bytes, Bytes)| {
+            BatchWrite::Put(keys::key(group, Space::Machine, &key), value)
+        };
+        self.store.write(Batch {
+            writes: pairs.into_iter().map(put).collect(),
+        })
+    }
+
+    fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
+        self.data_groups.iter().copied().chain([self.group])
     }
 
     fn new_meta(&self, exported: &[u8]) -> Result<Meta, StateError> {
@@ -142,19 +168,37 @@ impl<'a> Import<'a> {
         let mut txn = Txn::new(group, &mut overlay);
         self.machine.finish_restore(&mut txn, meta.applied.index)?;
         assert!(txn.created.is_empty(), "only a command can create a group");
-        overlay.put(keys::key(group, Space::Meta, keys::META), meta.encode());
-        overlay.delete(marker(group));
+        for group in self.groups() {
+            overlay.put(keys::key(group, Space::Meta, keys::META), meta.encode());
+            overlay.delete(marker(group));
+        }
         self.store.write(overlay.into_batch())?;
         self.store.flush()?;
-        Ok(Imported { group, meta })
+        Ok(Imported {
+            group,
+            meta,
+            data_groups: std::mem::take(&mut self.data_groups),
+        })
     }
 }
 
 impl Drop for Import<'_> {
     fn drop(&mut self) {
         // After an error here, the next import or start discards the records.
-        let _ = discard_unfinished(self.store, self.group);
+        for group in self.groups() {
+            let _ = discard_unfinished(self.store, group);
+        }
     }
+}
+
+fn mark_unfinished(store: &dyn StateStore, group: GroupId) -> Result<(), StateError> {
+    if Meta::read(store, group)?.applied.index > 0 {
+        return Err(std::io::Error::other("this member already has data").into());
+    }
+    discard_unfinished(store, group)?;
+    store.write(Batch {
+        writes: vec![BatchWrite::Put(marker(group), Bytes::new())],
+    })
 }
 
 /// Deletes what an import wrote without committing it.

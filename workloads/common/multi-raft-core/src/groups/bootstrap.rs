@@ -19,7 +19,11 @@ impl Groups {
     /// Starts a group from its imported state, as recovery would.
     pub fn add_imported(
         &mut self,
-        Imported { group, meta }: Imported,
+        Imported {
+            group,
+            meta,
+            data_groups,
+        }: Imported,
         now: Now,
         out: &mut Vec<Effect>,
     ) {
@@ -27,7 +31,12 @@ impl Groups {
             snapshot: meta.applied,
             ..Restored::default()
         };
-        if !(self.may_add(group) && self.add(group, restored, meta.level, now)) {
+        let mut groups = [group].into_iter().chain(data_groups);
+        if !groups.all(|id| {
+            self.may_add(id)
+                && !self.groups.contains_key(&id)
+                && self.add(id, restored.clone(), meta.level, now)
+        }) {
             self.mark_damaged("it joined a group during a restore".into(), now, out);
         }
         out.push(Effect::Changed);

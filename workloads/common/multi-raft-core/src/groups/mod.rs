@@ -155,7 +155,8 @@ impl Groups {
         self.shared.advance_time(now);
         if self.shared.evaluate_health() {
             out.push(Effect::Changed);
-            if self.shared.config.metadata_group.is_some() {
+            // Only a leader that is awake can transfer its leadership.
+            if self.shared.config.metadata_group.is_some() && self.degradation().is_some() {
                 self.wake(self.led.clone(), now, out);
             }
         }

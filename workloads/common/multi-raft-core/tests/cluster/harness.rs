@@ -17,6 +17,7 @@ pub const CLUSTER: &str = "cluster";
 const STEP: Duration = Duration::from_millis(5);
 
 /// A test state machine: `add KEY N` returns the new sum, and `fill KEY N` sets a value of N bytes.
+/// `split KEY N` moves the key to the new group N.
 #[derive(Debug)]
 pub struct Adder;
 
@@ -38,6 +39,14 @@ impl StateMachine for Adder {
         };
         if verb == "fill" {
             txn.put(key.as_bytes(), vec![7; number.parse().unwrap()].into());
+            return Ok(Bytes::new());
+        }
+        if verb == "split" {
+            let pair = txn
+                .get(key.as_bytes())?
+                .map(|value| (key.to_owned().into(), value));
+            txn.create_group(number.parse().unwrap(), pair.into_iter().collect())?;
+            txn.delete(key.as_bytes());
             return Ok(Bytes::new());
         }
         let old = txn.get(key.as_bytes())?.map_or(0, |value| sum(&value));
@@ -67,6 +76,8 @@ pub struct Running {
     feature_level: u32,
     /// The status as of the last [`Effect::Changed`].
     status: ObservedStatus,
+    /// The replicas according to [`Groups::take_changes`].
+    pub replicas: BTreeMap<GroupId, ReplicaStatus>,
     pub log: Option<LogWriter>,
     appended: WriteId,
     durable: WriteId,
@@ -92,6 +103,10 @@ pub enum DiskFault {
 }
 
 pub struct Net {
+    /// The group that requests and queries refer to.
+    pub group: GroupId,
+    /// The number of messages sent, by group.
+    pub sent: BTreeMap<GroupId, usize>,
     pub members: BTreeMap<String, Member>,
     pub disk_faults: BTreeMap<String, DiskFault>,
     pub now: Duration,
@@ -110,6 +125,8 @@ pub struct Net {
 impl Net {
     pub fn new(seed: u64, configure: fn(&mut Config)) -> Self {
         Self {
+            group: GROUP,
+            sent: BTreeMap::new(),
             members: BTreeMap::new(),
             disk_faults: BTreeMap::new(),
             now: Duration::ZERO,
@@ -180,6 +197,7 @@ impl Net {
             groups,
             feature_level,
             log,
+            replicas: BTreeMap::new(),
             appended: 0,
             durable: 0,
             held: Vec::new(),
@@ -234,14 +252,14 @@ impl Net {
     pub fn leader(&self) -> Option<String> {
         let leads = |member: &&Member| {
             let running = member.running.as_ref();
-            let raft = running.and_then(|running| running.groups.raft(GROUP));
+            let raft = running.and_then(|running| running.groups.raft(self.group));
             raft.is_some_and(|raft| raft.role() == Role::Leader && raft.is_ready())
                 && !self.cut.contains(&member.name)
         };
         self.members
             .values()
             .filter(leads)
-            .max_by_key(|member| self.groups(&member.name).raft(GROUP).unwrap().term())
+            .max_by_key(|member| self.groups(&member.name).raft(self.group).unwrap().term())
             .map(|member| member.name.clone())
     }
 
@@ -258,7 +276,7 @@ impl Net {
             name,
             Input::Request {
                 correlation_id,
-                group: GROUP,
+                group: self.group,
                 request,
             },
         );
@@ -295,10 +313,10 @@ impl Net {
     }
 
     pub fn value(&self, name: &str, key: &str) -> u64 {
-        let view = read_state(&self.members[name].store, GROUP)
+        let view = read_state(&self.members[name].store, self.group)
             .unwrap()
             .unwrap();
-        let key = [&machine_prefix(GROUP)[..], key.as_bytes()].concat();
+        let key = [&machine_prefix(self.group)[..], key.as_bytes()].concat();
         view.get(&key).unwrap().map_or(0, |value| sum(&value))
     }
 
@@ -315,12 +333,12 @@ impl Net {
         let leader = self.wait_leader();
         self.until("a settled configuration", |net| {
             net.groups(&leader)
-                .raft(GROUP)
+                .raft(net.group)
                 .is_some_and(|raft| raft.configuration_committed() && !raft.is_joint())
         });
         let expected = self
             .groups(&leader)
-            .raft(GROUP)
+            .raft(self.group)
             .unwrap()
             .configuration_index();
         self.call(&leader, Request::Change { expected, change })
@@ -357,7 +375,7 @@ impl Net {
 
     pub fn applied(&self, name: &str) -> Index {
         self.groups(name)
-            .raft(GROUP)
+            .raft(self.group)
             .map_or(0, |raft| raft.applied())
     }
 
@@ -365,7 +383,7 @@ impl Net {
         let leader = self.wait_leader();
         let id = self.id(name);
         self.until("a member to catch up", |net| {
-            let leader = net.groups(&leader).raft(GROUP).unwrap();
+            let leader = net.groups(&leader).raft(net.group).unwrap();
             let known = leader
                 .progress()
                 .into_iter()
@@ -458,6 +476,12 @@ impl Net {
         self.handle_effects(name, effects);
         self.flush(name);
         let running = self.running(name);
+        for ReplicaChange { group, status } in running.groups.take_changes() {
+            match status {
+                Some(status) => running.replicas.insert(group, status),
+                None => running.replicas.remove(&group),
+            };
+        }
         assert_eq!(
             running.status,
             ObservedStatus::of(&running.groups),
@@ -538,6 +562,7 @@ impl Net {
     }
 
     fn send(&mut self, from: MemberId, to: MemberId, message: &PeerMessage) {
+        *self.sent.entry(message.group).or_default() += 1;
         if self.rng.u32(..100) < self.lose {
             return;
         }

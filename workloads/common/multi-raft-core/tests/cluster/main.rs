@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod chaos;
+mod data_groups;
 mod degradation;
 mod harness;
 mod install;

@@ -24,7 +24,7 @@ struct ObservedGroup {
 
 impl ObservedStatus {
     pub fn of(member: &Groups) -> Self {
-        let groups = member.ids().filter_map(|group| {
+        let groups = member.listed_ids().filter_map(|group| {
             let raft = member.raft(group)?;
             Some(ObservedGroup {
                 group,

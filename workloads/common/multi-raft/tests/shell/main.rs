@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod cluster;
+mod data_groups;
 mod degradation;
 mod disk;
 mod identities;
