@@ -1,0 +1,29 @@
+//! The HTTP handlers' interface to the member.
+
+use std::time::Duration;
+
+use futures::future::BoxFuture;
+use quorate_kv_store_core::api::{Error, Request, Response};
+
+use crate::handle::Handle;
+use crate::metrics::{Class, Protocol};
+
+/// A member that serves requests.
+pub trait Store: Send + Sync + 'static {
+    /// Runs a request within the request timeout.
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>>;
+
+    /// Counts one client request.
+    fn record(&self, class: Class, failed: bool, elapsed: Duration);
+}
+
+impl Store for Handle {
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, Error>> {
+        Box::pin(Handle::request(self, request))
+    }
+
+    fn record(&self, class: Class, failed: bool, elapsed: Duration) {
+        self.metrics()
+            .record(Protocol::Http, class, failed, elapsed);
+    }
+}
