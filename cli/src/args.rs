@@ -126,7 +126,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate jobs submit -- sh -c 'echo hi'\n  quorate jobs submit -f workflow.yaml\n  quorate jobs explain 7\n  quorate jobs top"
     )]
     Jobs(JobsArgs),
-    /// Reads, writes and watches the keys of a RaftCluster.
+    /// Reads and writes the keys of a RaftCluster or a KvStore.
     #[command(
         after_help = "Examples:\n  quorate kv put config/mode fast\n  quorate kv get config/mode\n  quorate kv list config/\n  quorate kv watch --prefix config/"
     )]

@@ -7,13 +7,14 @@ use quorate_local::{ResourceType, resource_types};
 use crate::args::ExampleArgs;
 use crate::output::print;
 
-const EXAMPLES: [&str; 6] = [
+const EXAMPLES: [&str; 7] = [
     include_str!("../../examples/raft-cluster.yaml"),
     include_str!("../../examples/cache.yaml"),
     include_str!("../../examples/rate-limiter.yaml"),
     include_str!("../../examples/commit-log.yaml"),
     include_str!("../../examples/geo-store.yaml"),
     include_str!("../../examples/job-queue.yaml"),
+    include_str!("../../examples/kv-store.yaml"),
 ];
 
 pub(crate) fn example(args: &ExampleArgs) -> anyhow::Result<()> {

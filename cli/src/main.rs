@@ -21,6 +21,7 @@ mod invocation;
 mod job_queue;
 mod jsonpath;
 mod keyboard;
+mod kv;
 mod lab;
 mod live;
 mod logs;
@@ -57,8 +58,9 @@ use backup::{BackupArgs, backup};
 use commit_log::{KafkaArgs, kafka};
 use connect::{ConnectArgs, connect};
 use job_queue::{JobsArgs, jobs};
+use kv::{KvArgs, kv};
 use logs::{LogsArgs, logs};
-use raft_cluster::{KvArgs, RebuildArgs, kv, rebuild};
+use raft_cluster::{RebuildArgs, rebuild};
 use report::{ReportArgs, report};
 use status::{StatusArgs, status};
 

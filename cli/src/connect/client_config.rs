@@ -47,6 +47,7 @@ impl ClientConfig {
                 Protocol::RedisCluster => config.add_redis(port, is_cluster, credentials)?,
                 Protocol::Kafka => config.add_kafka(port, credentials)?,
                 Protocol::Http(_) => config.add_http(port, profile, credentials)?,
+                Protocol::DynamoDb => config.add_dynamodb(port, credentials),
             }
         }
         let exports = config.variables.iter();
@@ -189,6 +190,29 @@ impl ClientConfig {
         self.set("QUORATE_URL", url);
         self.set("QUORATE_CURL_CONFIG", file);
         Ok(())
+    }
+
+    fn add_dynamodb(&mut self, port: u16, credentials: Option<&Credentials>) {
+        let url = format!("http://{LOOPBACK}:{port}");
+        let inherited = |names: [&str; 2]| names.iter().find_map(|name| std::env::var(name).ok());
+        // AWS clients need a key and a region, even if the server checks neither.
+        if credentials.is_some() || inherited(["AWS_ACCESS_KEY_ID", "AWS_PROFILE"]).is_none() {
+            self.set("AWS_ACCESS_KEY_ID", "default");
+            self.set(
+                "AWS_SECRET_ACCESS_KEY",
+                credentials.map_or("unused", |it| &it.secret),
+            );
+        }
+        let variables = ["AWS_REGION", "AWS_DEFAULT_REGION"];
+        let region = inherited(variables).unwrap_or_else(|| "us-east-1".into());
+        for variable in variables {
+            self.set(variable, &region);
+        }
+        let environment = quote(&self.folder.path().join("env").to_string_lossy());
+        self.examples.push(format!(
+            "(. {environment}; aws dynamodb list-tables --endpoint-url {url})"
+        ));
+        self.set("AWS_ENDPOINT_URL_DYNAMODB", url);
     }
 
     fn set(&mut self, variable: &'static str, value: impl Into<String>) {

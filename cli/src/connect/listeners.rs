@@ -85,6 +85,10 @@ impl Listeners {
 
         let (Service { port, protocol }, upstream) = (self.service, self.upstream.clone());
         let ports = move |host: &str| self.listen(self.upstream.route_to(host), 0);
+        let protocol = match protocol {
+            Protocol::DynamoDb => Protocol::Http(None),
+            other => other,
+        };
         if let Protocol::Http(links) = protocol {
             http_proxy::HttpProxy::new(upstream, route, port, links, ports)
                 .serve(client)

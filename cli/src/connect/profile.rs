@@ -74,6 +74,8 @@ pub(super) enum Protocol {
     Kafka,
     /// HTTP/1.1 and HTTP/2.
     Http(Option<BodyLinks>),
+    /// HTTP with SigV4. The proxy changes no signed header.
+    DynamoDb,
 }
 
 impl Protocol {
@@ -82,6 +84,7 @@ impl Protocol {
             Self::Redis | Self::RedisCluster => "Redis",
             Self::Kafka => "Kafka",
             Self::Http(_) => "HTTP",
+            Self::DynamoDb => "DynamoDB",
         }
     }
 }

@@ -4,7 +4,8 @@ use std::cell::{Cell, RefCell};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
-use quorate_kind_clients::raft_cluster::{Client, decode};
+use quorate_kind_clients::kv::decode;
+use quorate_kind_clients::raft_cluster::Client;
 use quorate_net_client::http::{Endpoints, text};
 use rustix::process::Signal;
 use serde_json::json;

@@ -5,6 +5,7 @@
 pub mod commit_log;
 pub mod discovery;
 pub mod job_queue;
+pub mod kv;
 pub mod raft_cluster;
 pub mod redactor;
 pub mod status;

@@ -1,7 +1,6 @@
 //! A client of the key-value API. It tries the members in turn, and resumes a watch on another one.
 
 use anyhow::{Context, Result};
-use base64::Engine;
 use bytes::Bytes;
 use http::{Method, Request, Response};
 use http_body_util::BodyExt;
@@ -15,9 +14,7 @@ pub struct Client(pub Endpoints);
 impl Client {
     /// Gets a path, and returns the successful response before its body is read.
     pub async fn read(&self, path: &str) -> Result<Response<Incoming>> {
-        self.0
-            .send(Request::get(path).body(Bytes::new())?, true, None)
-            .await
+        crate::kv::read(&self.0, path).await
     }
 
     /// Puts or deletes a key, and returns the revision. A session makes the retries apply once.
@@ -134,9 +131,4 @@ fn revision(response: &Response<Incoming>) -> Result<u64> {
         .context("the response has no revision")?
         .to_str()?
         .parse()?)
-}
-
-/// The bytes of a key or a value in a JSON response.
-pub fn decode(field: &Value) -> Result<Vec<u8>> {
-    Ok(base64::engine::general_purpose::STANDARD.decode(field.as_str().unwrap_or_default())?)
 }

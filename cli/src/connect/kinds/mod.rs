@@ -4,6 +4,7 @@ mod cache;
 mod commit_log;
 mod geo_store;
 mod job_queue;
+mod kv_store;
 mod raft_cluster;
 mod rate_limiter;
 
@@ -11,11 +12,12 @@ use anyhow::{Context, Result};
 
 use super::profile::Profile;
 
-const PROFILES: [&Profile; 6] = [
+const PROFILES: [&Profile; 7] = [
     &cache::PROFILE,
     &commit_log::PROFILE,
     &geo_store::PROFILE,
     &job_queue::PROFILE,
+    &kv_store::PROFILE,
     &raft_cluster::PROFILE,
     &rate_limiter::PROFILE,
 ];

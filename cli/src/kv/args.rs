@@ -1,0 +1,146 @@
+//! The arguments of `quorate kv`.
+
+use std::ffi::OsString;
+use std::io::{self, Read};
+use std::path::PathBuf;
+
+use bytes::Bytes;
+use clap::{Args, Subcommand, ValueEnum};
+
+#[derive(Debug, Args)]
+pub(crate) struct KvArgs {
+    #[command(subcommand)]
+    pub(super) command: KvCommand,
+    /// The resource as NAME or KIND/NAME, if the namespace has several.
+    #[arg(long, global = true, value_name = "NAME")]
+    pub(super) of: Option<String>,
+    /// The URLs of members, for a direct connection. A password is read from QUORATE_KV_PASSWORD.
+    #[arg(long, global = true, env = "QUORATE_KV_URL", value_name = "URL", value_delimiter = ',', conflicts_with_all = ["of", "namespace", "context", "kubeconfig"])]
+    pub(super) at: Vec<String>,
+    /// The CA certificate for https URLs.
+    #[arg(long, global = true, value_name = "FILE")]
+    pub(super) ca: Option<PathBuf>,
+    /// The name to verify in the certificate, if it differs from the URL's host.
+    #[arg(long, global = true, value_name = "NAME", requires = "ca")]
+    pub(super) server_name: Option<String>,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum KvCommand {
+    /// Prints a key's value, and exits with 1 if there is none.
+    Get {
+        /// The key.
+        key: OsString,
+        #[command(flatten)]
+        options: ReadOptions,
+    },
+    /// Sets a key, and prints the revision or version.
+    Put {
+        /// The key.
+        key: OsString,
+        /// The value. Without it, standard input is read.
+        #[arg(allow_negative_numbers = true)]
+        value: Option<OsString>,
+        /// Deletes the key after this many seconds (KvStore).
+        #[arg(long, value_name = "SECONDS")]
+        ttl: Option<u64>,
+        #[command(flatten)]
+        options: WriteOptions,
+    },
+    /// Deletes a key, and prints the revision or version.
+    Delete {
+        /// The key.
+        key: OsString,
+        #[command(flatten)]
+        options: WriteOptions,
+    },
+    /// Prints the revision, key and value of each key with a prefix.
+    List {
+        /// The prefix. [default: all keys]
+        prefix: Option<OsString>,
+        #[command(flatten)]
+        options: ReadOptions,
+        /// The output format.
+        #[arg(short, long, value_enum, default_value_t)]
+        output: Format,
+    },
+    /// Prints each change of a key, and continues on another member after a failure (RaftCluster).
+    Watch {
+        /// The key. [default: all keys]
+        key: Option<OsString>,
+        /// Watches all keys that begin with KEY.
+        #[arg(long)]
+        prefix: bool,
+        /// The first revision to print. [default: the next]
+        #[arg(long, value_name = "REVISION")]
+        from: Option<u64>,
+        /// The output format.
+        #[arg(short, long, value_enum, default_value_t)]
+        output: Format,
+    },
+}
+
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+pub(super) enum Format {
+    /// Fields separated by tabs, with control characters escaped.
+    #[default]
+    Text,
+    /// JSON lines, with keys and values in base64.
+    Json,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct TableOptions {
+    /// The table (KvStore). [default: default]
+    #[arg(long, value_name = "NAME")]
+    table: Option<String>,
+    /// The consistency level (KvStore). [default: strong]
+    #[arg(long, value_name = "LEVEL", value_parser = ["strong", "eventual", "local"])]
+    consistency: Option<String>,
+    /// How many replicas must answer an eventual request (KvStore). [default: a majority]
+    #[arg(long, value_name = "COUNT", requires = "consistency")]
+    quorum: Option<u32>,
+}
+
+impl TableOptions {
+    /// The options with their names as query parameters. `quorum` is `r` or `w`.
+    pub fn parameters(self, quorum: &str) -> Vec<(&str, Option<String>)> {
+        vec![
+            ("table", self.table),
+            ("consistency", self.consistency),
+            (quorum, self.quorum.map(|it| it.to_string())),
+        ]
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.table.is_none() && self.consistency.is_none()
+    }
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ReadOptions {
+    /// Reads one replica, without a leader. The result may be out of date.
+    #[arg(long, conflicts_with_all = ["consistency", "quorum"])]
+    pub stale: bool,
+    #[command(flatten)]
+    pub table: TableOptions,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct WriteOptions {
+    /// Requires the key to have this revision or version; 0 means that it must not exist.
+    #[arg(long, visible_alias = "if-version", value_name = "REVISION")]
+    pub if_revision: Option<u64>,
+    #[command(flatten)]
+    pub table: TableOptions,
+}
+
+/// The value of `put`: the argument, or else standard input.
+pub(super) fn read_value(argument: Option<OsString>) -> io::Result<Bytes> {
+    let mut bytes = Vec::new();
+    match argument {
+        Some(value) => bytes = value.into_encoded_bytes(),
+        None => _ = io::stdin().read_to_end(&mut bytes)?,
+    }
+    Ok(bytes.into())
+}
