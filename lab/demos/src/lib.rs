@@ -8,6 +8,7 @@ mod geo_store;
 mod harness;
 mod http;
 mod job_queue;
+mod kv_store;
 mod raft_cluster;
 mod rate_limiter;
 
@@ -23,11 +24,12 @@ use harness::{Demo, Harness, Kind};
 use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
 
-const KINDS: [&Kind; 6] = [
+const KINDS: [&Kind; 7] = [
     &CACHES,
     &LOGS,
     &GEO_STORES,
     &JOB_QUEUES,
+    &kv_store::KIND,
     &raft_cluster::KIND,
     &RATE_LIMITERS,
 ];

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_check::{Budget, Checker};
+use quorate_check::{Budget, Checker, make_one_read_stale};
 use quorate_history::{History, Recorder, Verdict};
+use quorate_lab_plan::{Routing, WorkloadName};
 use quorate_lab_workloads::{Config, Credentials, Endpoints, Node, Running, default_checkers};
 use quorate_net_client::dialer::Dialer;
 use serde_json::Value;
@@ -53,6 +54,28 @@ impl LabWorkload {
             verify: None,
         }
     }
+
+    /// Linearizable registers. Each operation goes to any member.
+    pub fn registers(system: &str, clients: u64, pause: Duration, trust: Option<Trust>) -> Self {
+        let mut workload = quorate_lab_plan::Workload::new(WorkloadName::Register);
+        (workload.keys, workload.routing) = (Some(40), Some(Routing::Random));
+        workload.deletes = true;
+        Self {
+            trust,
+            verify: Some(detects_a_stale_read),
+            ..Self::new(system, workload, clients, pause)
+        }
+    }
+}
+
+fn detects_a_stale_read(history: &History, _: &[String]) -> Result<()> {
+    let stale = make_one_read_stale(history).context("the history has no read after two writes")?;
+    let result = quorate_check::run(&Checker::Linearizable, &stale, &Budget::default())?;
+    ensure!(
+        result.verdict == Verdict::Invalid,
+        "with one read made stale: {result}"
+    );
+    Ok(())
 }
 
 struct RunningClients {

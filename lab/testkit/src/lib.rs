@@ -9,6 +9,7 @@ pub mod commit_log;
 mod fixture_case;
 pub mod geo_store;
 pub mod job_queue;
+pub mod kv_store;
 mod lab_workload;
 mod load;
 mod nameserver;

@@ -16,6 +16,7 @@ mod geo_store;
 mod http;
 mod job_queue;
 mod kv;
+mod kv_store;
 mod options;
 mod process;
 mod raft_cluster;

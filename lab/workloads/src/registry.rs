@@ -12,7 +12,9 @@ use crate::driver::Driver;
 use crate::endpoints::{Credentials, Endpoints};
 use crate::running::Running;
 use crate::system::System;
-use crate::{cache, commit_log, etcd, geo_store, job_queue, raft_cluster, rate_limiter, redis};
+use crate::{
+    cache, commit_log, etcd, geo_store, job_queue, kv_store, raft_cluster, rate_limiter, redis,
+};
 
 const SYSTEMS: &[System] = &[
     raft_cluster::SYSTEM,
@@ -21,6 +23,7 @@ const SYSTEMS: &[System] = &[
     commit_log::SYSTEM,
     geo_store::SYSTEM,
     job_queue::SYSTEM,
+    kv_store::SYSTEM,
     etcd::SYSTEM,
     redis::SYSTEM,
     commit_log::KAFKA,
@@ -97,6 +100,8 @@ mod tests {
             ("RaftCluster", "log", "type"),
             ("RaftCluster", "lock, reads: stale", "reads"),
             ("RaftCluster", "set, deletes: true", "deletes"),
+            ("RaftCluster", "mixed", "type"),
+            ("KvStore", "mixed, reads: stale", "reads"),
             ("etcd", "bank, keys: 1", "keys"),
             ("etcd", "set, keys: 0", "keys"),
             ("redis", "set, writes: all", "writes"),

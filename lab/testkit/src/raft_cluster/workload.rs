@@ -2,10 +2,7 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use quorate_check::{Budget, Checker, make_one_read_stale};
-use quorate_history::{History, Verdict};
-use quorate_lab_plan::{Routing, WorkloadName};
+use anyhow::Result;
 use tokio::runtime::Runtime;
 
 use crate::lab_workload::LabWorkload;
@@ -34,25 +31,7 @@ impl Default for ClientOptions {
 
 impl Workload for ClientOptions {
     fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
-        let mut workload = quorate_lab_plan::Workload::new(WorkloadName::Register);
-        (workload.keys, workload.routing) = (Some(40), Some(Routing::Random));
-        workload.deletes = true;
-        let clients = LabWorkload::new("RaftCluster", workload, self.clients, self.pause);
-        LabWorkload {
-            trust: self.trust,
-            verify: Some(detects_a_stale_read),
-            ..clients
-        }
-        .start(endpoints, runtime)
+        LabWorkload::registers("RaftCluster", self.clients, self.pause, self.trust)
+            .start(endpoints, runtime)
     }
-}
-
-fn detects_a_stale_read(history: &History, _: &[String]) -> Result<()> {
-    let stale = make_one_read_stale(history).context("the history has no read after two writes")?;
-    let result = quorate_check::run(&Checker::Linearizable, &stale, &Budget::default())?;
-    ensure!(
-        result.verdict == Verdict::Invalid,
-        "with one read made stale: {result}"
-    );
-    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Lists the resources in the upgrade tests' fixtures (data written by earlier releases). Each resource kind adds its own here.
 
 use crate::fixture_case::Case;
-use crate::{cache, commit_log, geo_store, job_queue, raft_cluster, rate_limiter};
+use crate::{cache, commit_log, geo_store, job_queue, kv_store, raft_cluster, rate_limiter};
 
 /// Of every kind, standalone and clustered.
 pub(super) fn all() -> Vec<Case> {
@@ -13,6 +13,7 @@ pub(super) fn all() -> Vec<Case> {
         vec![commit_log::transaction_fixture::case()],
         geo_store::fixture::cases(),
         job_queue::fixture::cases(),
+        kv_store::fixture::cases(),
     ];
     kinds.into_iter().flatten().collect()
 }

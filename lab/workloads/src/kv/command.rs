@@ -28,6 +28,9 @@ pub(crate) enum Action {
         old: u64,
         new: u64,
     },
+    /// Like `Read`, without a leader.
+    EventualRead(Replicas),
+    EventualWrite(u64, Replicas),
     /// Returns the sum, which starts at 0.
     ReadCounter,
     Increment(i64),
@@ -63,6 +66,13 @@ pub(crate) enum Action {
     Release(u64),
     /// Writes only if the token still holds the lock, and returns whether it did.
     FencedWrite(u64),
+}
+
+/// How many replicas answer an eventual request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Replicas {
+    One,
+    Majority,
 }
 
 /// A step of a list-append transaction.
@@ -108,6 +118,10 @@ impl Command {
         let (f, value) = match &self.action {
             Read | ReadCounter | ReadSet | ReadAccounts { .. } => ("read", Value::Null),
             Write(value) | FencedWrite(value) => ("write", json!(value)),
+            EventualRead(Replicas::One) => ("eventual-read", Value::Null),
+            EventualRead(Replicas::Majority) => ("quorum-read", Value::Null),
+            EventualWrite(value, Replicas::One) => ("eventual-write", json!(value)),
+            EventualWrite(value, Replicas::Majority) => ("quorum-write", json!(value)),
             Delete => ("delete", Value::Null),
             Cas { old, new } => ("cas", json!([old, new])),
             Increment(amount) => ("add", json!(amount)),

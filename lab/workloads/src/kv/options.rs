@@ -4,7 +4,9 @@ use std::fmt::Display;
 
 use anyhow::{Result, bail, ensure};
 use quorate_check::Checker;
-use quorate_lab_plan::WorkloadName::{self, Bank, Counter, ListAppend, Lock, Queue, Register, Set};
+use quorate_lab_plan::WorkloadName::{
+    self, Bank, Counter, ListAppend, Lock, Mixed, Queue, Register, Set,
+};
 use quorate_lab_plan::{Reads, Routing, Writes};
 
 use crate::config::Config;
@@ -46,6 +48,10 @@ impl Features {
         ensure!(
             workload.reads.is_none() || !matches!(name, Queue | Lock),
             "workload.reads: the {name} workload has no reads; remove the option"
+        );
+        ensure!(
+            workload.reads.is_none() || name != Mixed,
+            "workload.reads: the mixed workload reads at every level; remove the option"
         );
         ensure!(
             !workload.deletes || name == Register,
@@ -98,6 +104,7 @@ pub(crate) fn checkers(config: &Config) -> Vec<Checker> {
         Bank => Checker::Bank,
         ListAppend => Checker::StrictSerializable,
         Lock => Checker::Lock,
+        Mixed => return vec![Checker::MixedLevels, Checker::Convergence],
         _ => return Vec::new(),
     }]
 }

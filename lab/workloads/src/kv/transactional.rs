@@ -112,6 +112,9 @@ impl Call<'_> {
                 // Values are unique, so after a conflict the register no longer holds `old`.
                 was_applied(self.put(key, new).await)
             }
+            Action::EventualRead(_) | Action::EventualWrite(..) => {
+                unreachable!("an eventual request is not a transaction")
+            }
             Action::ReadCounter => Ok(self.number(&key).await?.into()),
             Action::Increment(amount) => {
                 let sum = self.number(&key).await? + amount;

@@ -45,6 +45,9 @@ pub(super) fn encode(prefix: &str, command: &Command) -> Cmd {
         Action::Write(value) => call("SET", (key, value)),
         Action::Delete => call("DEL", key),
         Action::Cas { old, new } => call("EVAL", (COMPARE_AND_SET, 2, key, key, old, new)),
+        Action::EventualRead(_) | Action::EventualWrite(..) => {
+            unreachable!("Redis does not support the mixed workload")
+        }
         Action::Increment(amount) => call("INCRBY", (key, amount)),
         Action::ReadSet => call("SMEMBERS", key),
         Action::Add(element) => call("SADD", (key, element)),

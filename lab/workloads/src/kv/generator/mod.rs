@@ -5,6 +5,7 @@ mod crdt;
 mod keys;
 mod list_append;
 mod lock;
+mod mixed;
 mod queue;
 mod register;
 mod updates;
@@ -38,6 +39,7 @@ pub(super) fn for_workload(workload: &Workload, has_cas: bool) -> Box<dyn Genera
         WorkloadName::Register => {
             Box::new(register::Register::new(keys(5), has_cas, workload.deletes))
         }
+        WorkloadName::Mixed => Box::new(mixed::Mixed::new(keys(5))),
         WorkloadName::Counter => Box::new(updates::Updates::counter(keys(5))),
         WorkloadName::Set => Box::new(updates::Updates::set(keys(5))),
         WorkloadName::Queue => Box::new(queue::Queue::new(keys(1))),

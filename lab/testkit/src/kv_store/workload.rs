@@ -1,0 +1,37 @@
+//! The lab's `register` workload on a KvStore.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use tokio::runtime::Runtime;
+
+use crate::lab_workload::LabWorkload;
+use crate::{RunningWorkload, Trust, Workload};
+
+/// The workload's settings. Each operation goes to any member.
+#[derive(Clone, Debug)]
+pub struct KvWorkload {
+    /// The number of clients. Each has one operation in flight.
+    pub clients: u64,
+    /// The pause between a client's operations.
+    pub pause: Duration,
+    /// The TLS settings, if the members have certificates.
+    pub trust: Option<Trust>,
+}
+
+impl Default for KvWorkload {
+    fn default() -> Self {
+        Self {
+            clients: 8,
+            pause: Duration::from_millis(4),
+            trust: None,
+        }
+    }
+}
+
+impl Workload for KvWorkload {
+    fn start(self, endpoints: Vec<String>, runtime: &Runtime) -> Result<Box<dyn RunningWorkload>> {
+        LabWorkload::registers("KvStore", self.clients, self.pause, self.trust)
+            .start(endpoints, runtime)
+    }
+}
