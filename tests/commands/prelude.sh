@@ -27,3 +27,11 @@ pod_kill() {
 connect_curl() {
   quorate connect "$R" -- sh -c 'curl -fsSL -K "$QUORATE_CURL_CONFIG" "$QUORATE_URL$0"' "$1"
 }
+
+# connect_dynamodb OPERATION: sends a signed request without parameters to $R through `connect`.
+connect_dynamodb() {
+  unset AWS_ACCESS_KEY_ID AWS_PROFILE
+  quorate connect "$R" -- sh -c 'curl -fsS --noproxy "*" --aws-sigv4 "aws:amz:$AWS_REGION:dynamodb" \
+    -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H "x-amz-target: DynamoDB_20120810.$0" \
+    -H "content-type: application/x-amz-json-1.0" -d {} "$AWS_ENDPOINT_URL_DYNAMODB"' "$1"
+}

@@ -11,6 +11,7 @@ pub fn of_running(kind: &str) -> impl Iterator<Item = &'static Row> {
         "commitlog" => &[COMMIT_LOG],
         "geostore" => &[GEO_STORE],
         "jobqueue" => &[JOB_QUEUE],
+        "kvstore" => &[KV_STORE],
         _ => panic!("the command table has no rows for {kind}"),
     };
     EVERY_KIND.iter().chain(own.iter().copied().flatten())
@@ -62,6 +63,25 @@ const RAFT_CLUSTER: &[Row] = &[
     Prints("connect_curl /kv/table/a", "one"),
     Prints("quorate kv delete table/a", ""),
     Fails("quorate rebuild $R --from demo-rcl-0", "--accept-data-loss"),
+];
+
+const KV_STORE: &[Row] = &[
+    Prints(
+        "quorate kv --of $R put table/a one; quorate kv --of $R get table/a",
+        "one",
+    ),
+    Prints(
+        "quorate kv --of $R put table/b two --consistency eventual",
+        "",
+    ),
+    Prints("quorate kv --of $R list table/", "table/a*table/b"),
+    Fails(
+        "quorate kv --of $R put table/a two --if-version 0",
+        "does not hold",
+    ),
+    Prints("connect_curl /kv/table/a", "one"),
+    Prints("connect_dynamodb ListTables", "TableNames"),
+    Prints("quorate kv --of $R delete table/a", ""),
 ];
 
 const CACHE: &[Row] = &[

@@ -191,6 +191,7 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
         );
     }
     host.sh("quorate kv put greeting hello")?;
+    host.sh("quorate kv --of kvstore/demo put greeting other")?;
 
     rotate(NEW)?;
     for target in &targets {

@@ -32,7 +32,10 @@ fn every_command_works_locally() -> Result<()> {
     });
     std::thread::scope(|scope| {
         let threads = [
-            scope.spawn(|| check("RateLimiter", json!({}), Some(canary))),
+            scope.spawn(|| {
+                check("RateLimiter", json!({}), Some(canary))?;
+                check("KvStore", json!({}), None)
+            }),
             scope.spawn(|| {
                 check(
                     "GeoStore",

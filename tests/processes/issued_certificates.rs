@@ -84,6 +84,7 @@ fn every_other_kind_forms_its_cluster_with_issued_certificates() -> Result<()> {
         ("CommitLog", json!({ "brokers": 3 })),
         ("GeoStore", json!({})),
         ("JobQueue", json!({})),
+        ("KvStore", json!({})),
     ] {
         let host = LocalHost::start(kind)?;
         spec["tls"] = json!({ "issuer": "Operator" });

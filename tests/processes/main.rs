@@ -20,6 +20,7 @@ mod invalid_spec;
 mod issued_certificates;
 mod job_queue;
 mod known_failures;
+mod kv_store;
 mod lab;
 mod local_host;
 mod observed;

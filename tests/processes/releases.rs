@@ -6,6 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::geo_store::GeoWorkload;
 use quorate_testkit::job_queue::{self, JobWorkload};
+use quorate_testkit::kv_store::KvWorkload;
 use quorate_testkit::raft_cluster::ClientOptions;
 use quorate_testkit::release::{Build, Fixture, Host, Release, Upgrade};
 use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
@@ -186,6 +187,22 @@ fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
             pause: 5 * CLIENT_PAUSE,
         })
     })
+}
+
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
+    let clients = KvWorkload {
+        pause: CLIENT_PAUSE,
+        ..KvWorkload::default()
+    };
+    let spec = json!({ "ranges": { "splitBytes": 4096, "mergeBytes": 0 } });
+    upgrade(
+        "KvStore",
+        "quorate-kv-store",
+        &spec,
+        |_| Ok(clients.clone()),
+    )
 }
 
 /// From every release that has the kind. If there is none yet, from a copy of the working tree's binaries.

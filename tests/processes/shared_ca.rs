@@ -106,6 +106,7 @@ fn every_peer_and_admin_port_refuses_another_workload() -> Result<()> {
             json!({ "regions": [{ "name": "eu", "members": 2 }] }),
         ),
         ("JobQueue", "demo-job", json!({})),
+        ("KvStore", "demo-kvs", json!({})),
     ] {
         let host = LocalHost::start(kind)?;
         host.apply_document(issuer.secret("tls", set, &[&issuer])?)?;

@@ -35,6 +35,11 @@ fn every_workload_is_valid_on_each_healthy_store() -> Result<()> {
     let regions = json!({ "regions": [{ "name": "eu" }, { "name": "us" }] });
     let stores = [
         ("RaftCluster", json!({ "members": 1 }), WORKLOADS),
+        (
+            "KvStore",
+            json!({ "replicas": 1, "replicationFactor": 1 }),
+            WORKLOADS,
+        ),
         ("Cache", json!({ "shards": 2 }), WORKLOADS),
         ("GeoStore", regions, &WORKLOADS[..3]),
     ];

@@ -69,6 +69,11 @@ fn case(kind: &str) -> Result<Case> {
                send --oauth2-bearer $(cat token) --json '{"command": ["true"]}' $IP:8083/api/v1/jobs"#,
             &["job_queue.forward", "raft.commit", "raft.apply"],
         ),
+        "KvStore" => (
+            json!({}),
+            "send -X PUT -d v $IP:7070/kv/$KEY",
+            &["PUT /kv/{*key}"],
+        ),
         _ => bail!("add a traced request for {kind}"),
     };
     Ok(Case {

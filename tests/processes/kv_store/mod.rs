@@ -1,0 +1,6 @@
+//! Tests of KvStore.
+
+mod client;
+mod faults;
+mod http_api;
+mod plans;
