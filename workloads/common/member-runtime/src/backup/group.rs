@@ -6,7 +6,7 @@ use axum::{Json, Router};
 use quorate_backup::{Backup, Sink};
 use quorate_multi_raft::problems::refused;
 use quorate_multi_raft::{GroupAccess, GroupHandle, Handle};
-use quorate_multi_raft_core::{GroupId, Refused, Reply, Request, export};
+use quorate_multi_raft_core::{GroupId, Import, Refused, Reply, Request, export};
 use quorate_server_base::http::problem::ApiError;
 use quorate_store::Read;
 use quorate_wire::{Bootstrap, MemberState};
@@ -26,11 +26,23 @@ impl Snapshot for GroupSnapshot {
 pub fn group_routes(backups: &Backups, handle: &Handle, group: GroupId) -> Router {
     let access = handle.group(group);
     let routes = backups.routes(move || snapshot(&access));
+    routes.merge(restore_route(backups, handle, group, |backup, import| {
+        backup.read(|records| Ok(import.write(records)?))
+    }))
+}
+
+/// `POST /admin/restore`. `load` writes a backup into the import that creates `group`, and may block.
+pub fn restore_route(
+    backups: &Backups,
+    handle: &Handle,
+    group: GroupId,
+    load: impl Fn(&Backup, &mut Import<'_>) -> Result<()> + Clone + Send + Sync + 'static,
+) -> Router {
     let (backups, handle) = (backups.clone(), handle.clone());
     let handler = move |request| async move {
-        restore(backups, handle, group, &json_body(request).await?).map(Json)
+        restore(backups, handle, group, &json_body(request).await?, load).map(Json)
     };
-    routes.route(RESTORE_ROUTE, post(handler))
+    Router::new().route(RESTORE_ROUTE, post(handler))
 }
 
 /// A view with every write that was acknowledged before the call, even on a follower.
@@ -52,6 +64,7 @@ fn restore(
     handle: Handle,
     group: GroupId,
     request: &Bootstrap,
+    load: impl Fn(&Backup, &mut Import<'_>) -> Result<()> + Clone + Send + 'static,
 ) -> Result<(), ApiError> {
     let status = handle.status().borrow().clone();
     if request.incarnation != status.id.to_string() || request.group != group {
@@ -61,11 +74,7 @@ fn restore(
         ));
     }
     if status.state == MemberState::Empty && backups.claim() {
-        let load = move |backup: &Backup| {
-            handle.import(group, |import| {
-                backup.read(|records| Ok(import.write(records)?))
-            })
-        };
+        let load = move |backup: &Backup| handle.import(group, |import| load(backup, import));
         tokio::spawn(async move { backups.restore(load).await });
     }
     Ok(())

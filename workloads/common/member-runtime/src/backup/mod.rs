@@ -6,7 +6,7 @@ mod service;
 mod settings;
 pub mod surface;
 
-pub use group::group_routes;
+pub use group::{group_routes, restore_route};
 pub use quorate_backup::{Backup, Sink};
 pub use service::{Backups, Snapshot};
 pub use settings::BackupSettings;
