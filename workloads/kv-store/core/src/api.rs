@@ -1,0 +1,384 @@
+//! The client API of the core. HTTP, the DynamoDB API and the simulator all use it.
+//!
+//! Keys are complete keys from [`crate::keys`]. Times are milliseconds since the Unix epoch.
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+
+use crate::keys::{self, Class};
+
+/// The largest key, including its class and table.
+pub const MAX_KEY_BYTES: usize = 8 << 10;
+/// The largest value.
+pub const MAX_VALUE_BYTES: usize = 1 << 20;
+/// The largest number of keys in a batch or a multi-key read.
+pub const MAX_BATCH_KEYS: usize = 5_000;
+/// The largest total of keys and values in a batch or a multi-key read.
+pub const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The largest [`Scan::max_items`].
+pub const MAX_SCAN_ITEMS: u32 = 10_000;
+/// The largest [`Scan::max_bytes`].
+pub const MAX_SCAN_BYTES: u32 = 4 << 20;
+
+/// A key's version. It increases with every committed write and never repeats.
+pub type Version = u64;
+/// The version of a key that does not exist.
+pub const ABSENT: Version = 0;
+/// The owner of advisory latches: a random number that the caller picks.
+pub type LatchId = u64;
+
+/// A client request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Request {
+    /// Reads one key. Returns [`Response::Item`].
+    Get {
+        /// The key.
+        key: Bytes,
+        /// The consistency level.
+        level: ReadLevel,
+    },
+    /// A strong read that first queues for the key's advisory latch. Returns [`Response::Item`].
+    /// A batch with this key and latch, [`Request::Unlatch`] or a timeout releases the latch.
+    GetForUpdate {
+        /// The key.
+        key: Bytes,
+        /// The latch's owner.
+        latch: LatchId,
+    },
+    /// Releases latches without a write. Returns [`Response::Done`].
+    Unlatch {
+        /// The latched keys.
+        keys: Vec<Bytes>,
+        /// The latches' owner.
+        latch: LatchId,
+    },
+    /// Reads distinct keys atomically. Returns [`Response::Items`].
+    GetMany(Vec<Bytes>),
+    /// Reads keys in order. Returns [`Response::Page`].
+    Scan(Scan, ReadLevel),
+    /// An atomic, strong write. Returns [`Response::Committed`].
+    Batch(Batch),
+    /// A write that needs no leader. Returns [`Response::Accepted`].
+    EventualWrite(EventualWrite),
+}
+
+/// The consistency level of a read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ReadLevel {
+    /// Linearizable.
+    Strong,
+    /// The leader's state if it is reachable, else any replica's.
+    Leader,
+    /// The newest value among several replicas.
+    Eventual {
+        /// How many replicas must answer.
+        r: u32,
+    },
+    /// One replica's value; this member's if it has a replica.
+    Local,
+}
+
+/// An ordered read. The level applies to each key: a page is not a snapshot.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Scan {
+    /// The lower bound, inclusive.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub start: Bytes,
+    /// The upper bound, exclusive.
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: Bytes,
+    /// Whether to read downwards from `end`.
+    #[prost(bool, tag = "3")]
+    pub reverse: bool,
+    /// The page ends after this many items.
+    #[prost(uint32, tag = "4")]
+    pub max_items: u32,
+    /// The page ends with the item whose key and value reach this total.
+    #[prost(uint32, tag = "5")]
+    pub max_bytes: u32,
+}
+
+impl Scan {
+    /// Narrows the scan to what follows a page with this [`Page::resume`].
+    pub fn resume_at(&mut self, resume: Bytes) {
+        if self.reverse {
+            self.end = resume;
+        } else {
+            self.start = resume;
+        }
+    }
+}
+
+/// Operations on distinct keys. All of them take effect, or none.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Batch {
+    /// The operations, in any order.
+    #[prost(message, repeated, tag = "1")]
+    pub operations: Vec<Operation>,
+    /// The owner whose latches on these keys are released, also if a condition fails.
+    #[prost(fixed64, optional, tag = "2")]
+    pub latch: Option<LatchId>,
+    /// The causal context of an earlier read, which the writes to Mixed keys supersede.
+    #[prost(message, optional, tag = "3")]
+    pub context: Option<Stamp>,
+}
+
+/// A condition on a key, a write to it, or both.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Operation {
+    /// The key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// The version that the key must have, or [`ABSENT`].
+    #[prost(uint64, optional, tag = "2")]
+    pub if_version: Option<Version>,
+    /// `None` only checks the condition.
+    #[prost(message, optional, tag = "3")]
+    pub mutation: Option<Mutation>,
+}
+
+/// A put or a delete.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Mutation {
+    /// The new value. `None` deletes the key.
+    #[prost(bytes = "bytes", optional, tag = "1")]
+    pub value: Option<Bytes>,
+    /// When the value expires.
+    #[prost(uint64, optional, tag = "2")]
+    pub expires_at_ms: Option<u64>,
+}
+
+impl Operation {
+    /// An unconditional put without a TTL.
+    pub fn put(key: Bytes, value: Bytes) -> Self {
+        Self::write(key, Some(value), None)
+    }
+
+    /// An unconditional delete.
+    pub fn delete(key: Bytes) -> Self {
+        Self::write(key, None, None)
+    }
+
+    /// An unconditional put, or a delete if `value` is `None`.
+    pub fn write(key: Bytes, value: Option<Bytes>, expires_at_ms: Option<u64>) -> Self {
+        Self {
+            key,
+            if_version: None,
+            mutation: Some(Mutation {
+                value,
+                expires_at_ms,
+            }),
+        }
+    }
+
+    /// A condition without a write.
+    pub fn check(key: Bytes, version: Version) -> Self {
+        Self {
+            key,
+            if_version: Some(version),
+            mutation: None,
+        }
+    }
+
+    /// Adds a condition.
+    pub fn when(self, version: Version) -> Self {
+        Self {
+            if_version: Some(version),
+            ..self
+        }
+    }
+
+    /// The value that a put writes.
+    pub fn value(&self) -> Option<&Bytes> {
+        self.mutation.as_ref()?.value.as_ref()
+    }
+}
+
+/// A last-writer-wins put or delete of a key in a Mixed table.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct EventualWrite {
+    /// The key.
+    pub key: Bytes,
+    /// The new value. `None` deletes the key.
+    pub value: Option<Bytes>,
+    /// When the value expires.
+    pub expires_at_ms: Option<u64>,
+    /// How many replicas must store the write durably.
+    pub w: u32,
+    /// The causal context of an earlier read or write, which this write supersedes.
+    pub context: Option<Stamp>,
+}
+
+/// A hybrid-clock timestamp. It orders the writes to a Mixed key, and is the causal context.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, prost::Message)]
+pub struct Stamp {
+    /// Unix milliseconds shifted left by 16 bits, raised above the stamps that the write supersedes.
+    #[prost(uint64, tag = "1")]
+    pub time: u64,
+    /// Breaks ties between writers. It is 0 for a strong write.
+    #[prost(fixed64, tag = "2")]
+    pub origin: u64,
+}
+
+/// The result of a successful [`Request`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Response {
+    /// One key's state.
+    Item {
+        /// `None` if the key does not exist.
+        item: Option<Item>,
+        /// The causal context. A deleted Mixed key has one too.
+        context: Stamp,
+    },
+    /// The items, in the order of the request's keys.
+    Items(Vec<Option<Item>>),
+    /// A page of a scan.
+    Page(Page),
+    /// The batch is committed. Every key that it wrote has this version.
+    Committed(Version),
+    /// `w` replicas have stored the eventual write with this stamp.
+    Accepted(Stamp),
+    /// The request has no result.
+    Done,
+}
+
+/// A key with its value.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Item {
+    /// The key.
+    pub key: Bytes,
+    /// The value.
+    pub value: Bytes,
+    /// The version. It is 0 for an eventual write that is not yet in the range's log.
+    pub version: Version,
+    /// When the value expires.
+    pub expires_at_ms: Option<u64>,
+    /// The causal context; zero outside Mixed tables.
+    pub stamp: Stamp,
+}
+
+/// A page of a scan. It may be short or empty although more items follow.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Page {
+    /// The items, in the scan's direction.
+    pub items: Vec<Item>,
+    /// The argument of [`Scan::resume_at`] for the next page. `None` after the last page.
+    pub resume: Option<Bytes>,
+}
+
+/// Why a request failed. Only after [`Error::Unknown`] can a write have taken effect.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The request is malformed.
+    #[error("{0}")]
+    Invalid(String),
+    /// The request or its response exceeds a limit.
+    #[error("{0}")]
+    TooLarge(String),
+    /// A condition of a batch is false.
+    #[error("the condition of operation {index} failed: the key's version is {version}")]
+    ConditionFailed {
+        /// The position in [`Batch::operations`].
+        index: usize,
+        /// The key's current version, or [`ABSENT`].
+        version: Version,
+    },
+    /// No leader, or too few replicas, answered in time.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A queue is full.
+    #[error("too many pending requests: {0}")]
+    Busy(String),
+    /// A replica's disk is nearly full.
+    #[error("free space is below the reserve")]
+    ReadOnly,
+    /// The write may have taken effect, or may do so later.
+    #[error("the outcome is unknown: {0}")]
+    Unknown(String),
+}
+
+impl Request {
+    /// Checks the keys and the limits.
+    pub fn validate(&self) -> Result<(), Error> {
+        match self {
+            Self::Get { key, .. } | Self::GetForUpdate { key, .. } => validate_pair(key, None),
+            Self::GetMany(keys) | Self::Unlatch { keys, .. } => {
+                validate_pairs(keys.iter().map(|key| (key, None)))
+            }
+            Self::Batch(batch) => {
+                validate_pairs(batch.operations.iter().map(|op| (&op.key, op.value())))
+            }
+            Self::EventualWrite(write) if !keys::is_mixed(&write.key) => Err(Error::Invalid(
+                "this table accepts only strong writes".into(),
+            )),
+            Self::EventualWrite(write) => validate_pair(&write.key, write.value.as_ref()),
+            Self::Scan(scan, _) => {
+                if scan.max_items == 0 || scan.max_bytes == 0 {
+                    return Err(Error::Invalid("a scan's limits must be at least 1".into()));
+                }
+                if scan.end > keys::MAX {
+                    return Err(Error::Invalid("the scan ends outside the keyspace".into()));
+                }
+                // A bound may be the successor of the longest key.
+                at_most(
+                    "bytes in a scan's bound",
+                    scan.start.len().max(scan.end.len()),
+                    MAX_KEY_BYTES + 1,
+                )?;
+                at_most(
+                    "items in a page",
+                    scan.max_items as usize,
+                    MAX_SCAN_ITEMS as usize,
+                )?;
+                at_most(
+                    "bytes in a page",
+                    scan.max_bytes as usize,
+                    MAX_SCAN_BYTES as usize,
+                )
+            }
+        }
+    }
+}
+
+fn validate_pair(key: &[u8], value: Option<&Bytes>) -> Result<(), Error> {
+    if Class::of(key).is_none() {
+        return Err(Error::Invalid("the key belongs to no table".into()));
+    }
+    at_most("bytes in a key", key.len(), MAX_KEY_BYTES)?;
+    at_most(
+        "bytes in a value",
+        value.map_or(0, Bytes::len),
+        MAX_VALUE_BYTES,
+    )
+}
+
+fn validate_pairs<'a>(
+    pairs: impl ExactSizeIterator<Item = (&'a Bytes, Option<&'a Bytes>)>,
+) -> Result<(), Error> {
+    let count = pairs.len();
+    if count == 0 {
+        return Err(Error::Invalid("a batch needs at least one key".into()));
+    }
+    at_most("keys in a batch", count, MAX_BATCH_KEYS)?;
+    let (mut seen, mut bytes) = (BTreeSet::new(), 0);
+    for (index, (key, value)) in pairs.enumerate() {
+        validate_pair(key, value)?;
+        if count > 1 && !seen.insert(key) {
+            return Err(Error::Invalid(format!(
+                "operation {index} repeats a key; a batch may name each key once"
+            )));
+        }
+        bytes += key.len() + value.map_or(0, Bytes::len);
+    }
+    at_most("bytes in a batch", bytes, MAX_BATCH_BYTES)
+}
+
+pub(crate) fn at_most(what: &str, actual: usize, limit: usize) -> Result<(), Error> {
+    if actual > limit {
+        return Err(Error::TooLarge(format!(
+            "{actual} {what} exceed the limit of {limit}"
+        )));
+    }
+    Ok(())
+}

@@ -1,0 +1,30 @@
+//! Planted (deliberately injected) bugs in the KvStore, which the simulator must detect.
+
+quorate_planted::bugs! {
+    /// A retried write is applied again.
+    RetryAppliedTwice,
+    /// A range accepts requests for keys that a split has moved away.
+    BoundsNotChecked,
+    /// A range that is frozen for a merge still accepts requests.
+    FrozenRangeServes,
+    /// A strong read returns the value under a transaction's intent.
+    ReadIgnoresIntent,
+    /// A coordinator commits a transaction that recovery has aborted.
+    CommitAfterAbort,
+    /// A transaction's writes are in or after a backup depending on each range's own epoch.
+    BackupSplitsTransaction,
+    /// A write whose attempt got no response is reported as having had no effect.
+    LostAttemptReportedAsRefused,
+    /// A leader serves strong reads without confirming that it still leads.
+    StrongReadSkipsReadIndex,
+    /// An eventual write is not stamped above its causal context.
+    ContextIgnored,
+    /// Replicas for which a write is only queued as a hint count towards `w`.
+    HintCountsTowardsQuorum,
+    /// A replica confirms an eventual write without a sync.
+    PendingAcknowledgedBeforeSync,
+    /// A strong request folds only the leader's own pending writes.
+    StrongSkipsCollect,
+    /// A move or a merge does not wait for the old replicas' pending writes.
+    MoveSkipsDrain,
+}

@@ -1,0 +1,116 @@
+//! The Raft state machine of a range.
+
+use bytes::Bytes;
+use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, StateMachine, Txn, undecodable};
+use quorate_store::StateError;
+
+use super::layout::{Result, STATE, decode, encode};
+use super::request::{Command, Op, Request};
+use super::response::{Outcome, Response, Responses};
+use super::state::{BackupPosition, Descriptor, RangeState};
+use super::writer::RangeWriter;
+use crate::keys;
+use crate::planted::planted;
+
+/// Applies [`Command`]s.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RangeMachine;
+
+/// The rows of an empty range that covers the whole keyspace.
+pub fn first_range(id: GroupId) -> Vec<(Bytes, Bytes)> {
+    let descriptor = Descriptor {
+        id,
+        start: keys::MIN,
+        end: keys::MAX,
+        generation: 1,
+    };
+    let state = RangeState {
+        descriptor,
+        ..RangeState::default()
+    };
+    vec![(Bytes::from_static(STATE), encode(&state))]
+}
+
+impl StateMachine for RangeMachine {
+    fn apply(&self, txn: &mut Txn<'_, '_>, _index: u64, command: Bytes) -> Result<Bytes> {
+        let Command { now_ms, requests } = decode_command(command)?;
+        let missing = || StateError::Corrupt(format!("range {} has no descriptor", txn.group()));
+        let state = decode(txn.get(STATE)?.ok_or_else(missing)?)?;
+        let mut writer = RangeWriter { txn, state, now_ms };
+        let responses = requests
+            .into_iter()
+            .map(|request| writer.apply(request))
+            .collect::<Result<_>>()?;
+        writer.txn.put(STATE, encode(&writer.state));
+        Ok(encode(&Responses { responses }))
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32> {
+        decode_command(command.clone()).map(|_| FIRST_LEVEL)
+    }
+}
+
+fn decode_command(bytes: Bytes) -> Result<Command> {
+    let command: Command = decode(bytes)?;
+    if !command.requests.iter().all(Request::is_write) {
+        return Err(undecodable("a range's command", "a request is not a write"));
+    }
+    Ok(command)
+}
+
+impl RangeWriter<'_, '_, '_> {
+    fn apply(&mut self, request: Request) -> Result<Response> {
+        if let Some(outcome) = self.state.redirect(&request) {
+            return Ok(outcome.into());
+        }
+        let id = request.id.filter(|_| request.needs_id());
+        let op = request.op.expect("the request is a write");
+        match id {
+            Some(_) if planted!(RetryAppliedTwice) => self.run(op).map(Response::from),
+            Some(id) => self.once(id, |writer| writer.run(op)),
+            None => self.run(op).map(Response::from),
+        }
+    }
+
+    fn run(&mut self, op: Op) -> Result<Outcome> {
+        match op {
+            Op::Write(batch) => self.write(batch),
+            Op::Prepare(prepare) => self.prepare(prepare),
+            Op::Decide(decide) => self.decide(decide).map(Outcome::Decided),
+            Op::Resolve(it) => self
+                .resolve(&it.transaction, it.commit, &it.keys)
+                .map(Outcome::Count),
+            Op::Forget(transaction) => self.forget(&transaction).map(Outcome::Done),
+            Op::Fold(fold) => self.fold(fold.entries),
+            Op::Expire(_) => self.expire().map(Outcome::Done),
+            Op::Purge(purge) if purge.descriptor != self.state.descriptor => {
+                Ok(Outcome::Rejected(()))
+            }
+            Op::Purge(purge) => self.purge(purge.before_ms).map(Outcome::Done),
+            Op::Split(split) => self.split(split),
+            Op::Freeze(descriptor) => self.freeze(&descriptor),
+            Op::Seal(descriptor) => self.seal(&descriptor),
+            Op::Merge(merge) => self.merge(*merge),
+            Op::BeginBackup(at) => {
+                // Every backup starts at the first range, which therefore has the highest epoch.
+                let epoch = if at.epoch == 0 {
+                    self.state.backup_epoch + 1
+                } else {
+                    at.epoch
+                };
+                self.begin_backup(epoch).map(|()| self.backup_position())
+            }
+            Op::EndBackup(at) => self.end_backup(at.epoch).map(|()| self.backup_position()),
+            Op::Get(_) | Op::Scan(_) | Op::Unlatch(_) | Op::Status(_) | Op::Export(_) => {
+                unreachable!("the request is a write")
+            }
+        }
+    }
+
+    fn backup_position(&self) -> Outcome {
+        Outcome::Backup(BackupPosition {
+            key: self.state.descriptor.end.clone(),
+            epoch: self.state.backup_epoch,
+        })
+    }
+}

@@ -1,0 +1,352 @@
+use bytes::Bytes;
+use proptest::prelude::*;
+use quorate_multi_raft_core::StateMachine;
+use quorate_multi_raft_core::conformance::apply_command;
+use quorate_store::StateError;
+
+use super::dedup::{MIN_ORIGINS, ORIGIN_LIFETIME_MS};
+use super::layout::{Space, encode};
+use super::testing::{FIRST, TestRanges, batch, key, number, put};
+use super::*;
+use crate::api::{self, ABSENT, Batch, Operation, Stamp};
+use crate::backup::{Export, Restore};
+use crate::keys::Class;
+
+fn with_id(id: RequestId, operations: impl IntoIterator<Item = Operation>) -> Request {
+    Request {
+        id: Some(id),
+        op: Some(Op::Write(batch(operations))),
+    }
+}
+
+fn fold(name: &str, value: impl ToString, time: u64) -> Op {
+    let record = Record {
+        value: Some(value.to_string().into()),
+        stamp: Stamp { time, origin: 1 },
+        ..Record::default()
+    };
+    Op::Fold(Fold {
+        entries: vec![Entry {
+            key: key(name),
+            record,
+        }],
+    })
+}
+
+fn expiring(name: &str, at_ms: u64) -> Operation {
+    Operation::write(key(name), Some("1".into()), Some(at_ms))
+}
+
+fn finish(ranges: &TestRanges, mut export: Export) -> Result<Vec<Entry>, api::Error> {
+    let mut entries = Vec::new();
+    while let Some(request) = export.request() {
+        entries.extend(export.on_response(ranges.call(request).into())?);
+    }
+    Ok(entries)
+}
+
+fn begin_backup(ranges: &TestRanges) -> Export {
+    let mut export = Export::default();
+    export
+        .on_response(ranges.call(export.request().unwrap()).into())
+        .unwrap();
+    export
+}
+
+#[test]
+fn a_version_does_not_repeat_after_a_delete_a_split_or_a_merge() {
+    let (mut ranges, key) = (TestRanges::split_at(&[]), Class::DynamoDb.key(b"x"));
+    let recreate = |ranges: &TestRanges| {
+        let version = ranges.write(Operation::put(key.clone(), Bytes::new()).when(ABSENT));
+        ranges.write(Operation::delete(key.clone()).when(version));
+        version
+    };
+    let first = recreate(&ranges);
+    ranges.split("m");
+    let second = recreate(&ranges);
+    ranges.merge("m");
+    assert!(first < second && second < recreate(&ranges));
+    assert_eq!(ranges.count(Space::Data), 0);
+}
+
+#[test]
+fn retries_get_their_first_response_across_splits_and_merges() {
+    let (mut ranges, mut ids) = (TestRanges::split_at(&["m"]), RequestIds::new(1));
+    let mut requests = vec![
+        with_id(ids.begin(), [put("a", 0), put("x", 0)]),
+        with_id(ids.begin(), [put("x", 0).when(100)]),
+    ];
+    requests.extend((1..=100).map(|value| with_id(ids.begin(), [put("x", value)])));
+    let send =
+        |ranges: &TestRanges| Vec::from_iter(requests.iter().map(|it| ranges.call(it.clone())));
+    let first = send(&ranges);
+    assert!(matches!(
+        first[..],
+        [
+            Outcome::SpansRanges(()),
+            Outcome::ConditionFailed(_),
+            ..,
+            Outcome::Committed(100)
+        ]
+    ));
+    ranges.split("t");
+    assert_eq!(send(&ranges), first);
+    ranges.merge("t");
+    ranges.merge("m");
+    assert_eq!(send(&ranges), first);
+    assert!(ranges.count(Space::Response) > 0);
+
+    requests.iter().for_each(|it| ids.finish(it.id.unwrap()));
+    ranges.call(with_id(ids.begin(), [put("x", -1)]));
+    assert_eq!(ranges.count(Space::Response), 0);
+    assert!(send(&ranges).iter().all(|it| *it == Outcome::Rejected(())));
+    assert_eq!((ranges.value("a"), ranges.value("x")), (None, Some(-1)));
+}
+
+#[test]
+fn only_surplus_idle_origins_are_forgotten() {
+    let (mut ranges, kept) = (TestRanges::split_at(&[]), MIN_ORIGINS as u64);
+    let request = |origin| with_id(RequestIds::new(origin).begin(), [put("a", 1)]);
+    for origin in 0..kept + 9 {
+        ranges.call(request(origin));
+    }
+    assert_eq!(ranges.count(Space::Origin), kept + 9);
+    ranges.now_ms += ORIGIN_LIFETIME_MS + 1;
+    ranges.call(request(u64::MAX));
+    assert_eq!(ranges.count(Space::Origin), kept + 1);
+}
+
+#[test]
+fn former_owners_and_late_merge_requests_change_nothing() {
+    let mut ranges = TestRanges::split_at(&["m"]);
+    let write = || Op::Write(batch([put("x", 0)])).into();
+    assert!(matches!(
+        ranges.call_at(FIRST, write()),
+        Outcome::WrongRange(_)
+    ));
+    ranges.write(put("x", 1));
+    let merge = ranges.merge("m");
+    assert_eq!(ranges.call_at(FIRST + 1, write()), Outcome::Frozen(()));
+    assert_eq!(
+        ranges.call_at(FIRST + 1, fold("x", 0, 1).into()),
+        Outcome::Frozen(())
+    );
+    ranges.write(put("x", 2));
+    ranges.split("m");
+    assert_eq!(ranges.call(merge), Outcome::Done(()));
+    assert_eq!((ranges.views().count(), ranges.value("x")), (2, Some(2)));
+    assert_eq!(
+        ranges.call(Op::Freeze(ranges.view("a").state.descriptor)),
+        Outcome::Rejected(())
+    );
+}
+
+#[test]
+fn a_frozen_range_that_folds_too_much_serves_again() {
+    let ranges = TestRanges::split_at(&["m"]);
+    assert_eq!(
+        ranges.call(Op::Freeze(ranges.view("x").state.descriptor)),
+        Outcome::Done(())
+    );
+    ranges.call(fold("x", "0".repeat(MAX_MERGE_BYTES as usize), 1));
+    let seal = ranges.view("x").merge_request().unwrap().unwrap();
+    assert_eq!(ranges.call(seal), Outcome::Rejected(()));
+    ranges.write(put("y", 1));
+}
+
+#[test]
+fn the_split_key_leaves_records_on_both_sides() {
+    let ranges = TestRanges::split_at(&[]);
+    for (name, bytes, expected) in [
+        ("a", 1, None),
+        ("b", 900, Some("b")),
+        ("c", 400, Some("c")),
+        ("d", 400, Some("c")),
+    ] {
+        ranges.write(put(name, "0".repeat(bytes)));
+        assert_eq!(ranges.view("a").split_key().unwrap(), expected.map(key));
+    }
+}
+
+#[test]
+fn a_strong_write_supersedes_future_stamps_also_after_its_tombstone_is_purged() {
+    let (ranges, future) = (TestRanges::split_at(&["m"]), 1 << 60);
+    assert_eq!(ranges.call(fold("x", 1, future)), Outcome::Count(0));
+    assert_eq!(ranges.value("x"), Some(1));
+    ranges.write(Operation::delete(key("x")));
+    for (before_ms, tombstones) in [(ranges.now_ms, 1), (ranges.now_ms + 1, 0)] {
+        ranges.call(Op::Purge(Purge {
+            descriptor: ranges.view("x").state.descriptor,
+            before_ms,
+        }));
+        assert_eq!(ranges.count(Space::Data), tombstones);
+    }
+    ranges.merge("m");
+    assert_eq!(ranges.call(fold("x", 1, future)), Outcome::Count(1));
+    assert_eq!(ranges.value("x"), None);
+
+    let context = Some(Stamp {
+        time: 2 * future,
+        origin: 1,
+    });
+    ranges.call(Op::Write(Batch {
+        context,
+        ..batch([put("x", 2)])
+    }));
+    ranges.call(fold("x", 3, 2 * future));
+    assert_eq!(ranges.value("x"), Some(2));
+}
+
+#[test]
+fn expiry_spares_overwritten_and_locked_values() {
+    let mut ranges = TestRanges::split_at(&[]);
+    ranges.call(Op::Write(batch([
+        expiring("w", 1_000),
+        expiring("x", 5),
+        expiring("y", 5),
+        expiring("z", 1_001),
+    ])));
+    ranges.write(put("x", 2));
+    let transaction = TransactionId {
+        primary: key("y"),
+        nonce: 1,
+    };
+    ranges.call(Op::Prepare(Prepare {
+        transaction: transaction.clone(),
+        batch: batch([put("y", 3)]),
+        all_keys: vec![key("y")],
+    }));
+    ranges.split("m");
+    ranges.call(fold("y", 4, u64::MAX));
+    ranges.call(Op::Expire(key("m")));
+    assert_eq!(
+        ["w", "x", "y", "z"].map(|it| ranges.value(it)),
+        [None, Some(2), Some(1), Some(1)]
+    );
+    ranges.call(Op::Decide(Decide {
+        transaction,
+        commit: None,
+    }));
+    ranges.merge("m");
+    ranges.call(Op::Expire(key("m")));
+    assert_eq!(
+        (ranges.value("y"), ranges.view("z").state.next_expiry_ms),
+        (None, Some(1_001))
+    );
+}
+
+#[test]
+fn a_backup_of_several_pages_ignores_later_writes_and_restores_into_new_ranges() {
+    let mut ranges = TestRanges::split_at(&[]);
+    let names = |step| (1_000..6_000).step_by(step).map(|it: i32| it.to_string());
+    ranges.call(Op::Write(batch(names(2).map(|it| expiring(&it, 9_000)))));
+    let (replaced, export) = (begin_backup(&ranges), begin_backup(&ranges));
+    assert!(finish(&ranges, replaced).is_err());
+    ranges.call(Op::Write(batch(names(3).map(|it| put(&it, 2)))));
+    ranges.call(Op::Write(batch(
+        names(5).map(|it| Operation::delete(key(&it))),
+    )));
+    ranges.split("5900");
+    let entries = finish(&ranges, export).unwrap();
+    assert_eq!(ranges.count(Space::Backup), 0);
+
+    let records: Vec<_> = entries
+        .into_iter()
+        .map(|it| (it.key, encode(&it.record)))
+        .collect();
+    assert!(
+        Restore::new(FIRST, 20_000, 1)
+            .push(records.clone())
+            .is_err()
+    );
+    let mut restore = Restore::new(FIRST, 20_000, 500);
+    let mut rows: Vec<_> = records
+        .chunks(700)
+        .flat_map(|it| restore.push(it.to_vec()).unwrap())
+        .collect();
+    assert!(restore.push(records).is_err());
+    let (last, descriptors) = restore.finish();
+    rows.push(last);
+    let restored = TestRanges::with_rows(rows);
+    restored.assert_counters();
+    assert!(
+        descriptors.len() > 2
+            && restored
+                .views()
+                .map(|it| it.state.descriptor)
+                .eq(descriptors)
+    );
+    let items = finish(&restored, Export::default())
+        .unwrap()
+        .into_iter()
+        .filter_map(Entry::into_item);
+    assert!(
+        items
+            .map(|it| (it.key, number(&it.value), it.version))
+            .eq(names(2).map(|it| (key(&it), 1, 500)))
+    );
+    assert_eq!(restored.count(Space::Expiry), 2_500);
+    assert_eq!(restored.write(put("9", 1)), 501);
+}
+
+#[test]
+fn a_command_with_an_unknown_field_or_a_read_is_not_applied() {
+    let ranges = TestRanges::split_at(&[]);
+    let known = Command::single(Op::Write(batch([put("a", 1)])), 1);
+    for command in [
+        [&*known, &[15 << 3, 1]].concat().into(),
+        Command::single(Op::Get(Get::default()), 1),
+    ] {
+        assert!(RangeMachine.required_level(&command).is_err());
+        let result = apply_command(&RangeMachine, &ranges.store, FIRST, command);
+        assert!(matches!(result, Err(StateError::Unsupported(_))));
+    }
+    assert_eq!(ranges.value("a"), None);
+}
+
+#[test]
+fn invalid_batches_are_refused_with_their_cause() {
+    let large = |name: usize, bytes| put(&name.to_string(), "0".repeat(bytes));
+    for (batch, cause) in [
+        (batch([]), "at least one key"),
+        (batch([put("a", 1), put("a", 2)]), "operation 1 repeats"),
+        (batch([Operation::delete(crate::keys::MAX)]), "no table"),
+        (
+            batch([put(&"k".repeat(api::MAX_KEY_BYTES), 1)]),
+            "bytes in a key",
+        ),
+        (
+            batch([large(0, api::MAX_VALUE_BYTES + 1)]),
+            "bytes in a value",
+        ),
+        (
+            batch((0..8).map(|it| large(it, api::MAX_VALUE_BYTES))),
+            "bytes in a batch",
+        ),
+        (
+            batch((0..=api::MAX_BATCH_KEYS).map(|it| large(it, 0))),
+            "keys in a batch",
+        ),
+    ] {
+        let error = api::Request::Batch(batch)
+            .validate()
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(cause), "{error}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn a_malformed_write_is_refused_or_applies(changes in prop::collection::vec(any::<(prop::sample::Index, u8)>(), 1..4)) {
+        let ranges = TestRanges::split_at(&[]);
+        let request = with_id(RequestIds::new(1).begin(), [expiring("a", 5).when(ABSENT), put("b", 1)]);
+        let mut command = encode(&Command { now_ms: 1, requests: vec![request] }).to_vec();
+        for (index, byte) in changes {
+            *index.get_mut(&mut command) = byte;
+        }
+        let is_accepted = RangeMachine.required_level(&command.clone().into()).is_ok();
+        prop_assert_eq!(apply_command(&RangeMachine, &ranges.store, FIRST, command.into()).is_ok(), is_accepted);
+        ranges.assert_counters();
+    }
+}

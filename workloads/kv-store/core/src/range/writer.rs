@@ -1,0 +1,216 @@
+//! Writes to a range's records, which keep its size, indexes and backup up to date.
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_multi_raft_core::Txn;
+use quorate_replication::timestamp_at;
+
+use super::layout::{self, Result, Space, decode, encode};
+use super::response::{ConditionFailed, Outcome};
+use super::state::{Entry, Epoch, Intent, RangeState, Record};
+use crate::api::{ABSENT, Batch, Mutation, Operation, Stamp};
+use crate::keys;
+
+/// A range during the apply of one command.
+pub(super) struct RangeWriter<'t, 'a, 'b> {
+    pub txn: &'t mut Txn<'a, 'b>,
+    /// Stored after the command's last request.
+    pub state: RangeState,
+    pub now_ms: u64,
+}
+
+/// The current records of a batch's keys, or the reason why the batch cannot proceed.
+type Checked = std::result::Result<Vec<Option<Record>>, Outcome>;
+
+impl RangeWriter<'_, '_, '_> {
+    pub fn get<M: Message + Default>(&self, row: &[u8]) -> Result<Option<M>> {
+        self.txn.get(row)?.map(decode).transpose()
+    }
+
+    pub fn record(&self, key: &[u8]) -> Result<Option<Record>> {
+        self.get(&Space::Data.key(key))
+    }
+
+    pub fn intent(&self, key: &[u8]) -> Result<Option<Intent>> {
+        if self.state.intents == 0 {
+            return Ok(None);
+        }
+        self.get(&Space::Intent.key(key))
+    }
+
+    pub fn rows(&self, start: &[u8], end: &[u8], limit: usize) -> Result<Vec<(Bytes, Bytes)>> {
+        let mut rows = Vec::new();
+        self.txn.scan(start, Some(end), &mut |key, value| {
+            rows.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+            rows.len() < limit
+        })?;
+        Ok(rows)
+    }
+
+    pub fn all_rows(&self, space: Space) -> Result<Vec<(Bytes, Bytes)>> {
+        self.rows(&space.start(), &space.end(), usize::MAX)
+    }
+
+    pub fn delete_rows(&mut self, start: &[u8], end: &[u8]) -> Result<()> {
+        for (row, _) in self.rows(start, end, usize::MAX)? {
+            self.txn.delete(&row);
+        }
+        Ok(())
+    }
+
+    pub fn write(&mut self, batch: Batch) -> Result<Outcome> {
+        let operations = batch.operations;
+        // The first key was checked as the request's key.
+        if !operations
+            .iter()
+            .skip(1)
+            .all(|op| self.state.descriptor.contains(&op.key))
+        {
+            return Ok(Outcome::SpansRanges(()));
+        }
+        let records = match self.check(&operations)? {
+            Ok(records) => records,
+            Err(outcome) => return Ok(outcome),
+        };
+        self.state.version += 1;
+        for (Operation { key, mutation, .. }, old) in operations.into_iter().zip(records) {
+            if let Some(mutation) = mutation {
+                let new = self.strong_record(&key, old.as_ref(), mutation, batch.context);
+                self.set(&key, old, new, self.state.backup_epoch)?;
+            }
+        }
+        Ok(Outcome::Committed(self.state.version))
+    }
+
+    pub fn check(&self, operations: &[Operation]) -> Result<Checked> {
+        if !operations.is_sorted_by(|a, b| a.key < b.key) {
+            return Ok(Err(Outcome::Rejected(())));
+        }
+        let mut records = Vec::with_capacity(operations.len());
+        for (index, operation) in (0..).zip(operations) {
+            if self.intent(&operation.key)?.is_some() {
+                return Ok(Err(Outcome::Locked(operation.key.clone())));
+            }
+            let record = self.record(&operation.key)?;
+            let live = record.as_ref().filter(|record| record.value.is_some());
+            let version = live.map_or(ABSENT, |record| record.version);
+            if operation
+                .if_version
+                .is_some_and(|expected| expected != version)
+            {
+                return Ok(Err(Outcome::ConditionFailed(ConditionFailed {
+                    index,
+                    version,
+                })));
+            }
+            records.push(record);
+        }
+        Ok(Ok(records))
+    }
+
+    /// A strong write is stamped above the value that it replaces, whatever the clock says.
+    pub fn strong_record(
+        &self,
+        key: &[u8],
+        old: Option<&Record>,
+        mutation: Mutation,
+        context: Option<Stamp>,
+    ) -> Record {
+        let mut stamp = Stamp::default();
+        if keys::is_mixed(key) {
+            let superseded = context.into_iter().fold(self.stamp_of(old), Stamp::max);
+            stamp.time = timestamp_at(self.now_ms).max(superseded.time.saturating_add(1));
+        }
+        Record {
+            value: mutation.value,
+            version: self.state.version,
+            expires_at_ms: mutation.expires_at_ms,
+            stamp,
+        }
+    }
+
+    fn stamp_of(&self, record: Option<&Record>) -> Stamp {
+        record.map_or(self.state.stamp_floor, |record| record.stamp)
+    }
+
+    pub fn fold(&mut self, entries: Vec<Entry>) -> Result<Outcome> {
+        let mut superseded = 0;
+        for Entry { key, mut record } in entries {
+            if !keys::is_mixed(&key)
+                || !self.state.descriptor.contains(&key)
+                || self.intent(&key)?.is_some()
+            {
+                continue;
+            }
+            let old = self.record(&key)?;
+            let committed = self.stamp_of(old.as_ref());
+            superseded += u32::from(record.stamp < committed);
+            if record.stamp > committed {
+                self.state.version += 1;
+                record.version = self.state.version;
+                self.set(&key, old, record, self.state.backup_epoch)?;
+            }
+        }
+        Ok(Outcome::Count(superseded))
+    }
+
+    /// Replaces `old`. Backups up to `epoch` exclude the write.
+    pub fn set(
+        &mut self,
+        key: &[u8],
+        old: Option<Record>,
+        mut new: Record,
+        epoch: Epoch,
+    ) -> Result<()> {
+        if let Some(old) = &old {
+            assert!(new.version > old.version, "a key's versions increase");
+            self.remove(key, old);
+        }
+        if self.state.backup_started_ms.is_some() && epoch == self.state.backup_epoch {
+            let row = Space::Backup.key(key);
+            if self.txn.get(&row)?.is_none() {
+                self.txn.put(&row, encode(&old.unwrap_or_default()));
+            }
+        }
+        if new.value.is_none() {
+            if !keys::is_mixed(key) {
+                return Ok(());
+            }
+            new.expires_at_ms = Some(self.now_ms);
+        }
+        layout::account(&mut self.state, key, &new);
+        if let Some(row) = layout::index_key(key, &new) {
+            self.txn.put(&row, Bytes::new());
+        }
+        self.txn.put(&Space::Data.key(key), encode(&new));
+        Ok(())
+    }
+
+    pub fn remove(&mut self, key: &[u8], old: &Record) {
+        let bytes = self.state.bytes.checked_sub(layout::size(key, old));
+        self.state.bytes = bytes.expect("the size includes every record");
+        if let Some(row) = layout::index_key(key, old) {
+            self.txn.delete(&row);
+        }
+        self.txn.delete(&Space::Data.key(key));
+    }
+
+    /// Makes the current records the contents of the backup, unless the range already knows it.
+    pub fn begin_backup(&mut self, epoch: Epoch) -> Result<()> {
+        if epoch > self.state.backup_epoch {
+            self.end_backup(epoch)?;
+            self.state.backup_started_ms = Some(self.now_ms);
+        }
+        Ok(())
+    }
+
+    pub fn end_backup(&mut self, epoch: Epoch) -> Result<()> {
+        if epoch >= self.state.backup_epoch {
+            self.state.backup_epoch = epoch;
+            if self.state.backup_started_ms.take().is_some() {
+                self.delete_rows(&Space::Backup.start(), &Space::Backup.end())?;
+            }
+        }
+        Ok(())
+    }
+}

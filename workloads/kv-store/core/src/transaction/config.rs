@@ -1,0 +1,28 @@
+//! The coordinator's timeouts.
+
+use std::time::Duration;
+
+/// The configuration of a [`Coordinator`](super::Coordinator).
+#[derive(Clone, Copy, Debug)]
+pub struct Config {
+    /// After this time a transaction takes no further lock, and a scan returns what it has.
+    pub request_timeout: Duration,
+    /// How long a range leader sees a transaction before it starts recovery. Each key adds 2 %, up
+    /// to `request_timeout`. Safety does not depend on it.
+    pub transaction_timeout: Duration,
+    /// How soon after a write a leader looks for expired values and open transactions.
+    pub maintenance_interval: Duration,
+    /// When a range stops keeping old values for a backup that was never ended.
+    pub backup_timeout: Duration,
+}
+
+impl Default for Config {
+    fn default() -> Self {
+        Self {
+            request_timeout: Duration::from_secs(5),
+            transaction_timeout: Duration::from_millis(1_500),
+            maintenance_interval: Duration::from_millis(100),
+            backup_timeout: Duration::from_secs(24 * 3_600),
+        }
+    }
+}

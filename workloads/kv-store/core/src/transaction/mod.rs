@@ -1,0 +1,17 @@
+//! Coordinates strong requests, with two-phase commit for those that span ranges.
+//!
+//! A transaction locks its keys in ascending order and keeps the locks until it is decided (strict
+//! two-phase locking). It is therefore strictly serializable, and waiters cannot deadlock. The
+//! coordinator stores nothing: range leaders finish the transactions of one that has died.
+
+mod config;
+mod coordinator;
+mod maintenance;
+mod paged_scan;
+mod resolver;
+#[cfg(test)]
+mod tests;
+mod two_phase_commit;
+
+pub use config::Config;
+pub use coordinator::Coordinator;

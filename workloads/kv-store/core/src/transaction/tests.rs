@@ -1,0 +1,412 @@
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_raft::MemberId;
+
+use super::{Config, Coordinator};
+use crate::api::{ABSENT, Error, Operation, ReadLevel, Request, Response, Scan};
+use crate::backup::Export;
+use crate::node::{self, Action, Context, Effect, LocalReplica, Time, Token};
+use crate::range::layout::Space;
+use crate::range::testing::{TestRanges, batch, key, number, put};
+use crate::range::{self, Outcome, RequestIds};
+
+const NAMES: [&str; 5] = ["a", "b", "c", "d", "e"];
+
+/// A coordinator that leads all ranges. The test delivers its calls.
+struct Fixture {
+    ranges: TestRanges,
+    coordinator: Coordinator,
+    ctx: Context,
+    ids: RequestIds,
+    calls: Vec<(Token, range::Request)>,
+    delivered: Vec<range::Request>,
+    replies: BTreeMap<Token, Result<Response, Error>>,
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let ranges = TestRanges::split_at(&["b", "d"]);
+        for name in NAMES {
+            ranges.write(put(name, 0));
+        }
+        let time = Time {
+            now: Duration::ZERO,
+            wall: Duration::from_millis(ranges.now_ms),
+        };
+        let mut fixture = Self {
+            ctx: Context::new(
+                &node::Config::default(),
+                MemberId(1),
+                Arc::new(ranges.store.clone()),
+                time,
+            ),
+            ranges,
+            coordinator: Coordinator::new(Config::default()),
+            ids: RequestIds::new(1),
+            calls: Vec::new(),
+            delivered: Vec::new(),
+            replies: BTreeMap::new(),
+        };
+        fixture.advance(0);
+        fixture
+    }
+
+    fn request(&mut self, client: Token, request: Request) {
+        self.coordinator
+            .on_request(client, request, &mut self.ctx)
+            .unwrap();
+        self.take_actions();
+    }
+
+    fn take_actions(&mut self) {
+        for action in self.ctx.actions.drain(..) {
+            match action {
+                Action::Call(caller, mut request) => {
+                    request.id = request.needs_id().then(|| self.ids.begin());
+                    self.calls.push((caller.token, request));
+                }
+                Action::Effect(Effect::Reply { token, result }) => {
+                    assert!(self.replies.insert(token, result).is_none())
+                }
+                other => panic!("{other:?}"),
+            }
+        }
+    }
+
+    fn deliver(&mut self, index: usize) {
+        match self.ranges.call(self.calls[index].1.clone()) {
+            Outcome::Locked(_) => self.calls[index..].rotate_left(1),
+            outcome => self.complete(index, Ok(outcome.into())),
+        }
+    }
+
+    fn complete(&mut self, index: usize, result: Result<range::Response, Error>) {
+        let (token, request) = self.calls.remove(index);
+        if let Some(id) = request.id {
+            self.ids.finish(id);
+        }
+        self.delivered.push(request);
+        self.coordinator
+            .on_call_result(token, result, &mut self.ctx)
+            .unwrap();
+        self.take_actions();
+    }
+
+    fn deliver_many(&mut self, count: usize) {
+        for _ in 0..count {
+            if !self.calls.is_empty() {
+                self.deliver(0);
+            }
+        }
+    }
+
+    fn run(&mut self, request: Request) -> Result<Response, Error> {
+        self.request(0, request);
+        self.deliver_many(100);
+        self.replies.remove(&0).unwrap()
+    }
+
+    /// Also refreshes the routes, which are stale after a split or a merge.
+    fn advance(&mut self, ms: u64) {
+        self.ctx.replicas.clear();
+        for view in self.ranges.views() {
+            let group = view.state.descriptor.id;
+            let mut replica = LocalReplica {
+                descriptor: Some(view.state.descriptor),
+                ..LocalReplica::default()
+            };
+            replica.status.leader = Some(self.ctx.me);
+            self.ctx.routes.insert(replica.route().unwrap());
+            self.ctx.replicas.insert(group, replica);
+            self.coordinator
+                .on_replica_changed(group, &mut self.ctx)
+                .unwrap();
+        }
+        self.ranges.now_ms += ms;
+        self.ctx.now += Duration::from_millis(ms);
+        self.ctx.wall += Duration::from_millis(ms);
+        self.coordinator.tick(&mut self.ctx).unwrap();
+        self.take_actions();
+    }
+
+    fn restart(&mut self) {
+        self.coordinator = Coordinator::new(Config::default());
+        self.ids = RequestIds::new(self.ctx.rng.u64(..));
+        self.delivered
+            .extend(self.calls.drain(..).map(|(_, request)| request));
+    }
+
+    fn recover(&mut self) {
+        for _ in 0..4 {
+            self.advance(1_000);
+            self.deliver_many(500);
+        }
+    }
+
+    fn assert_finished(&self) {
+        assert!(self.coordinator.is_idle(), "{:?}", self.calls);
+        assert_eq!(
+            [Space::Intent, Space::Transaction].map(|it| self.ranges.count(it)),
+            [0, 0]
+        );
+    }
+
+    fn values(&self) -> [i64; 5] {
+        NAMES.map(|name| self.ranges.value(name).unwrap())
+    }
+}
+
+fn set_all(value: i64) -> Request {
+    Request::Batch(batch(NAMES.map(|name| put(name, value))))
+}
+
+#[test]
+fn recovery_finishes_a_transaction_whose_coordinator_died_at_any_step() {
+    // Three prepares, the decision, two resolves and the record's deletion.
+    for steps in 0..=7 {
+        let mut fixture = Fixture::new();
+        fixture.request(1, set_all(1));
+        fixture.deliver_many(steps);
+        assert_eq!(fixture.coordinator.is_idle(), steps == 7);
+        assert_eq!(fixture.replies.contains_key(&1), steps >= 4);
+        fixture.restart();
+        fixture.recover();
+        fixture.assert_finished();
+        assert_eq!(fixture.values(), [i64::from(steps >= 4); 5]);
+    }
+}
+
+#[test]
+fn a_slow_coordinator_starts_again_after_recovery_has_aborted_it() {
+    let mut fixture = Fixture::new();
+    fixture.request(1, set_all(1));
+    fixture.deliver_many(3);
+    let decision = fixture.calls.remove(0);
+    fixture.recover();
+    assert_eq!(
+        (fixture.ranges.count(Space::Intent), fixture.values()),
+        (0, [0; 5])
+    );
+    fixture.calls.push(decision);
+    fixture.deliver_many(100);
+    fixture.assert_finished();
+    assert!(fixture.replies[&1].is_ok());
+    assert_eq!(fixture.values(), [1; 5]);
+}
+
+#[test]
+fn only_a_lost_decision_has_an_unknown_outcome() {
+    for steps in 0..=3 {
+        let mut fixture = Fixture::new();
+        fixture.request(1, set_all(1));
+        fixture.deliver_many(steps);
+        fixture.ranges.call(fixture.calls[0].1.clone());
+        fixture.complete(0, Err(Error::Unknown(String::new())));
+        fixture.deliver_many(100);
+        fixture.assert_finished();
+        assert_eq!(
+            matches!(fixture.replies[&1], Err(Error::Unknown(_))),
+            steps == 3
+        );
+        assert_eq!(fixture.values(), [i64::from(steps == 3); 5]);
+    }
+}
+
+#[test]
+fn results_follow_the_order_of_the_request() {
+    let mut fixture = Fixture::new();
+    let version = fixture.ranges.write(put("e", 5));
+    let request = Request::Batch(batch([put("d", 1), put("e", 1).when(ABSENT), put("a", 1)]));
+    assert_eq!(
+        fixture.run(request),
+        Err(Error::ConditionFailed { index: 1, version })
+    );
+    let Ok(Response::Items(items)) =
+        fixture.run(Request::GetMany(["e", "bb", "a"].map(key).into()))
+    else {
+        panic!("the read failed");
+    };
+    assert!(
+        items
+            .into_iter()
+            .map(|it| Some(number(&it?.value)))
+            .eq([Some(5), None, Some(0)])
+    );
+    fixture.assert_finished();
+}
+
+#[test]
+fn contending_transactions_all_commit_without_a_timeout() {
+    let mut fixture = Fixture::new();
+    for client in 0..20 {
+        let names = [0, 3, 1].map(|offset| NAMES[(client + offset) % 5]);
+        fixture.request(
+            client as Token,
+            Request::Batch(batch(names.map(|name| put(name, client)))),
+        );
+    }
+    fixture.deliver_many(5_000);
+    fixture.assert_finished();
+    assert_eq!(fixture.replies.values().flatten().count(), 20);
+}
+
+#[test]
+fn scans_page_across_ranges_and_wait_for_an_acknowledged_transaction() {
+    for (reverse, max_items, max_bytes, expected) in [
+        (false, 2, 99, "ab|ce|"),
+        (true, 3, 99, "ecb|a|"),
+        (true, 9, 4, "ec|ba|"),
+    ] {
+        let mut fixture = Fixture::new();
+        let operations = [
+            put("a", 1),
+            put("b", 1),
+            put("c", 1),
+            Operation::delete(key("d")),
+            put("e", 1),
+        ];
+        fixture.request(1, Request::Batch(batch(operations)));
+        fixture.deliver_many(4);
+        let mut resolves = std::mem::take(&mut fixture.calls);
+        let (mut scan, mut found) = (
+            Scan {
+                start: key("a"),
+                end: key("z"),
+                reverse,
+                max_items,
+                max_bytes,
+            },
+            String::new(),
+        );
+        loop {
+            fixture.request(0, Request::Scan(scan.clone(), ReadLevel::Leader));
+            fixture.deliver_many(10);
+            fixture.calls.append(&mut resolves);
+            fixture.deliver_many(20);
+            let Some(Ok(Response::Page(page))) = fixture.replies.remove(&0) else {
+                panic!("the scan failed");
+            };
+            assert!(page.items.iter().all(|item| item.value == "1"));
+            found.extend(
+                page.items
+                    .iter()
+                    .map(|item| char::from(item.key[1]))
+                    .chain(['|']),
+            );
+            let Some(resume) = page.resume else { break };
+            scan.resume_at(resume);
+        }
+        assert_eq!(found, expected);
+    }
+}
+
+#[test]
+fn the_leader_deletes_expired_values_and_ends_an_abandoned_backup() {
+    let mut fixture = Fixture::new();
+    fixture.ranges.call(Export::default().request().unwrap());
+    fixture
+        .ranges
+        .write(Operation::write(key("a"), Some("1".into()), Some(2_000)));
+    for (ms, value, old_values) in [(900, Some(1), 1), (100, None, 1), (24 * 3_600_000, None, 0)] {
+        fixture.advance(ms);
+        fixture.deliver_many(10);
+        assert_eq!(
+            (
+                fixture.ranges.value("a"),
+                fixture.ranges.count(Space::Backup)
+            ),
+            (value, old_values)
+        );
+    }
+}
+
+#[test]
+fn reads_and_backups_see_whole_transfers_under_random_faults() {
+    let (mut backups, mut reads, mut transfers) = (0, 0, 0);
+    for seed in 0..40 {
+        let (mut fixture, mut rng) = (Fixture::new(), fastrand::Rng::with_seed(seed));
+        let (mut export, mut exported) = (Export::default(), Vec::new());
+        for step in 0..1_500 {
+            let (calls, mut names) = (fixture.calls.len(), NAMES);
+            rng.shuffle(&mut names);
+            match rng.u8(..100) {
+                0 => fixture.restart(),
+                1 if calls > 0 => fixture.complete(0, Err(Error::Unknown(String::new()))),
+                2..6 => fixture.advance(900),
+                6..10 if fixture.ranges.view(names[0]).state.descriptor.start == key(names[0]) => {
+                    drop(fixture.ranges.merge(names[0]))
+                }
+                6..10 => fixture.ranges.split(names[0]),
+                10..20 => {
+                    let sent = fixture
+                        .delivered
+                        .iter()
+                        .rev()
+                        .take(20)
+                        .chain(fixture.calls.iter().map(|it| &it.1));
+                    if let Some(duplicate) = rng.choice(Vec::from_iter(sent)) {
+                        fixture.ranges.call(duplicate.clone());
+                    }
+                }
+                20..22 if calls < 3 => {
+                    fixture.request(step, Request::GetMany(names.map(key).into()))
+                }
+                22..36 if calls < 3 => {
+                    let operations = names.into_iter().zip([step as i64, -(step as i64)]).map(
+                        |(name, amount)| {
+                            let old = fixture.ranges.record(name).unwrap();
+                            put(name, number(&old.value.unwrap()) + amount).when(old.version)
+                        },
+                    );
+                    let transfer = Request::Batch(batch(operations));
+                    fixture.request(step, transfer);
+                }
+                36..48 => match export.request().map(|request| fixture.ranges.call(request)) {
+                    Some(Outcome::Locked(_)) => {}
+                    Some(outcome) => exported.extend(export.on_response(outcome.into()).unwrap()),
+                    None => {
+                        assert_eq!(exported.len(), NAMES.len(), "seed {seed}");
+                        let total: i64 = exported
+                            .drain(..)
+                            .map(|it| number(&it.record.value.unwrap()))
+                            .sum();
+                        assert_eq!(
+                            (total, fixture.ranges.count(Space::Backup)),
+                            (0, 0),
+                            "seed {seed}"
+                        );
+                        (export, backups) = (Export::default(), backups + 1);
+                    }
+                },
+                _ if calls > 0 => fixture.deliver(rng.usize(..calls)),
+                _ => {}
+            }
+        }
+        fixture.recover();
+        fixture.recover();
+        fixture.assert_finished();
+        assert_eq!(fixture.values().iter().sum::<i64>(), 0, "seed {seed}");
+        for response in fixture.replies.into_values().flatten() {
+            if let Response::Items(items) = response {
+                assert_eq!(
+                    items
+                        .iter()
+                        .flatten()
+                        .map(|it| number(&it.value))
+                        .sum::<i64>(),
+                    0,
+                    "seed {seed}"
+                );
+                reads += 1;
+            } else {
+                transfers += 1;
+            }
+        }
+    }
+    assert!(
+        backups > 100 && reads > 100 && transfers > 500,
+        "{backups} {reads} {transfers}"
+    );
+}

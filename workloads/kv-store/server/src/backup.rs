@@ -1,0 +1,89 @@
+//! Backup and restore. A backup's records are the live keys in order, each with its encoded record.
+
+use std::time::{Duration, Instant, SystemTime};
+
+use anyhow::{Context, Result};
+use axum::Router;
+use prost::Message;
+use quorate_kv_store_core::backup::{Export, Restore};
+use quorate_kv_store_core::keys;
+use quorate_kv_store_core::placement::{FIRST_RANGE, METADATA_GROUP, restored_metadata};
+use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot, restore_route};
+use quorate_multi_raft_core::Import;
+
+use crate::handle::Handle;
+
+/// How long one range may be unavailable before the backup fails.
+const RANGE_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_DELAY: Duration = Duration::from_millis(200);
+
+/// `POST /admin/backup` and `POST /admin/restore`.
+pub(crate) fn routes(
+    backups: &Backups,
+    raft: &quorate_multi_raft::Handle,
+    store: Handle,
+    split_bytes: u64,
+) -> Router {
+    let restore = restore_route(backups, raft, METADATA_GROUP, move |backup, import| {
+        load(backup, import, split_bytes / 2)
+    });
+    backups
+        .routes(move || Ok(ClusterSnapshot(store.clone())))
+        .merge(restore)
+}
+
+struct ClusterSnapshot(Handle);
+
+impl Snapshot for ClusterSnapshot {
+    fn export(self, sink: Sink<'_>) -> Result<()> {
+        let mut export = Export::default();
+        let result = self.run(&mut export, RANGE_TIMEOUT, sink);
+        if result.is_err() {
+            export.cancel();
+            if let Err(error) = self.run(&mut export, Duration::ZERO, sink) {
+                tracing::warn!(%error, "ranges keep a failed backup's old values until the next backup, or for a day");
+            }
+        }
+        result
+    }
+}
+
+impl ClusterSnapshot {
+    fn run(&self, export: &mut Export, timeout: Duration, sink: Sink<'_>) -> Result<()> {
+        let runtime = tokio::runtime::Handle::current();
+        while let Some(request) = export.request() {
+            let started = Instant::now();
+            let response = loop {
+                match runtime.block_on(self.0.call(request.clone())) {
+                    Err(_) if started.elapsed() < timeout => std::thread::sleep(RETRY_DELAY),
+                    result => break result,
+                }
+            };
+            let response = response.with_context(|| {
+                format!(
+                    "the range at {} did not answer",
+                    keys::display(request.key())
+                )
+            })?;
+            for entry in export.on_response(response)? {
+                sink(&entry.key, &entry.record.encode_to_vec())?;
+            }
+        }
+        Ok(())
+    }
+}
+
+fn load(backup: &Backup, import: &mut Import<'_>, range_bytes: u64) -> Result<()> {
+    // Versions grow by less than one per microsecond, so the original cluster has not reached this.
+    let version = SystemTime::UNIX_EPOCH.elapsed()?.as_micros().try_into()?;
+    let mut restore = Restore::new(FIRST_RANGE, range_bytes, version);
+    backup.read(|records| {
+        for (group, rows) in restore.push(records)? {
+            import.write_group(group, rows)?;
+        }
+        Ok(())
+    })?;
+    let ((group, rows), ranges) = restore.finish();
+    import.write_group(group, rows)?;
+    Ok(import.write_group(METADATA_GROUP, restored_metadata(&ranges))?)
+}
