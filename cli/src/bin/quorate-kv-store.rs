@@ -1,0 +1,7 @@
+//! `quorate-kv-store`: the member binary of a KvStore.
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    quorate_kv_store::start()
+}

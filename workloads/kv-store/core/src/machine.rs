@@ -1,0 +1,34 @@
+//! The state machine of all Raft groups of a member.
+
+use bytes::Bytes;
+use quorate_multi_raft_core::{StateMachine, Txn, metadata};
+use quorate_store::StateError;
+
+use crate::placement::MetadataMachine;
+use crate::range::RangeMachine;
+
+/// Applies a command to the metadata group or to a range.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Machine;
+
+impl StateMachine for Machine {
+    fn apply(
+        &self,
+        txn: &mut Txn<'_, '_>,
+        index: u64,
+        command: Bytes,
+    ) -> Result<Bytes, StateError> {
+        if txn.group() == metadata::GROUP {
+            MetadataMachine.apply(txn, index, command)
+        } else {
+            RangeMachine.apply(txn, index, command)
+        }
+    }
+
+    /// The two command types use distinct field numbers, so at most one machine decodes a command.
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        RangeMachine
+            .required_level(command)
+            .or_else(|error| MetadataMachine.required_level(command).or(Err(error)))
+    }
+}

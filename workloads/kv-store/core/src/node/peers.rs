@@ -1,0 +1,123 @@
+//! The other members: their addresses, and failure detection by heartbeats.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_raft::{MemberAddress, MemberId, Now};
+
+/// The members that this one exchanges heartbeats with.
+#[derive(Debug)]
+pub struct Peers {
+    me: MemberId,
+    timeout: Duration,
+    started: Now,
+    peers: BTreeMap<MemberId, Peer>,
+}
+
+#[derive(Debug)]
+struct Peer {
+    address: MemberAddress,
+    zone: Option<String>,
+    heard_at: Now,
+    /// Whether a message has arrived since the last connection failure.
+    is_connected: bool,
+}
+
+impl Peers {
+    pub(super) fn new(me: MemberId, timeout: Duration, started: Now) -> Self {
+        Self {
+            me,
+            timeout,
+            started,
+            peers: BTreeMap::new(),
+        }
+    }
+
+    /// Adds a member, unless it is known or is this one.
+    pub fn insert(&mut self, id: MemberId, address: MemberAddress) {
+        if id != self.me {
+            self.peers.entry(id).or_insert(Peer {
+                address,
+                zone: None,
+                heard_at: self.started,
+                is_connected: false,
+            });
+        }
+    }
+
+    /// Forgets a member until its next heartbeat.
+    pub fn remove(&mut self, id: MemberId) {
+        self.peers.remove(&id);
+    }
+
+    /// All known members except this one.
+    pub fn ids(&self) -> impl Iterator<Item = MemberId> {
+        self.peers.keys().copied()
+    }
+
+    /// A member's name and address.
+    pub fn address(&self, id: MemberId) -> Option<&MemberAddress> {
+        Some(&self.peers.get(&id)?.address)
+    }
+
+    /// A member's zone, once its first heartbeat has arrived.
+    pub fn zone(&self, id: MemberId) -> Option<&str> {
+        self.peers.get(&id)?.zone.as_deref()
+    }
+
+    /// The time since a member's last message, or else since this member started.
+    pub fn silence(&self, id: MemberId, now: Now) -> Duration {
+        if id == self.me {
+            return Duration::ZERO;
+        }
+        now.saturating_sub(
+            self.peers
+                .get(&id)
+                .map_or(self.started, |peer| peer.heard_at),
+        )
+    }
+
+    pub(super) fn is_alive(&self, id: MemberId, now: Now) -> bool {
+        self.peers
+            .get(&id)
+            .is_some_and(|peer| peer.is_connected && now < peer.heard_at + self.timeout)
+    }
+
+    pub(super) fn has_name(&self, name: &str) -> bool {
+        self.peers.values().any(|peer| peer.address.name == name)
+    }
+
+    pub(crate) fn on_heartbeat(
+        &mut self,
+        id: MemberId,
+        address: MemberAddress,
+        zone: String,
+        now: Now,
+    ) {
+        self.peers.insert(
+            id,
+            Peer {
+                address,
+                zone: Some(zone),
+                heard_at: now,
+                is_connected: true,
+            },
+        );
+    }
+
+    pub(super) fn on_message(&mut self, id: MemberId, now: Now) {
+        if let Some(peer) = self.peers.get_mut(&id) {
+            (peer.heard_at, peer.is_connected) = (now, true);
+        }
+    }
+
+    pub(super) fn on_unreachable(&mut self, name: &str) {
+        for peer in self
+            .peers
+            .values_mut()
+            .filter(|peer| peer.address.name == name)
+        {
+            peer.is_connected = false;
+        }
+    }
+}

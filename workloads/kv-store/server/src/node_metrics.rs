@@ -1,0 +1,134 @@
+//! Prometheus metrics of ranges, routing and eventual replication.
+
+use prometheus::{IntCounter, IntGauge};
+use quorate_kv_store_core::node::NodeStatus;
+use quorate_server_base::metrics::{Registry, register};
+use quorate_wire::kv_store::KvStorePlacement;
+
+/// A metric's name without the prefix, its help text and its value.
+type Definition = (&'static str, &'static str, fn(&NodeStatus) -> u64);
+
+const GAUGES: &[Definition] = &[
+    ("replicas", "Range replicas on this member", |it| {
+        it.ranges.ranges
+    }),
+    ("leader_replicas", "Ranges that this member leads", |it| {
+        it.ranges.leader_ranges
+    }),
+    (
+        "controller",
+        "1 on the placement controller, which alone counts all ranges",
+        |it| it.ranges.placement.is_some().into(),
+    ),
+    ("ranges", "Ranges of the store", |it| placement(it).ranges),
+    (
+        "under_replicated_ranges",
+        "Ranges with fewer reachable voters than the replication factor",
+        |it| placement(it).under_replicated_ranges,
+    ),
+    (
+        "unavailable_ranges",
+        "Ranges without a reachable quorum",
+        |it| placement(it).unavailable_ranges,
+    ),
+    (
+        "moving_ranges",
+        "Ranges with a replica move in progress",
+        |it| placement(it).moving_ranges,
+    ),
+    (
+        "queued_requests",
+        "Requests that this member's replicas are serving",
+        |it| it.queued_requests,
+    ),
+    (
+        "pending_writes",
+        "Eventual writes that are not in the committed state yet",
+        |it| it.eventual.pending_writes,
+    ),
+    (
+        "index_bytes",
+        "Memory of the index of pending writes",
+        |it| it.eventual.index_bytes,
+    ),
+    (
+        "hints",
+        "Eventual writes that a replica has not acknowledged",
+        |it| it.eventual.hints,
+    ),
+    ("hint_bytes", "Memory of the hints", |it| {
+        it.eventual.hint_bytes
+    }),
+];
+
+const COUNTERS: &[Definition] = &[
+    (
+        "retries_total",
+        "Range requests that were sent again",
+        |it| it.retries,
+    ),
+    (
+        "dropped_hints_total",
+        "Hints dropped for their age or size",
+        |it| it.eventual.dropped_hints,
+    ),
+    (
+        "conflicts_total",
+        "Writes that lost to a concurrent eventual write",
+        |it| it.eventual.conflicts,
+    ),
+    (
+        "late_writes_total",
+        "Eventual writes that arrived after a higher stamp was committed",
+        |it| it.eventual.late_writes,
+    ),
+    (
+        "read_repairs_total",
+        "Writes that a read sent to a stale replica",
+        |it| it.eventual.read_repairs,
+    ),
+    (
+        "anti_entropy_repairs_total",
+        "Writes that anti-entropy sent to a replica",
+        |it| it.eventual.anti_entropy_repairs,
+    ),
+];
+
+/// Zero on all members but the controller.
+fn placement(status: &NodeStatus) -> KvStorePlacement {
+    status.ranges.placement.unwrap_or_default()
+}
+
+pub struct NodeMetrics {
+    gauges: Vec<IntGauge>,
+    counters: Vec<IntCounter>,
+}
+
+impl NodeMetrics {
+    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+        let prefixed = |name| format!("quorate_kv_store_{name}");
+        let gauges = GAUGES
+            .iter()
+            .map(|(name, help, _)| register(registry, IntGauge::new(prefixed(name), *help)));
+        let counters = COUNTERS
+            .iter()
+            .map(|(name, help, _)| register(registry, IntCounter::new(prefixed(name), *help)));
+        Ok(Self {
+            gauges: gauges.collect::<Result<_, _>>()?,
+            counters: counters.collect::<Result<_, _>>()?,
+        })
+    }
+
+    pub fn clear_gauges(&self) {
+        self.gauges.iter().for_each(|gauge| gauge.set(0));
+    }
+
+    pub fn update(&self, status: &NodeStatus) {
+        for (gauge, (.., value)) in self.gauges.iter().zip(GAUGES) {
+            gauge.set(value(status) as i64);
+        }
+        for (counter, (.., value)) in self.counters.iter().zip(COUNTERS) {
+            counter.inc_by(value(status) - counter.get());
+        }
+    }
+}
