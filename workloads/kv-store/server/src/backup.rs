@@ -7,9 +7,9 @@ use axum::Router;
 use prost::Message;
 use quorate_kv_store_core::backup::{Export, Restore};
 use quorate_kv_store_core::keys;
-use quorate_kv_store_core::placement::{FIRST_RANGE, METADATA_GROUP, restored_metadata};
+use quorate_kv_store_core::placement::{FIRST_RANGE, restored_metadata};
 use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot, restore_route};
-use quorate_multi_raft_core::Import;
+use quorate_multi_raft_core::{Import, metadata};
 
 use crate::handle::Handle;
 
@@ -24,7 +24,7 @@ pub(crate) fn routes(
     store: Handle,
     split_bytes: u64,
 ) -> Router {
-    let restore = restore_route(backups, raft, METADATA_GROUP, move |backup, import| {
+    let restore = restore_route(backups, raft, metadata::GROUP, move |backup, import| {
         load(backup, import, split_bytes / 2)
     });
     backups
@@ -85,5 +85,5 @@ fn load(backup: &Backup, import: &mut Import<'_>, range_bytes: u64) -> Result<()
     })?;
     let ((group, rows), ranges) = restore.finish();
     import.write_group(group, rows)?;
-    Ok(import.write_group(METADATA_GROUP, restored_metadata(&ranges))?)
+    Ok(import.write_group(metadata::GROUP, restored_metadata(&ranges))?)
 }

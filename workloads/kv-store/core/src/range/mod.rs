@@ -1,7 +1,7 @@
 //! A range: a span of the keyspace whose state machine runs in its own Raft group.
 //!
 //! Invariants:
-//! - A key belongs to at most one range that is not frozen. Each request is checked against the
+//! - A key belongs to at most one range that is not sealed. Each request is checked against the
 //!   range's own descriptor, so a stale route costs only a retry.
 //! - A write with a request ID takes effect at most once, also across splits and merges.
 //! - A key's versions increase. So do the stamps of a Mixed key.

@@ -357,7 +357,8 @@ impl RangeState {
         }
         let is_refused = match request.op {
             Some(Op::Freeze(_) | Op::Seal(_)) => false,
-            Some(Op::Fold(_)) => self.is_sealed,
+            // The merge waits for folds, and a fold waits for the intent on its key.
+            Some(Op::Fold(_) | Op::Decide(_) | Op::Resolve(_) | Op::Status(_)) => self.is_sealed,
             _ => self.is_frozen,
         };
         is_refused.then_some(Outcome::Frozen(()))

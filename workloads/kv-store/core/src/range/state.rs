@@ -41,7 +41,8 @@ pub struct RangeState {
     /// The range that starts where this one ends.
     #[prost(uint64, optional, tag = "2")]
     pub next: Option<GroupId>,
-    /// Whether the range waits to be merged into its left neighbour. It accepts only folds.
+    /// Whether the range waits to be merged into its left neighbour.
+    /// It only folds pending writes and finishes transactions.
     #[prost(bool, tag = "3")]
     pub is_frozen: bool,
     /// At least every version that a key of this range has ever had.
@@ -71,7 +72,7 @@ pub struct RangeState {
     /// Set while the range keeps old values for that backup.
     #[prost(uint64, optional, tag = "12")]
     pub backup_started_ms: Option<u64>,
-    /// Whether the frozen range refuses folds too. This is final.
+    /// Whether the frozen range is immutable. This is final.
     #[prost(bool, tag = "13")]
     pub is_sealed: bool,
 }
@@ -85,7 +86,7 @@ pub struct Record {
     /// The version of the write.
     #[prost(uint64, tag = "2")]
     pub version: Version,
-    /// When the value expires. In a stored tombstone, when the key was deleted.
+    /// When the value expires. In a stored tombstone, the later of its write time and its stamp.
     #[prost(uint64, optional, tag = "3")]
     pub expires_at_ms: Option<u64>,
     /// Zero outside Mixed tables.

@@ -174,7 +174,7 @@ fn a_strong_write_supersedes_future_stamps_also_after_its_tombstone_is_purged() 
     assert_eq!(ranges.call(fold("x", 1, future)), Outcome::Count(0));
     assert_eq!(ranges.value("x"), Some(1));
     ranges.write(Operation::delete(key("x")));
-    for (before_ms, tombstones) in [(ranges.now_ms, 1), (ranges.now_ms + 1, 0)] {
+    for (before_ms, tombstones) in [(future >> 16, 1), ((future >> 16) + 1, 0)] {
         ranges.call(Op::Purge(Purge {
             descriptor: ranges.view("x").state.descriptor,
             before_ms,

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use prost::Message;
 use quorate_multi_raft_core::Txn;
-use quorate_replication::timestamp_at;
+use quorate_replication::{LOGICAL_BITS, timestamp_at};
 
 use super::layout::{self, Result, Space, decode, encode};
 use super::response::{ConditionFailed, Outcome};
@@ -176,7 +176,8 @@ impl RangeWriter<'_, '_, '_> {
             if !keys::is_mixed(key) {
                 return Ok(());
             }
-            new.expires_at_ms = Some(self.now_ms);
+            // Purging a future stamp would raise the floor above current writes to all absent keys.
+            new.expires_at_ms = Some(self.now_ms.max(new.stamp.time >> LOGICAL_BITS));
         }
         layout::account(&mut self.state, key, &new);
         if let Some(row) = layout::index_key(key, &new) {

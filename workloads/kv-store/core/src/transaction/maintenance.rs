@@ -110,7 +110,7 @@ impl LedRange {
         let state = &view.state;
         self.backoff = MAX_BACKOFF.min(self.backoff * 2);
         let mut delay = config.maintenance_interval * self.backoff;
-        if state.is_frozen {
+        if state.is_sealed {
             return Ok(delay);
         }
         let key = state.descriptor.start.clone();

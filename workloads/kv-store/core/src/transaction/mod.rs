@@ -10,6 +10,8 @@ mod maintenance;
 mod paged_scan;
 mod resolver;
 #[cfg(test)]
+mod testing;
+#[cfg(test)]
 mod tests;
 mod two_phase_commit;
 
