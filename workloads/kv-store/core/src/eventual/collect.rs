@@ -11,7 +11,7 @@ use quorate_store::StateError;
 
 use super::Eventual;
 use super::fold::Proposal;
-use super::local_range::{LocalRanges, is_leader};
+use super::local_range::LocalRanges;
 use super::message::{Barrier, Body, CollectRequest, CollectResponse, EntryPage, Span};
 use super::page::PageBuilder;
 use crate::api::{MAX_SCAN_ITEMS, Scan};
@@ -191,7 +191,7 @@ impl Eventual {
         ctx: &mut Context,
     ) -> Result<(), StateError> {
         for (id, mut collection) in std::mem::take(&mut self.collections) {
-            if ctx.now >= collection.deadline || !is_leader(collection.scope.group, ctx) {
+            if ctx.now >= collection.deadline || !ctx.is_leader(collection.scope.group) {
                 self.finish_collection(id, collection.scope, false, ctx);
                 continue;
             }
@@ -309,7 +309,7 @@ impl Eventual {
         let mut page = PageBuilder::new(&limits, None);
         for (key, _) in spans.iter().flat_map(|span| {
             self.pending
-                .unfolded(span.start[..].max(&cursor[..]), &span.end)
+                .unfolded((&span.start[..]).max(&cursor[..]), &span.end)
         }) {
             if !page.push(self.pending.load(key)?.entry) {
                 break;

@@ -4,11 +4,11 @@ use quorate_multi_raft_core::GroupId;
 use quorate_raft::{MemberId, Now};
 use quorate_store::StateError;
 
+use super::Eventual;
 use super::collect::{Purpose, Scope};
 use super::fold::Proposal;
-use super::local_range::{LocalRange, LocalRanges, is_leader};
+use super::local_range::{LocalRange, LocalRanges};
 use super::message::{Barrier, ReplicaSet, Span};
-use super::{Eventual, wall_ms};
 use crate::keys::{self, Class};
 use crate::node::Context;
 use crate::planted::planted;
@@ -43,10 +43,11 @@ impl Eventual {
         let Some(scope) = drain_scope(&range, Purpose::Drain) else {
             return Ok(true);
         };
-        let is_applied = ctx.replicas.get(&group).is_some_and(|replica| {
-            replica.configuration_index <= range.replicas.configuration_index
-        });
-        if !is_applied || !is_leader(group, ctx) {
+        // A sealed range was drained before, and accepts no fold.
+        if range.view.state.is_sealed {
+            return Ok(true);
+        }
+        if !ctx.is_leader(group) {
             return Ok(false);
         }
         let sources: Vec<_> = range
@@ -106,14 +107,14 @@ impl Eventual {
             return Ok(());
         };
         self.purge_cursor = group + 1;
-        if replica.descriptor.is_none() || !is_leader(group, ctx) || self.is_purging() {
+        if replica.descriptor.is_none() || !ctx.is_leader(group) || self.is_purging() {
             return Ok(());
         }
         let Some(range) = ranges.get(group)? else {
             return Ok(());
         };
         let lifetime_ms = self.config.tombstone_lifetime.as_millis() as u64;
-        let before_ms = wall_ms(ctx).saturating_sub(lifetime_ms);
+        let before_ms = ctx.wall_ms().saturating_sub(lifetime_ms);
         // The margin lets one drain serve many tombstones.
         if has_tombstones(&range, before_ms.saturating_sub(lifetime_ms / 8))
             && range.voters().all(|voter| ctx.is_alive(voter))

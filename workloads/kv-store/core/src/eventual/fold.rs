@@ -6,8 +6,8 @@ use prost::Message as _;
 use quorate_multi_raft_core::{GroupId, Reply, Request, Write};
 use quorate_store::StateError;
 
-use super::local_range::{LocalRange, LocalRanges, Position, is_leader};
-use super::{Eventual, wall_ms};
+use super::Eventual;
+use super::local_range::{LocalRange, LocalRanges, Position};
 use crate::keys;
 use crate::node::{Context, Token};
 use crate::range::{Command, Fold, Op, Purge};
@@ -36,7 +36,7 @@ impl Eventual {
     ) {
         let token = self.next_id();
         self.proposals.insert(token, proposal);
-        let command = Command::single(op, wall_ms(ctx));
+        let command = Command::single(op, ctx.wall_ms());
         ctx.raft(
             token,
             group,
@@ -94,7 +94,7 @@ impl Eventual {
             let keys;
             (keys, rest) = rest.split_at(count);
             match range {
-                // A fold in a frozen range may come after the merge has read it, so it proves nothing.
+                // The drain of the merge folds these writes, or they go to the merged range later.
                 Some(range) if range.replicas.is_frozen => {}
                 Some(range) => self.sweep_range(keys, &range, ctx)?,
                 None if route.is_some_and(|route| !route.voters.contains(&ctx.me)) => {
@@ -121,7 +121,7 @@ impl Eventual {
         ctx: &mut Context,
     ) -> Result<(), StateError> {
         let group = range.replicas.group;
-        let (is_leader, position) = (is_leader(group, ctx), (group, range.applied));
+        let (is_leader, position) = (ctx.is_leader(group), (group, range.applied));
         let mut due = Vec::new();
         for key in keys {
             let write = self.pending.unfolded_mut(key);

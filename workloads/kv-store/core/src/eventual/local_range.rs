@@ -152,10 +152,3 @@ impl<'a> LocalRanges<'a> {
             .filter(|range| position.is_in(range.descriptor())))
     }
 }
-
-/// Whether this member leads the group.
-pub(super) fn is_leader(group: GroupId, ctx: &Context) -> bool {
-    ctx.replicas
-        .get(&group)
-        .is_some_and(|replica| replica.leader == Some(ctx.me))
-}

@@ -238,7 +238,3 @@ impl Eventual {
         self.last_id
     }
 }
-
-fn wall_ms(ctx: &Context) -> u64 {
-    ctx.wall.as_millis() as u64
-}

@@ -6,11 +6,11 @@ use bytes::Bytes;
 use quorate_raft::{MemberId, Now};
 use quorate_store::StateError;
 
+use super::Eventual;
 use super::local_range::{LocalRange, LocalRanges, Position};
 use super::message::{Body, EntryPage, PendingWrite, Query, ReadRequest, ReadResponse};
 use super::page::{self, PageBuilder};
 use super::quorum::RangeQuorum;
-use super::{Eventual, wall_ms};
 use crate::api::{Error, Page, ReadLevel, Response, Scan};
 use crate::keys;
 use crate::node::{Context, Token};
@@ -176,7 +176,7 @@ impl Eventual {
         if pages.len() > 1 {
             self.repair_stale_replicas(&read, &merged, ctx);
         }
-        let now_ms = wall_ms(ctx);
+        let now_ms = ctx.wall_ms();
         let into_item = |entry: Entry| {
             entry
                 .record

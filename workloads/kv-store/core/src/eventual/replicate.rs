@@ -8,9 +8,9 @@ use quorate_raft::MemberId;
 use quorate_replication::{HintBatch, HintLimits, HintQueue};
 use quorate_store::StateError;
 
+use super::Eventual;
 use super::local_range::{LocalRange, LocalRanges, Position};
 use super::message::{Body, Confirmation, Hint, PendingWrite, ReplicateResponse};
-use super::{Eventual, wall_ms};
 use crate::api::Error;
 use crate::keys;
 use crate::node::Context;
@@ -155,7 +155,7 @@ impl Eventual {
     ) -> Result<(), StateError> {
         let (key, stamp) = (&write.entry.key, write.entry.record.stamp);
         self.clock
-            .observe(stamp.time, wall_ms(ctx) + MAX_CLOCK_LEAD_MS);
+            .observe(stamp.time, ctx.wall_ms() + MAX_CLOCK_LEAD_MS);
         let previous = match (self.pending.get(key), range) {
             (Some(stored), _) if stored.stamp >= stamp => {
                 self.stats.conflicts += u64::from(stored.observed < stamp && stamp < stored.stamp);

@@ -8,10 +8,10 @@ use quorate_raft::{MemberId, Now};
 use quorate_replication::timestamp_at;
 use quorate_store::StateError;
 
+use super::Eventual;
 use super::local_range::{LocalRanges, Position};
 use super::message::{Hint, PendingWrite, ReplicaSet};
 use super::quorum::RangeQuorum;
-use super::{Eventual, wall_ms};
 use crate::api::{Error, EventualWrite, Response, Stamp};
 use crate::node::{Context, Token};
 use crate::planted::planted;
@@ -36,7 +36,7 @@ pub(super) struct QuorumWrite {
 
 impl Eventual {
     pub(super) fn start_write(&mut self, token: Token, write: EventualWrite, ctx: &mut Context) {
-        let limit = timestamp_at(wall_ms(ctx) + MAX_CONTEXT_LEAD_MS);
+        let limit = timestamp_at(ctx.wall_ms() + MAX_CONTEXT_LEAD_MS);
         if write.context.is_some_and(|context| context.time > limit) {
             return ctx.reply(
                 token,
@@ -77,7 +77,7 @@ impl Eventual {
             }
             let time = self
                 .clock
-                .tick(wall_ms(ctx))
+                .tick(ctx.wall_ms())
                 .max(observed.time.saturating_add(1));
             // Two writes with one context can get the same time, so each has its own tie-breaker.
             let stamp = Stamp {
