@@ -12,6 +12,7 @@ pub mod job_queue;
 pub mod kv_store;
 mod lab_workload;
 mod load;
+mod maven;
 mod nameserver;
 mod progress;
 mod prometheus;
@@ -25,6 +26,7 @@ mod workload;
 
 pub use authority::{Authority, certificates};
 pub use load::{Expect, Load, is_soak};
+pub use maven::maven_libraries;
 pub use prometheus::{Prometheus, query_prometheus};
 pub use quorate_faults::{Crash, CrashFs, FolderFault as Fault, NetworkPartition, signal};
 pub use redis_py::redis_py_path;

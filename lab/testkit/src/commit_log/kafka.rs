@@ -8,6 +8,8 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
+use crate::maven::{maven_libraries, run_command};
+
 const DEADLINE: Duration = Duration::from_secs(300);
 /// An arbitrary cluster id.
 const CLUSTER: &str = "cXVvcmF0ZS1iZW5jaC0wMQ";
@@ -28,32 +30,12 @@ impl Kafka {
     /// # Errors
     /// Maven is missing, or the download fails.
     pub fn get() -> Result<Self> {
-        let version = Self::VERSION;
-        let folder = crate::command::cache()?.join(format!("tools/kafka-{version}"));
-        let libraries = folder.join("libraries");
-        if !libraries.is_dir() {
-            std::fs::create_dir_all(&folder)?;
-            let dependency = |name: &str| {
-                format!(
-                    "<dependency><groupId>org.apache.kafka</groupId><artifactId>{name}</artifactId><version>{version}</version></dependency>"
-                )
-            };
-            let project = format!(
-                "<project xmlns=\"http://maven.apache.org/POM/4.0.0\"><modelVersion>4.0.0</modelVersion><groupId>dev.quorate</groupId>\
-                 <artifactId>peer</artifactId><version>1</version><dependencies>{}{}</dependencies></project>",
-                dependency("kafka_2.13"),
-                dependency("kafka-tools")
-            );
-            let file = folder.join("pom.xml");
-            std::fs::write(&file, project)?;
-            let part = folder.join("part");
-            let mut maven = Command::new("mvn");
-            maven.args(["-q", "-B", "-f"]).arg(file);
-            maven.args(["dependency:copy-dependencies", "-DincludeScope=runtime"]);
-            maven.arg(format!("-DoutputDirectory={}", part.display()));
-            run_command("Maven", maven)?;
-            std::fs::rename(part, &libraries)?;
-        }
+        let libraries = maven_libraries(
+            "kafka",
+            "org.apache.kafka",
+            &["kafka_2.13", "kafka-tools"],
+            Self::VERSION,
+        )?;
         Ok(Self { libraries })
     }
 
@@ -102,14 +84,6 @@ impl Kafka {
         }
         Brokers::start(commands)
     }
-}
-
-fn run_command(name: &str, mut command: Command) -> Result<String> {
-    let ended = command.output().with_context(|| name.to_owned())?;
-    let stdout = String::from_utf8_lossy(&ended.stdout).into_owned();
-    let stderr = String::from_utf8_lossy(&ended.stderr);
-    ensure!(ended.status.success(), "{name}: {stdout}{stderr}");
-    Ok(stdout)
 }
 
 /// Running Kafka-protocol broker processes, killed on drop.
