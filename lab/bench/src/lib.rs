@@ -6,6 +6,7 @@ mod cache;
 mod commit_log;
 mod geo_store;
 mod job_queue;
+mod kv_store;
 mod lab;
 mod load;
 mod metrics;
@@ -34,6 +35,7 @@ pub enum Bench {
     CommitLog(commit_log::Bench),
     GeoStore(geo_store::Bench),
     JobQueue(job_queue::Bench),
+    KvStore(kv_store::Bench),
     Lab(lab::Bench),
     RaftCluster(raft_cluster::Bench),
     RateLimiter(rate_limiter::Bench),
@@ -48,6 +50,7 @@ impl Bench {
             Self::CommitLog(bench) => bench.run(),
             Self::GeoStore(bench) => bench.run(),
             Self::JobQueue(bench) => bench.run(),
+            Self::KvStore(bench) => bench.run(),
             Self::Lab(bench) => bench.run(root),
             Self::RaftCluster(bench) => bench.run(root),
             Self::RateLimiter(bench) => bench.run(root),

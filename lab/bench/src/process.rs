@@ -23,13 +23,18 @@ pub fn pinned(program: impl AsRef<OsStr>) -> Command {
 impl Process {
     /// Runs `command`, and returns when it accepts connections at `address`.
     pub fn start(command: &mut Command, address: &str) -> Result<Self> {
+        Self::start_within(command, address, START_TIMEOUT)
+    }
+
+    /// Like [`Self::start`], for a server that starts slowly.
+    pub fn start_within(command: &mut Command, address: &str, timeout: Duration) -> Result<Self> {
         // Otherwise the load would go to a server that the benchmark did not start.
         drop(TcpListener::bind(address).with_context(|| format!("{address} is not free"))?);
         let child = command.stdin(Stdio::null()).spawn();
         let mut process = Self(child.with_context(|| format!("cannot run {command:?}"))?);
         let started = Instant::now();
         while TcpStream::connect(address).is_err() {
-            let is_starting = process.0.try_wait()?.is_none() && started.elapsed() < START_TIMEOUT;
+            let is_starting = process.0.try_wait()?.is_none() && started.elapsed() < timeout;
             ensure!(is_starting, "{command:?} does not listen at {address}");
             std::thread::sleep(Duration::from_millis(20));
         }
