@@ -25,6 +25,8 @@ mod read;
 mod replicate;
 mod stats;
 mod sync;
+#[cfg(test)]
+mod tests;
 mod write;
 
 use std::collections::BTreeMap;
