@@ -11,16 +11,16 @@ pub const MAX_MESSAGE_BYTES: usize = 2 * api::MAX_BATCH_BYTES + (4 << 20);
 
 /// The messages of one flush for one member.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Frame {
+pub struct Frame {
     #[prost(fixed64, tag = "1")]
-    pub from: u64,
+    pub(super) from: u64,
     /// `None` for a seed. A member with a new disk has the same address but another ID.
     #[prost(fixed64, optional, tag = "2")]
-    pub to: Option<u64>,
+    pub(super) to: Option<u64>,
     #[prost(message, optional, tag = "3")]
-    pub heartbeat: Option<Heartbeat>,
+    pub(super) heartbeat: Option<Heartbeat>,
     #[prost(message, repeated, tag = "4")]
-    pub envelopes: Vec<Envelope>,
+    pub(super) envelopes: Vec<Envelope>,
 }
 
 /// Introduces the sender.

@@ -44,7 +44,7 @@ use self::context::{Caller, Part};
 pub use self::context::{Context, Token};
 use self::executor::Executor;
 pub use self::io::{Effect, Input, Store, Time};
-pub use self::message::{MAX_MESSAGE_BYTES, Message};
+pub use self::message::{Frame, MAX_MESSAGE_BYTES, Message};
 pub use self::peers::Peers;
 pub use self::replicas::{LocalReplica, Replicas};
 use self::router::Router;
