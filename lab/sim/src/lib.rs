@@ -8,6 +8,7 @@ mod counters;
 mod geo_store;
 mod harness;
 mod job_queue;
+mod kv_store;
 #[cfg(feature = "operator")]
 pub mod operator;
 mod plan;
@@ -24,6 +25,7 @@ pub use commit_log::CommitLog;
 pub use counters::Counters;
 pub use geo_store::GeoStore;
 pub use job_queue::JobQueue;
+pub use kv_store::KvStore;
 pub use plan::Simulated;
 pub use rate_limiter::RateLimiter;
 pub use registry::simulate;

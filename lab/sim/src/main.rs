@@ -5,7 +5,7 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, CommitLog, GeoStore, JobQueue, RateLimiter, operator, raft};
+use quorate_sim::{Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter, operator, raft};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -61,6 +61,11 @@ enum Command {
         after_help = "Examples:\n  quorate-sim jobs --seeds 10000\n  quorate-sim jobs --seed 4711 --trace"
     )]
     Jobs(cli::Arguments),
+    /// Simulate a KvStore: splits, merges, moves, transactions, eventual writes and backups.
+    #[command(
+        after_help = "Examples:\n  quorate-sim kv --seeds 10000\n  quorate-sim kv --seed 4711 --trace"
+    )]
+    Kv(cli::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -73,5 +78,6 @@ fn main() -> anyhow::Result<()> {
         Command::Limits(arguments) => cli::run::<RateLimiter>(&arguments),
         Command::Geo(arguments) => cli::run::<GeoStore>(&arguments),
         Command::Jobs(arguments) => cli::run::<JobQueue>(&arguments),
+        Command::Kv(arguments) => cli::run::<KvStore>(&arguments),
     }
 }

@@ -7,6 +7,7 @@ use crate::cache::Cache;
 use crate::commit_log::CommitLog;
 use crate::geo_store::GeoStore;
 use crate::job_queue::JobQueue;
+use crate::kv_store::KvStore;
 use crate::plan::{Simulated, Target, run};
 use crate::raft::Raft;
 use crate::rate_limiter::RateLimiter;
@@ -22,6 +23,7 @@ pub fn simulate(plan: &Plan, seed: u64) -> Result<Simulated> {
         "CommitLog" => run::<CommitLog>(plan, seed, CommitLog::FEATURES),
         "GeoStore" => run::<GeoStore>(plan, seed, GeoStore::FEATURES),
         "JobQueue" => run::<JobQueue>(plan, seed, JobQueue::FEATURES),
+        "KvStore" => run::<KvStore>(plan, seed, KvStore::FEATURES),
         "RateLimiter" => run::<RateLimiter>(plan, seed, RateLimiter::FEATURES),
         other => bail!("target: the simulator has no `{other}`"),
     }

@@ -3,13 +3,14 @@
 /// Every sans-io core.
 pub static TARGETS: &[Target] = &[
     Target::whole("workloads/common/raft", &["raft"]),
-    Target::whole("workloads/common/multi-raft-core", &["raft", "cache"]),
-    Target::whole("workloads/common/replication", &["geo"]),
+    Target::whole("workloads/common/multi-raft-core", &["raft", "cache", "kv"]),
+    Target::whole("workloads/common/replication", &["geo", "kv"]),
     Target::whole("workloads/common/ring", &["geo"]),
     Target::whole("workloads/cache/core", &["cache"]),
     Target::whole("workloads/commit-log/core", &["logs"]),
     Target::whole("workloads/geo-store/core", &["geo"]),
     Target::whole("workloads/job-queue/core", &["jobs"]),
+    Target::whole("workloads/kv-store/core", &["kv"]),
     Target::whole("workloads/raft-cluster/core", &["raft"]),
     Target::whole("workloads/rate-limiter/core", &["limits"]),
     Target {

@@ -195,6 +195,14 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "kv",
+        about: "10,000 seeds of KvStores, and every bug planted in them",
+        steps: &[
+            Simulate(&["kv", "--seeds", "10000"]),
+            FindPlantedBugs(&["kv", "--seeds", "5000", "--plant", "all"]),
+        ],
+    },
+    Part {
         name: "failures",
         about: "for each kind, every operator write fails once and every field drifts once",
         steps: &[Cargo(
@@ -217,6 +225,8 @@ pub const PARTS: &[Part] = &[
                 "hostile_bytes_are_refused",
                 "damaged_commands_are_refused",
                 "any_bytes_are_answered",
+                "a_malformed_write_is_refused",
+                "a_malformed_batch_is_refused",
             ],
         )],
     },
@@ -247,6 +257,7 @@ pub const PARTS: &[Part] = &[
                     "--skip=commit_log::suites::",
                     "--skip=releases::",
                     "--skip=geo_store::",
+                    "--skip=kv_store::",
                     "--skip=_serves_every_kind_without_the_checkout",
                     "--skip",
                     "every_demo_passes",
@@ -268,6 +279,22 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads=1",
                     "geo_store::",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "ranges",
+        about: "KvStore on processes: splits, moves, backups and the DynamoDB suites",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "kv_store::",
                 ],
             ),
         ],

@@ -18,6 +18,7 @@
 //! | attract faults to an operation | [`Kind::OPERATIONS`], [`World::in_progress`] |
 //! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
+//! | run data groups beside it | [`GroupConfig::metadata_voters`], [`World::replica_request`] |
 //! | run a controller on that group | [`MetadataKind`] |
 //! | run the chaos lab's plans | [`crate::plan::Target`], [`World::is_scripted`] |
 //!
@@ -54,7 +55,7 @@ pub(crate) use group::machine::Applied;
 pub(crate) use guarantees::Guarantee;
 pub(crate) use injector::ActiveFault;
 pub(crate) use network::FaultRates;
-pub(crate) use script::{Action, Call, Response};
+pub(crate) use script::{Action, Call, ListStep, Response};
 pub(crate) use shape::DataShape;
 pub(crate) use work::metered;
 pub(crate) use work_bounds::MAX_COPIES;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use quorate_lab_plan::Workload;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// A request of one of the plan's clients.
 #[derive(Clone, Copy, Debug)]
@@ -22,17 +22,57 @@ pub enum Action {
     Read,
     Write,
     Delete,
-    Cas { expected: u64 },
+    Cas {
+        expected: u64,
+    },
     Add,
     ReadSet,
-    Remove { element: u64 },
-    Increment { by: i64 },
+    Remove {
+        element: u64,
+    },
+    Increment {
+        by: i64,
+    },
     ReadCounter,
     Send,
-    Poll { offset: i64 },
+    Poll {
+        offset: i64,
+    },
     Submit,
     ReadJobs,
     Take,
+    EventualRead {
+        is_quorum: bool,
+    },
+    EventualWrite {
+        is_quorum: bool,
+    },
+    /// From the call's key.
+    Transfer {
+        to: u64,
+        amount: i64,
+    },
+    ReadAccounts {
+        accounts: u64,
+    },
+    Transaction([Option<ListStep>; 4]),
+}
+
+/// A read of a list, or an append to it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ListStep {
+    pub key: u64,
+    pub append: Option<u64>,
+}
+
+impl ListStep {
+    /// The step as a history records it. `list` is the result of a read.
+    pub fn to_json(self, list: &Value) -> Value {
+        match self.append {
+            Some(element) => json!(["append", self.key, element]),
+            None => json!(["r", self.key, list]),
+        }
+    }
 }
 
 #[derive(Debug)]
@@ -40,6 +80,8 @@ pub enum Response {
     Ok(Value),
     /// The call had no effect.
     Fail(String),
+    /// The call lost to a concurrent transaction. That does not count against availability.
+    Conflict,
     /// The call may take effect.
     Info(String),
     /// The call had no effect, and the client repeats it at the key's owner.

@@ -50,9 +50,10 @@ pub fn admit(plan: &Plan, features: &Features) -> Result<()> {
         &[],
     )?;
     let max_keys = features.fixed_keys.unwrap_or(MAX_KEYS);
+    let min_keys = if name == WorkloadName::Bank { 2 } else { 1 };
     ensure!(
-        keys.is_none_or(|keys| (1..=max_keys).contains(&keys)),
-        "workload.keys: the simulator needs 1 to {max_keys} for this target"
+        keys.is_none_or(|keys| (min_keys..=max_keys).contains(&keys)),
+        "workload.keys: the simulator needs {min_keys} to {max_keys} for this target"
     );
     ensure!(
         plan.duration <= MAX_DURATION

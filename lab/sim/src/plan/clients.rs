@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use quorate_history::Operation;
 use quorate_lab_plan::{Plan, Routing};
-use serde_json::{Value, json};
 
 use super::generator::Generator;
 use super::target::{Features, Target};
-use crate::harness::{Action, Call, Response, World};
+use crate::harness::{Call, Response, World};
 use crate::queue::{Queue, Time, micros, ms};
 
 /// The one-way latency between a client and a node. No fault changes it.
@@ -55,7 +54,7 @@ impl<K: Target> Clients<K> {
             servers: K::servers(&world),
             world,
             names,
-            generator: Generator::new(plan, features),
+            generator: Generator::new(&plan.workload, features),
             operations: Vec::from_iter(K::preamble(plan)),
             offered: 0,
             origin: 0,
@@ -155,7 +154,11 @@ impl<K: Target> Clients<K> {
     fn invoke(&mut self, call: Call) {
         self.open
             .insert(call.process, (self.operations.len(), None));
-        self.operations.push(self.describe(call));
+        let operation = self
+            .generator
+            .describe(call, K::limit(&self.world, call.key));
+        self.operations
+            .push(operation.during(self.elapsed(), self.elapsed()));
         self.world.script().calls.insert(call.id, call);
         let deadline = self.world.now() + micros(self.world.script().workload.timeout);
         self.queue.at(
@@ -163,30 +166,6 @@ impl<K: Target> Clients<K> {
             Event::Response(call.id, Response::Info("timeout".into())),
         );
         self.send(call.id);
-    }
-
-    fn describe(&self, call: Call) -> Operation {
-        let key = self.generator.key_name(call.key);
-        let (f, key, value) = match call.action {
-            Action::Read | Action::ReadSet | Action::ReadCounter => ("read", key, Value::Null),
-            Action::Write => ("write", key, json!(call.id)),
-            Action::Cas { expected } => ("cas", key, json!([expected, call.id])),
-            Action::Delete => ("delete", key, Value::Null),
-            Action::Add => ("add", key, json!(call.id)),
-            Action::Remove { element } => ("remove", key, json!(element)),
-            Action::Increment { by } => ("add", key, json!(by)),
-            Action::Send => ("send", key, json!(call.id)),
-            Action::Poll { offset } => ("poll", key, json!(offset)),
-            Action::Submit => ("submit", call.id.to_string(), json!(1)),
-            Action::ReadJobs => ("read", String::new(), Value::Null),
-            Action::Take => ("take", key, K::limit(&self.world, call.key)),
-        };
-        let operation = Operation::new(call.process as u64, f, key, value)
-            .during(self.elapsed(), self.elapsed());
-        Operation {
-            is_final: call.is_final,
-            ..operation
-        }
     }
 
     fn send(&mut self, id: u64) {
@@ -234,13 +213,8 @@ impl<K: Target> Clients<K> {
             ..self.operations[index].clone()
         };
         self.operations[index] = match response {
-            Response::Ok(result) => {
-                self.generator.on_success(call, &result);
-                operation.ok(result)
-            }
-            Response::Fail(error) => operation.fail(error),
-            Response::Info(error) => operation.info(error),
             Response::Moved => return self.queue.after(REDIRECT_DELAY, Event::Resend(id)),
+            response => self.generator.complete(call, operation, response),
         };
         self.open.remove(&call.process);
         self.world.script().calls.remove(&id);

@@ -10,6 +10,7 @@ mod target;
 mod tests;
 
 pub(crate) use admission::admit;
+pub(crate) use generator::Generator;
 pub use run::Simulated;
 pub(crate) use run::run;
 pub(crate) use spec::Spec;

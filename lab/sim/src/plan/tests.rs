@@ -9,6 +9,7 @@ use crate::{Simulated, simulate};
 const RAFT: &str = "target: RaftCluster";
 const CACHE: &str = "target: {kind: Cache, spec: {mode: Cluster, replicas: 2, replication: {acknowledge: Replica}}}";
 const LOG: &str = "target: {kind: CommitLog, spec: {brokers: 3}}";
+const KV: &str = "target: {kind: KvStore, spec: {ranges: {splitRequestsPerSecond: 10}}}";
 const LIMITER: &str = "target: {kind: RateLimiter, spec: {mode: Cluster, replicas: 3, rules: [{name: r, by: [user], limit: 2, unit: Hour, algorithm: SlidingLog, onPartition: Deny}]}}";
 
 /// A plan in which each fault has one turn.
@@ -78,6 +79,12 @@ fn every_kind_is_valid_and_reproducible_under_its_faults() {
             &["kill, among: worker"],
         ),
         (LIMITER, "rate", Checker::Rate, &["terminate"]),
+        (
+            KV,
+            "mixed",
+            Checker::MixedLevels,
+            &["clock-jump", "terminate", "disk-full", scale],
+        ),
     ] {
         let faults = [
             &["kill", "pause", "partition", "delay", "power-loss"],
@@ -105,6 +112,52 @@ fn every_kind_is_valid_and_reproducible_under_its_faults() {
 }
 
 #[test]
+fn transactions_and_scans_span_ranges() {
+    for (workload, checker) in [
+        ("bank", Checker::Bank),
+        ("list-append", Checker::StrictSerializable),
+        ("set", Checker::Set),
+    ] {
+        assert_verdict(
+            &plan(KV, workload, &["partition", "kill"]),
+            &checker,
+            Verdict::Valid,
+        );
+    }
+}
+
+#[test]
+fn a_cut_off_member_serves_only_requests_that_need_one_replica() {
+    let plan = plan(
+        "target: KvStore",
+        "{type: mixed, timeout: 50ms}",
+        &["partition, nodes: leader"; 2],
+    );
+    let history = assert_verdict(&plan, &Checker::MixedLevels, Verdict::Valid).history;
+    let mut functions = std::collections::BTreeSet::new();
+    for fault in &history.faults {
+        for operation in history
+            .operations
+            .iter()
+            .filter(|it| it.node.as_ref() == fault.nodes.first())
+        {
+            if fault.started < operation.invoked && operation.returned < fault.ended {
+                assert_eq!(
+                    operation.is_ok(),
+                    operation.f.starts_with("eventual-"),
+                    "{operation:?}"
+                );
+                functions.insert(operation.f.as_str());
+            }
+        }
+    }
+    assert!(
+        functions.contains("eventual-write") && functions.contains("write"),
+        "{functions:?}"
+    );
+}
+
+#[test]
 fn weaker_settings_are_invalid() {
     for (target, workload, checker) in [
         (
@@ -112,6 +165,7 @@ fn weaker_settings_are_invalid() {
             "{type: register, reads: stale}",
             Checker::Linearizable,
         ),
+        (KV, "{type: register, reads: stale}", Checker::Linearizable),
         (&CACHE.replace("Replica", "Primary"), "set", Checker::Set),
         (LOG, "{type: log, keys: 1, writes: one}", Checker::Log),
         (&LIMITER.replace("Deny", "Allow"), "rate", Checker::Rate),

@@ -82,7 +82,10 @@ impl World {
             }
             GroupEvent::TaskDone(result) => self.note_result(slot, result),
             GroupEvent::Reply(correlation_id, reply) => self.replied(slot, correlation_id, reply),
-            GroupEvent::Effect(_) | GroupEvent::Changed | GroupEvent::Committed(_) => {}
+            GroupEvent::Effect(_)
+            | GroupEvent::Changed
+            | GroupEvent::Replicas(_)
+            | GroupEvent::Committed(_) => {}
         }
     }
 

@@ -1,7 +1,7 @@
 //! Requests to the simulated Raft group, and queries of its state.
 
 use quorate_multi_raft_core::metadata::GROUP;
-use quorate_multi_raft_core::{Input, Request};
+use quorate_multi_raft_core::{GroupId, Input, Request};
 use quorate_raft::{CorrelationId, MemberAddress, Raft, Role};
 
 use super::state::Group;
@@ -10,14 +10,25 @@ use crate::harness::world::{Kind, World};
 impl<K: Kind> World<K> {
     /// Sends a request to a node's member. The id must be below 2^63 and unique within the process.
     pub fn group_request(&mut self, at: usize, correlation_id: CorrelationId, request: Request) {
+        self.replica_request(at, GROUP, correlation_id, request);
+    }
+
+    /// Like [`Self::group_request`], for any group.
+    pub fn replica_request(
+        &mut self,
+        at: usize,
+        group: GroupId,
+        correlation_id: CorrelationId,
+        request: Request,
+    ) {
         let (now, name) = (self.now(), &self.nodes[at].name);
         self.trace
             .event(now, &[110, at as u64, correlation_id], || {
-                format!("{name} receives request {correlation_id}: {request:?}")
+                format!("{name} receives request {correlation_id} for g{group}: {request:?}")
             });
         let input = Input::Request {
             correlation_id,
-            group: GROUP,
+            group,
             request,
         };
         self.push_input(at, input);
@@ -55,7 +66,8 @@ impl<K: Kind> World<K> {
     /// Describes a member of the leader's configuration that lacks commands from before the faults ended.
     pub(in crate::harness) fn lagging_member(&mut self) -> Option<String> {
         let group = self.group.as_mut()?;
-        let index = *group.catch_up_index.get_or_insert(group.committed);
+        let committed = *group.committed.entry(GROUP).or_default();
+        let index = *group.catch_up_index.get_or_insert(committed);
         let Some(leader) = self.group_leader().and_then(|at| self.raft(at)) else {
             return Some("the Raft group has no leader".into());
         };

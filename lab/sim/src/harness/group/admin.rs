@@ -4,8 +4,8 @@
 
 use std::collections::BTreeSet;
 
-use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::GROUP;
+use quorate_multi_raft_core::{GroupId, Request};
 use quorate_raft::{Change, CorrelationId, MemberId};
 
 use crate::harness::world::{Event, Kind, World};
@@ -26,9 +26,9 @@ impl<K: Kind> World<K> {
     /// Fault: the Raft leader transfers leadership to a random member.
     pub fn transfer_leadership(&mut self, _: usize) {
         if let Some(leader) = self.group_leader() {
-            let members = self.group().config.members;
+            let members = self.group().config.voters();
             let to = self.nodes[self.rng.usize(..members)].disk.raft.identity;
-            self.admin_request(leader, Request::Transfer { to });
+            self.admin_request(leader, GROUP, Request::Transfer { to });
         }
     }
 
@@ -45,7 +45,7 @@ impl<K: Kind> World<K> {
         group.admin.is_scheduled = false;
         let is_upgrading = now < group.config.upgrade_at;
         let (members, level) = (
-            group.config.members,
+            group.config.voters(),
             group.config.feature_level - u32::from(is_upgrading),
         );
         let step = match group.led_term {
@@ -53,7 +53,7 @@ impl<K: Kind> World<K> {
             _ => self.membership_step(members, level),
         };
         match step.unwrap_or(Step::Wait) {
-            Step::Send(at, request) => self.admin_request(at, request),
+            Step::Send(at, request) => self.admin_request(at, GROUP, request),
             Step::Done if !is_upgrading => return,
             Step::Wait | Step::Done => {}
         }
@@ -98,10 +98,11 @@ impl<K: Kind> World<K> {
         (current.voters == wanted).then_some(Step::Done)
     }
 
-    fn admin_request(&mut self, at: usize, request: Request) {
+    /// Sends a request whose reply is ignored.
+    pub fn admin_request(&mut self, at: usize, group: GroupId, request: Request) {
         let admin = &mut self.group().admin;
         admin.requests += 1;
         let id = FIRST_ADMIN_REQUEST + admin.requests;
-        self.group_request(at, id, request);
+        self.replica_request(at, group, id, request);
     }
 }

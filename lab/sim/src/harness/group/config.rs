@@ -11,6 +11,9 @@ use crate::queue::Time;
 pub struct GroupConfig {
     /// The nodes `0..members` run a member.
     pub members: usize,
+    /// With `Some`, only this many join the group, and it is the metadata group of data groups that
+    /// any member can host.
+    pub metadata_voters: Option<usize>,
     pub machine: Arc<dyn StateMachine>,
     /// The members' feature level.
     pub feature_level: u32,
@@ -27,10 +30,16 @@ pub struct GroupConfig {
 }
 
 impl GroupConfig {
+    /// The nodes `0..voters()` belong in the group.
+    pub(super) fn voters(&self) -> usize {
+        self.metadata_voters.unwrap_or(self.members)
+    }
+
     /// A managed group without faults of its own.
     pub fn new(members: usize, machine: impl StateMachine) -> Self {
         GroupConfig {
             members,
+            metadata_voters: None,
             machine: Arc::new(machine),
             feature_level: quorate_multi_raft_core::FIRST_LEVEL,
             upgrade_at: 0,

@@ -1,14 +1,16 @@
 //! The events that a simulated Raft member reports and handles.
 
 use bytes::Bytes;
-use quorate_multi_raft_core::{Effect, Input, PeerMessage, Record, Reply, Task, TaskResult};
+use quorate_multi_raft_core::{
+    Effect, GroupId, Input, PeerMessage, Record, ReplicaChange, Reply, Task, TaskResult,
+};
 use quorate_raft::{CorrelationId, MemberId};
 use quorate_store::TornTail;
 
 use super::machine::Applied;
 use crate::queue::Time;
 
-/// What a member did. A kind with a metadata group needs only the first three. The others are for checkers of Raft itself.
+/// What a member did. A kind with a metadata group needs only the first four. The others are for checkers of Raft itself.
 pub enum GroupEvent<'a> {
     /// The reply to a `World::group_request`.
     Reply(CorrelationId, Reply),
@@ -16,6 +18,8 @@ pub enum GroupEvent<'a> {
     Changed,
     /// A command was applied for the first time on any member. Commands come in log order, before a process can see them.
     Committed(&'a Applied),
+    /// Replicas of a member with data groups have changed. It precedes the replies of the same round.
+    Replicas(Vec<ReplicaChange>),
     /// The member applied a command.
     Applied(&'a Applied),
     /// The member has recovered from its disk. `Kind::start` follows.
@@ -56,5 +60,5 @@ pub(in crate::harness) enum MemberEvent {
     },
     Unreachable(MemberId),
     SyncDue,
-    TaskDue(Box<Task>),
+    TaskDue(GroupId, Box<Task>),
 }

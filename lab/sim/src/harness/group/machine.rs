@@ -3,13 +3,14 @@
 use std::sync::{Arc, Mutex, PoisonError};
 
 use bytes::Bytes;
-use quorate_multi_raft_core::{StateMachine, Txn};
+use quorate_multi_raft_core::{GroupId, StateMachine, Txn};
 use quorate_raft::Index;
 use quorate_store::StateError;
 
 /// An applied command and its response.
 #[derive(Clone, Debug)]
 pub struct Applied {
+    pub group: GroupId,
     /// The command's log index.
     pub index: Index,
     pub command: Bytes,
@@ -44,6 +45,7 @@ impl StateMachine for RecordingMachine {
         let response = self.inner.apply(txn, index, command.clone())?;
         let mut recorded = self.recorded.lock().unwrap_or_else(PoisonError::into_inner);
         recorded.push(Applied {
+            group: txn.group(),
             index,
             command,
             response: response.clone(),

@@ -36,6 +36,7 @@ impl<K: Kind> World<K> {
         // The limits are small, so that a short run compacts the log and sends snapshots.
         let mut config = Config {
             feature_level: group.config.feature_level,
+            metadata_group: group.config.metadata_voters.map(|_| GROUP),
             election_timeout: Duration::from_millis(150),
             heartbeat_interval: Duration::from_millis(50),
             request_timeout: Duration::from_millis(600),
@@ -72,7 +73,7 @@ impl<K: Kind> World<K> {
             durable: 0,
             published: (Index::MAX, 0),
         });
-        self.sample_state(at, self.raft(at).map_or(0, |raft| raft.applied()));
+        self.sample_state(at, GROUP, self.raft(at).map_or(0, |raft| raft.applied()));
         self.schedule_round(at, self.now());
         if is_fresh {
             self.schedule_reconcile();
@@ -132,7 +133,7 @@ impl<K: Kind> World<K> {
             } => self.receive_from_peer(at, sender, from, bytes),
             MemberEvent::Unreachable(id) => self.push_input(at, Input::Unreachable(id)),
             MemberEvent::SyncDue => self.sync_wal(at),
-            MemberEvent::TaskDue(task) => self.run_task(at, task),
+            MemberEvent::TaskDue(group, task) => self.run_task(at, group, task),
         }
     }
 
@@ -150,6 +151,7 @@ impl<K: Kind> World<K> {
         let inputs = std::mem::take(&mut member.inbox);
         K::on_group_event(self, at, GroupEvent::RoundStarted(&inputs));
         let clock = self.clock(at);
+        let has_data_groups = self.group().config.metadata_voters.is_some();
         let Some(Member { groups, .. }) = &mut self.nodes[at].member else {
             return;
         };
@@ -161,6 +163,10 @@ impl<K: Kind> World<K> {
             metered(|| groups.step(Input::Tick, clock, &mut effects));
         }
         metered(|| groups.flush(clock, &mut effects));
+        if has_data_groups {
+            let changes = groups.take_changes();
+            K::on_group_event(self, at, GroupEvent::Replicas(changes));
+        }
         let changed = effects.iter().any(|it| matches!(it, Effect::Changed));
         for effect in effects {
             // An effect may end the process.
@@ -212,7 +218,7 @@ impl<K: Kind> World<K> {
         match effect {
             Effect::Log { id, records } => self.write_wal(at, id, records),
             Effect::DropSegments { below } => self.drop_segments(at, below),
-            Effect::Task { task, .. } => self.enqueue_task(at, task),
+            Effect::Task { group, task } => self.enqueue_task(at, group, task),
             Effect::Send {
                 to,
                 member_address,
@@ -267,7 +273,7 @@ impl<K: Kind> World<K> {
         let Some(target) = host.and_then(|(host, _)| self.node_named(host)) else {
             panic!("n-{at} sends to an unknown address {member_address:?}")
         };
-        self.report_raft_progress(at, target, &message.body);
+        self.report_raft_progress(at, target, message);
         let event = |bytes| {
             ProcessEvent::Member(MemberEvent::Message {
                 sender: at,
@@ -284,11 +290,13 @@ impl<K: Kind> World<K> {
     }
 
     /// Reports the operation that a message belongs to, and the data that it copies.
-    fn report_raft_progress(&mut self, from: usize, to: usize, body: &PeerBody) {
-        match body {
+    fn report_raft_progress(&mut self, from: usize, to: usize, message: &PeerMessage) {
+        // The leading digits of an item tell the groups apart.
+        let first_item = message.group.saturating_sub(GROUP) * 1_000_000_000;
+        match &message.body {
             PeerBody::SnapshotChunk { offset, .. } => {
                 self.in_progress(SNAPSHOT_TRANSFER, [from, to]);
-                self.count_copy(to, "the snapshot chunk at", *offset);
+                self.count_copy(to, "the snapshot chunk at", first_item + offset);
             }
             PeerBody::Raft(message) => match &message.body {
                 Body::TimeoutNow | Body::VoteReply { pre: false, .. } => {
@@ -296,7 +304,7 @@ impl<K: Kind> World<K> {
                 }
                 Body::Append { entries, .. } => {
                     for entry in entries {
-                        self.count_copy(to, "Raft entry", entry.index);
+                        self.count_copy(to, "Raft entry", first_item + entry.index);
                         if matches!(entry.payload, Payload::Configuration(_)) {
                             self.in_progress(MEMBERSHIP_CHANGE, [from, to]);
                         }
@@ -313,7 +321,10 @@ impl<K: Kind> World<K> {
         let message = decode_message(bytes)
             .unwrap_or_else(|error| panic!("a message cannot be decoded: {error}"));
         self.trace.event(self.queue.now(), &fields, || {
-            format!("n-{at} <- n-{sender}: {:?}", message.body)
+            format!(
+                "n-{at} <- n-{sender}: g{} {:?}",
+                message.group, message.body
+            )
         });
         let input = Input::Peer {
             from,

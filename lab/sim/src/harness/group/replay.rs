@@ -1,11 +1,12 @@
 //! Checks the members' state stores against a replay of the committed log that has no crashes and no snapshots.
 //!
 //! Digests are collected during the run and compared at its end, so that one replay serves all of them.
+//! A data group begins with the state that another group gave it, so its replicas are compared with each other.
 
 use std::sync::Arc;
 
 use quorate_multi_raft_core::metadata::GROUP;
-use quorate_multi_raft_core::{Context, Task, run};
+use quorate_multi_raft_core::{Context, GroupId, Task, machine_prefix, run};
 use quorate_raft::Index;
 use quorate_store::{Disk, MapStore, MemFs, Read};
 
@@ -14,23 +15,42 @@ use crate::harness::world::{Kind, World};
 use crate::trace::fingerprint;
 
 /// `None` if the store is damaged.
-fn digest(store: &MapStore) -> Option<u64> {
+fn digest(store: &MapStore, group: GroupId) -> Option<u64> {
+    // The metadata of a data group may describe the replica.
+    let prefix = machine_prefix(group);
+    let start = if group == GROUP {
+        &prefix[..size_of::<GroupId>()]
+    } else {
+        &prefix[..]
+    };
     let mut digest = 0u64;
-    let scanned = store.scan(
-        &GROUP.to_be_bytes(),
-        &(GROUP + 1).to_be_bytes(),
-        &mut |key, value| {
-            digest = digest.wrapping_add((fingerprint(key) | 1).wrapping_mul(fingerprint(value)));
-            true
-        },
-    );
+    let scanned = store.scan(start, &(group + 1).to_be_bytes(), &mut |key, value| {
+        digest = digest.wrapping_add((fingerprint(key) | 1).wrapping_mul(fingerprint(value)));
+        true
+    });
     scanned.ok().map(|()| digest)
 }
 
 impl<K: Kind> World<K> {
     /// Records the state of a member that has applied the log up to `applied`.
-    pub(super) fn sample_state(&mut self, at: usize, applied: Index) {
-        if let Some(digest) = digest(&self.nodes[at].disk.raft.store).filter(|_| applied > 0) {
+    pub(super) fn sample_state(&mut self, at: usize, group: GroupId, applied: Index) {
+        let Some(digest) = digest(&self.nodes[at].disk.raft.store, group).filter(|_| applied > 0)
+        else {
+            return;
+        };
+        if group != GROUP {
+            let first = self
+                .group()
+                .replay
+                .data_digests
+                .insert((group, applied), digest);
+            assert!(
+                first.is_none_or(|first| first == digest),
+                "replay: the state of g{group} at {applied} differs between n-{at} and another replica"
+            );
+            self.counters
+                .add_if("states compared between replicas", first.is_some());
+        } else {
             let sample = (at, self.now(), digest);
             self.group()
                 .replay
@@ -46,6 +66,7 @@ impl<K: Kind> World<K> {
         let Replay {
             mut entries,
             samples,
+            ..
         } = std::mem::take(&mut group.replay);
         let (disk, store): (Disk, _) = (Arc::new(MemFs::default()), MapStore::default());
         let context = Context {
@@ -61,7 +82,7 @@ impl<K: Kind> World<K> {
                 Task::Apply(next.map(|(_, entry)| entry).collect()),
                 &context,
             );
-            let expected = digest(&store);
+            let expected = digest(&store, GROUP);
             for (at, time, found) in samples {
                 assert!(
                     Some(found) == expected,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-use quorate_multi_raft_core::{Groups, Input, LogWriter, PeerMessage, Record, Task};
+use quorate_multi_raft_core::{GroupId, Groups, Input, LogWriter, PeerMessage, Record, Task};
 use quorate_raft::{Entry, Index, MemberAddress, MemberId, Term, WriteId};
 
 use super::config::GroupConfig;
@@ -14,8 +14,8 @@ use crate::queue::Time;
 pub(in crate::harness) struct Group {
     pub(super) config: GroupConfig,
     pub(super) machine: Arc<RecordingMachine>,
-    /// The index of the last `GroupEvent::Committed`.
-    pub(super) committed: Index,
+    /// By group, the index of the last `GroupEvent::Committed`.
+    pub(super) committed: BTreeMap<GroupId, Index>,
     /// The latest term that had a leader.
     pub(super) led_term: Term,
     pub(super) admin: Admin,
@@ -28,7 +28,7 @@ impl Group {
     pub fn new(config: GroupConfig) -> Self {
         Group {
             machine: Arc::new(RecordingMachine::new(config.machine.clone())),
-            committed: 0,
+            committed: BTreeMap::new(),
             led_term: 0,
             admin: Admin::default(),
             replay: Replay::default(),
@@ -49,6 +49,8 @@ pub(super) struct Replay {
     pub(super) entries: BTreeMap<Index, Entry>,
     /// By applied index: the node, the time and the digest of its store.
     pub(super) samples: BTreeMap<Index, Vec<(usize, Time, u64)>>,
+    /// The first digest of each data group at each sampled index.
+    pub(super) data_digests: BTreeMap<(GroupId, Index), u64>,
 }
 
 impl Replay {
@@ -89,6 +91,6 @@ pub struct IoQueues {
     pub running_tasks: usize,
     /// Writes that wait for that sync to end.
     pub(super) writes: Vec<(WriteId, Vec<Record>)>,
-    /// Tasks that wait for the running `TaskQueue::State` task. `None` if none is running.
-    pub(super) state_queue: Option<VecDeque<Task>>,
+    /// For each group with a running `TaskQueue::State` task, the tasks that wait for it.
+    pub(super) state_queues: BTreeMap<GroupId, VecDeque<Task>>,
 }

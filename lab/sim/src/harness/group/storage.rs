@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use bytes::Bytes;
 use quorate_multi_raft_core::metadata::GROUP;
-use quorate_multi_raft_core::{Context, Input, Record, Task, TaskQueue, TaskResult, run};
+use quorate_multi_raft_core::{Context, GroupId, Input, Record, Task, TaskQueue, TaskResult, run};
 use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 
@@ -105,40 +105,44 @@ impl<K: Kind> World<K> {
         }
     }
 
-    pub(super) fn enqueue_task(&mut self, at: usize, task: Task) {
+    pub(super) fn enqueue_task(&mut self, at: usize, group: GroupId, task: Task) {
         let Some(member) = &mut self.nodes[at].member else {
             return;
         };
         if task.queue() == TaskQueue::State {
-            match &mut member.io.state_queue {
-                Some(waiting) => return waiting.push_back(task),
-                queue => *queue = Some(VecDeque::new()),
+            if let Some(waiting) = member.io.state_queues.get_mut(&group) {
+                return waiting.push_back(task);
             }
+            member.io.state_queues.insert(group, VecDeque::new());
         }
         member.io.running_tasks += 1;
-        self.schedule_task(at, task);
+        self.schedule_task(at, group, task);
     }
 
-    fn schedule_task(&mut self, at: usize, task: Task) {
+    fn schedule_task(&mut self, at: usize, group: GroupId, task: Task) {
         let max = match task {
             Task::Install { .. } if self.group().config.slow_installs => ms(400),
             _ if self.now() < self.nodes[at].disk.slow_until => ms(50),
             _ => 1500,
         };
         let delay = self.rng.u64(50..max);
-        self.member_event_after(delay, at, MemberEvent::TaskDue(Box::new(task)));
+        self.member_event_after(delay, at, MemberEvent::TaskDue(group, Box::new(task)));
     }
 
-    pub(super) fn run_task(&mut self, at: usize, task: Box<Task>) {
+    pub(super) fn run_task(&mut self, at: usize, group: GroupId, task: Box<Task>) {
         if self.now() < self.nodes[at].disk.state_stalled_until {
-            return self.member_event_after(STALL_POLL_INTERVAL, at, MemberEvent::TaskDue(task));
+            return self.member_event_after(
+                STALL_POLL_INTERVAL,
+                at,
+                MemberEvent::TaskDue(group, task),
+            );
         }
         let (queue, budget) = (task.queue(), self.crash_budget(&task));
-        let group = self.group();
-        if let Task::Apply(entries) = &*task {
-            group.replay.record(entries);
+        let shared = self.group();
+        if let (Task::Apply(entries), GROUP) = (&*task, group) {
+            shared.replay.record(entries);
         }
-        let (machine, feature_level) = (group.machine.clone(), group.config.feature_level);
+        let (machine, feature_level) = (shared.machine.clone(), shared.config.feature_level);
         let own = self.kind.member_machine(at);
         let machine = own.map_or(machine, |own| Arc::new(RecordingMachine::new(own)));
         let data = &self.nodes[at].disk.raft;
@@ -152,14 +156,15 @@ impl<K: Kind> World<K> {
             },
             machine: &*machine,
             feature_level,
-            group: GROUP,
+            group,
         };
         let result = run(*task, &context);
         data.fs.fail_after(None);
         for applied in machine.take() {
             K::on_group_event(self, at, GroupEvent::Applied(&applied));
-            if applied.index > self.group().committed {
-                self.group().committed = applied.index;
+            let committed = self.group().committed.entry(group).or_default();
+            if applied.index > *committed {
+                *committed = applied.index;
                 K::on_group_event(self, at, GroupEvent::Committed(&applied));
             }
         }
@@ -174,30 +179,34 @@ impl<K: Kind> World<K> {
         let sample_interval = STATE_SAMPLE_INTERVAL * if self.is_scripted() { 50 } else { 1 };
         match &result {
             TaskResult::Applied { index, .. } if index.is_multiple_of(sample_interval) => {
-                self.sample_state(at, *index)
+                self.sample_state(at, group, *index)
             }
             TaskResult::Installed { meta, .. } => {
-                self.sample_state(at, meta.index);
+                self.sample_state(at, group, meta.index);
                 self.audit_soon(at);
             }
             TaskResult::SnapshotTaken(_) => self.audit_soon(at),
             _ => {}
         }
         K::on_group_event(self, at, GroupEvent::TaskDone(&result));
-        let group = GROUP;
         self.push_input(at, Input::Done { group, result });
-        self.end_task(at, queue);
+        self.end_task(at, group, queue);
     }
 
     /// Starts the next task of the queue, if one is waiting.
-    fn end_task(&mut self, at: usize, queue: TaskQueue) {
+    fn end_task(&mut self, at: usize, group: GroupId, queue: TaskQueue) {
         let Some(member) = &mut self.nodes[at].member else {
             return;
         };
         if queue == TaskQueue::State {
-            match member.io.state_queue.as_mut().and_then(VecDeque::pop_front) {
-                Some(next) => return self.schedule_task(at, next),
-                None => member.io.state_queue = None,
+            match member
+                .io
+                .state_queues
+                .get_mut(&group)
+                .and_then(VecDeque::pop_front)
+            {
+                Some(next) => return self.schedule_task(at, group, next),
+                None => _ = member.io.state_queues.remove(&group),
             }
         }
         member.io.running_tasks -= 1;

@@ -1,0 +1,173 @@
+//! Follows what the ranges commit: checks it, counts it, and aims faults at its steps.
+
+use prost::Message as _;
+use quorate_kv_store_core::api::Request;
+use quorate_kv_store_core::range::{self, Command, Op, Outcome, Prepare, Responses};
+use quorate_multi_raft_core::ReplicaChange;
+
+use super::parameters::COMMIT_STEPS;
+use super::state::{Event, FOLD, MERGE, SPLIT, TRANSACTION, World};
+use crate::harness::{Applied, GROUP, Phase};
+use crate::trace::fingerprint;
+
+impl World {
+    pub(super) fn on_applied(&mut self, at: usize, applied: &Applied) {
+        let (group, index) = (applied.group, applied.index);
+        let found = [
+            fingerprint(&applied.command),
+            fingerprint(&applied.response),
+        ];
+        if let Some(first) = self.kind.log.applied.insert((group, index), found) {
+            assert!(
+                first == found,
+                "divergence: n-{at} has another command or result at {index} of g{group}"
+            );
+            return;
+        }
+        if group == GROUP {
+            return;
+        }
+        let command = Command::decode(applied.command.clone()).expect("an applied command decodes");
+        let responses = Responses::decode(applied.response.clone()).expect("its result decodes");
+        for (request, response) in command.requests.into_iter().zip(responses.responses) {
+            let (now, outcome) = (
+                self.now(),
+                response.outcome.expect("a response has an outcome"),
+            );
+            self.trace.event(now, &[4, group, index], || {
+                format!("g{group} commits {index} on n-{at}: {request:?} => {outcome:?}")
+            });
+            self.on_committed(at, request, outcome);
+        }
+    }
+
+    fn on_committed(&mut self, at: usize, request: range::Request, outcome: Outcome) {
+        let participants = [at, self.rng.usize(..self.nodes.len())];
+        let [first_prepare, later_prepare, decision, resolve] = COMMIT_STEPS;
+        match (request.op.expect("a request has an operation"), outcome) {
+            (Op::Write(batch), Outcome::Committed(version)) => {
+                let id = request.id.expect("a write has an ID");
+                let first = self
+                    .kind
+                    .log
+                    .versions
+                    .insert((id.origin, id.sequence), version);
+                assert!(
+                    first.is_none_or(|first| first == version),
+                    "duplicate: {batch:?} is applied twice"
+                );
+                self.counters
+                    .add_if("retries deduplicated", first.is_some());
+            }
+            (Op::Prepare(prepare), Outcome::Prepared(_)) => {
+                self.find_coordinator(&prepare);
+                let step = if prepare.all_keys.is_empty() {
+                    later_prepare
+                } else {
+                    first_prepare
+                };
+                self.after_step(at, prepare.transaction.nonce, step);
+            }
+            (Op::Decide(decide), Outcome::Decided(decided)) => {
+                let (nonce, commits) = (decide.transaction.nonce, decided.commit.is_some());
+                let first = *self.kind.log.decisions.entry(nonce).or_insert(commits);
+                assert!(
+                    first || !commits,
+                    "atomicity: {:?} commits after its abort",
+                    decide.transaction
+                );
+                self.counters.add(match (decide.commit.is_some(), commits) {
+                    (true, true) => "transactions committed",
+                    (true, false) => "commits refused after recovery",
+                    (false, true) => "transactions completed by recovery",
+                    (false, false) => "transactions aborted",
+                });
+                self.after_step(at, nonce, decision);
+            }
+            (Op::Resolve(it), Outcome::Count(_)) => {
+                self.after_step(at, it.transaction.nonce, resolve)
+            }
+            (Op::Split(_), Outcome::Done(())) => {
+                self.counters.add("splits");
+                self.in_progress(SPLIT, participants);
+            }
+            (Op::Freeze(_) | Op::Seal(_), _) => self.in_progress(MERGE, participants),
+            (Op::Merge(merge), Outcome::Done(())) => {
+                self.counters.add_if(
+                    "merges",
+                    self.kind.log.merged.insert(merge.state.descriptor.id),
+                );
+                self.counters
+                    .add_if("merges with intents", merge.state.intents > 0);
+                self.counters.add_if(
+                    "merges during a backup",
+                    merge.state.backup_started_ms.is_some(),
+                );
+                self.in_progress(MERGE, participants);
+            }
+            (Op::Fold(_), Outcome::Count(_)) => self.in_progress(FOLD, participants),
+            (Op::Expire(_), Outcome::Done(())) => self.counters.add("expiries"),
+            (Op::Purge(_), Outcome::Done(())) => self.counters.add("purges of tombstones"),
+            (_, Outcome::WrongRange(_)) => self.counters.add("writes overtaken by a split"),
+            (_, Outcome::Frozen(())) => self.counters.add("writes to a frozen range"),
+            (_, Outcome::Locked(_)) => self.counters.add("writes that met an intent"),
+            _ => {}
+        }
+    }
+
+    fn find_coordinator(&mut self, prepare: &Prepare) {
+        let has_operations = |request: &Request| matches!(request, Request::Batch(batch) if prepare.batch.operations.iter().all(|it| batch.operations.contains(it)));
+        if let Some(open) = self
+            .kind
+            .requests
+            .values()
+            .find(|it| has_operations(&it.request))
+        {
+            let process = (open.at, self.nodes[open.at].generation);
+            self.kind
+                .log
+                .coordinators
+                .entry(prepare.transaction.nonce)
+                .or_insert(process);
+        }
+    }
+
+    /// A step of a transaction is committed, and its coordinator does not know that yet.
+    fn after_step(&mut self, at: usize, nonce: u64, step: &'static str) {
+        let Some(&(coordinator, generation)) = self.kind.log.coordinators.get(&nonce) else {
+            return;
+        };
+        self.in_progress(TRANSACTION, [at, coordinator]);
+        let is_fatal = self.phase == Phase::Faults && self.kind.parameters.fatal_step == Some(step);
+        if is_fatal && self.is_running(coordinator, generation) && self.rng.u8(..4) == 0 {
+            self.counters.add(step);
+            self.after(0, Event::Crash(coordinator));
+        }
+    }
+
+    pub(super) fn observe_replica(&mut self, at: usize, change: &ReplicaChange) {
+        let (now, group) = (self.now(), change.group);
+        self.trace.event(now, &[5, at as u64, group], || {
+            format!("n-{at} reports g{group}: {:?}", change.status)
+        });
+        self.counters
+            .add_if("replicas destroyed", change.status.is_none());
+        let Some(status) = change.status.as_ref().filter(|_| group != GROUP) else {
+            return;
+        };
+        let (log, voters) = (&mut self.kind.log, &status.configuration.voters);
+        let known = log.voters.entry(group).or_default();
+        if known.0 <= status.configuration_index {
+            for id in known.1.difference(voters) {
+                self.counters.add("moves");
+                log.former_voters.insert((group, *id));
+            }
+            let returns = voters
+                .difference(&known.1)
+                .any(|id| log.former_voters.contains(&(group, *id)));
+            self.counters
+                .add_if("moves back to a former member", returns);
+            *known = (status.configuration_index, voters.clone());
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The faults of a seed, and those that only a KvStore has.
+
+use fastrand::Rng;
+use quorate_kv_store_core::{Machine, node};
+use quorate_multi_raft_core::{Input, Request};
+
+use super::parameters::Parameters;
+use super::state::{Event, KvStore, World};
+use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
+use crate::queue::ms;
+
+impl Parameters {
+    /// The harness's configuration without faults.
+    pub(super) fn config(&self) -> Config<KvStore> {
+        Config {
+            nodes: self.max_members,
+            group: Some(GroupConfig {
+                metadata_voters: Some(self.metadata_voters()),
+                ..GroupConfig::new(self.max_members, Machine)
+            }),
+            recovery_timeout: ms(15_000),
+            description: format!("{self:?}"),
+            ..Config::default()
+        }
+    }
+
+    pub(super) fn config_with_faults(&self, rng: &mut Rng) -> Config<KvStore> {
+        let [crashes, outages, partitions, pauses, disks, losses] =
+            [(); 6].map(|()| self.has_failures && rng.bool());
+        let is_replicated = self.replication_factor > 1;
+        let mut config = self.config();
+        config.max_drift = 50_000;
+        config.nemesis = Nemesis {
+            faults: vec![
+                (2, crashes, World::crash),
+                (2, crashes, World::power_loss),
+                (1, outages, World::outage),
+                (3, partitions, World::partition),
+                (1, partitions, World::cut_one_way),
+                (2, partitions, World::delay_one_way),
+                (2, pauses, World::pause),
+                (1, pauses, World::stall_group_leader),
+                (1, disks, World::slow_disk),
+                (1, disks, World::stall_disk),
+                (1, disks, World::fill_disk),
+                (
+                    1,
+                    is_replicated && self.replaces_members(),
+                    World::lose_disk,
+                ),
+                (1, self.max_skew > 0, World::step_clock),
+                (2, is_replicated && rng.bool(), World::restart),
+                (2, rng.bool(), World::transfer_range_leader),
+                (1, rng.bool(), World::transfer_leadership),
+                (3, rng.u8(..4) > 0, World::scale_randomly),
+            ],
+            start: ms(rng.u64(200..1200)),
+            duration: ms(rng.u64(1500..3500)),
+            interval: ms(rng.u64(60..300)),
+            ..Nemesis::default()
+        };
+        let group = config.group.as_mut().expect("it has a metadata group");
+        group.crashes_in_tasks = crashes && rng.u8(..4) == 0;
+        group.slow_installs = disks;
+        if losses {
+            // The node's connections do not duplicate messages.
+            config.network = FaultRates::draw(rng, 50, 0, 30);
+            group.network = FaultRates::draw(rng, 50, 30, 30);
+        }
+        config
+    }
+}
+
+impl World {
+    /// Sets a wall clock forward or back.
+    pub(super) fn step_clock(&mut self, at: usize) {
+        self.kind.machines[at].clock_offset_ms = self
+            .rng
+            .i64(0..=(self.kind.parameters.max_skew / ms(1)) as i64);
+    }
+
+    fn scale_randomly(&mut self, _: usize) {
+        let members = self
+            .rng
+            .usize(self.kind.parameters.metadata_voters()..=self.nodes.len());
+        self.resize(members);
+    }
+
+    fn transfer_range_leader(&mut self, at: usize) {
+        let led: Vec<_> = self.nodes[at]
+            .member
+            .iter()
+            .flat_map(|it| it.groups.led_ids())
+            .collect();
+        if let Some(group) = self.rng.choice(led) {
+            self.admin_request(at, group, Request::Transfer { to: None });
+        }
+    }
+
+    fn fill_disk(&mut self, at: usize) {
+        self.counters.add("full disks");
+        self.set_disk_full(at, true);
+        let delay = self.rng.u64(..self.nemesis.max_pause);
+        self.after(delay, Event::FreeSpace(at));
+    }
+
+    pub(super) fn set_disk_full(&mut self, at: usize, is_full: bool) {
+        self.kind.machines[at].is_disk_full = is_full;
+        self.push_input(at, Input::ReadOnly(is_full));
+        self.push_node_input(at, node::Input::ReadOnly(is_full));
+    }
+
+    /// A member returns with an empty volume and a new identity. Every group survives one such loss.
+    fn lose_disk(&mut self, at: usize) {
+        if self.kind.has_lost_disk || self.not_ready().is_some() {
+            return;
+        }
+        self.kind.has_lost_disk = true;
+        self.counters.add("lost disks");
+        self.crash(at);
+        self.nodes[at].disk.raft = Default::default();
+        self.kind.machines[at].pending = Default::default();
+    }
+}

@@ -1,0 +1,204 @@
+//! Connects the KvStore to the simulation harness, by implementing [`Kind`].
+
+use bytes::Bytes;
+use fastrand::Rng;
+use prost::Message as _;
+use quorate_kv_store_core::node::{Frame, Input};
+
+use super::parameters::{COMMIT_STEPS, Parameters};
+use super::state::{BACKUP, Event, FOLD, KvStore, MERGE, Process, SPLIT, TRANSACTION, World};
+use crate::harness::{
+    Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
+    SNAPSHOT_TRANSFER,
+};
+use crate::seeds::{Bug, bugs_of};
+
+impl Kind for KvStore {
+    const NAME: &str = "kv";
+    const COVERAGE: &[&str] = &[
+        "mixed-levels",
+        "bank",
+        "strict-serializable",
+        "counter",
+        COMMIT_STEPS[0],
+        COMMIT_STEPS[1],
+        COMMIT_STEPS[2],
+        COMMIT_STEPS[3],
+        "commits refused after recovery",
+        "writes that met an intent",
+        "retries deduplicated",
+        "splits",
+        "writes overtaken by a split",
+        "merges",
+        "merges with intents",
+        "merges during a backup",
+        "writes to a frozen range",
+        "moves back to a former member",
+        "replicas destroyed",
+        "states compared between replicas",
+        "members added",
+        "members removed",
+        "planned restarts",
+        "requests during planned changes",
+        "pages of scans",
+        "expiries",
+        "purges of tombstones",
+        "unsynced pending writes lost",
+        "members with read repairs",
+        "members with dropped hints",
+        "members with conflicts",
+        "requests with an unknown outcome",
+        "full disks",
+        "crashes in the middle of a disk task",
+    ];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        MEMBERSHIP_CHANGE,
+        SNAPSHOT_TRANSFER,
+        SPLIT,
+        MERGE,
+        TRANSACTION,
+        FOLD,
+        BACKUP,
+    ];
+    const GUARANTEES: &[Guarantee] = &[
+        ("Acknowledged strong write", "lost write:", "outages"),
+        ("Strong operations", "stale read:", "linearizable"),
+        (
+            "Batch across ranges",
+            "history:",
+            "transactions completed by recovery",
+        ),
+        (
+            "Quorum read",
+            "quorum: {level:?} read",
+            "quorum reads after a write",
+        ),
+        (
+            "Write with a context",
+            "gets the lower",
+            "writes with a context",
+        ),
+        (
+            "Healed partition",
+            "has other records",
+            "members with anti-entropy repairs",
+        ),
+        ("Split, merge or move", "lost write:", "moves"),
+        ("Lost member", "is under-replicated", "lost disks"),
+        ("Backup", "backup: it has version", "backups checked"),
+    ];
+    type Process = Process;
+    type Message = Bytes;
+    type Event = Event;
+
+    fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(rng);
+        let config = parameters.config_with_faults(rng);
+        (Self::with(parameters), config)
+    }
+
+    fn begin(world: &mut World) {
+        for node in &mut world.nodes[world.kind.parameters.members..] {
+            node.is_wanted = false;
+        }
+        world.reconcile();
+        if world.is_scripted() {
+            return;
+        }
+        world.draw_workloads();
+        (0..world.nodes.len()).for_each(|at| world.step_clock(at));
+        (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));
+        if world.kind.parameters.has_backups {
+            world.schedule_backup();
+        }
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        world.new_process(at)
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.run_node(at);
+    }
+
+    fn receive(world: &mut World, at: usize, _: usize, message: Bytes) {
+        world.push_node_input(at, Input::Message(message));
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Client(client) => world.run_client(client),
+            Event::Input(at, input) => world.push_node_input(at, input),
+            Event::Sync { at, store, id } => world.sync_store(at, store, id),
+            Event::Crash(at) => world.crash(at),
+            Event::FreeSpace(at) => world.set_disk_full(at, false),
+            Event::Reconcile => world.reconcile(),
+            Event::Backup => world.start_backup(),
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        if world.phase == Phase::Healing {
+            return world.not_serving();
+        }
+        let missing = world.not_converged();
+        if missing.is_none() {
+            world.check_histories();
+            world.check_backups();
+            world.check_final_state();
+        }
+        missing
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.not_replicated()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_replicas(at);
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        2 << 20
+    }
+
+    fn on_exit(world: &mut World, at: usize, process: Process) {
+        world.count_repairs(&process);
+        world.reset_connections(at);
+        if world.kind.backup.take_if(|it| it.at == at).is_some() {
+            world.schedule_backup();
+        }
+    }
+
+    fn on_phase(world: &mut World) {
+        world.kind.served_in_a_row = 0;
+    }
+
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
+        config.max_log_bytes = self.parameters.max_log_bytes;
+        config.chunk_bytes = 8 * self.parameters.batch_bytes;
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        match event {
+            GroupEvent::Reply(id, reply) => {
+                world.push_node_input(at, Input::RaftReply { id, reply })
+            }
+            GroupEvent::Replicas(changes) => world.on_replicas(at, changes),
+            GroupEvent::Applied(applied) => world.on_applied(at, applied),
+            _ => {}
+        }
+    }
+
+    fn describe(message: &Bytes) -> String {
+        format!(
+            "{:?}",
+            Frame::decode(message.clone()).expect("a frame decodes")
+        )
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_kv_store_core)
+    }
+}

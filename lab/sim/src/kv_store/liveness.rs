@@ -1,0 +1,168 @@
+//! What must hold once the faults have ended.
+
+use std::collections::BTreeSet;
+
+use quorate_kv_store_core::keys;
+use quorate_multi_raft_core::GroupId;
+
+use super::state::World;
+
+/// How many requests in a row must succeed before the clients stop.
+const MIN_SERVED: usize = 30;
+
+impl World {
+    /// Describes a missing or surplus member, or a range that lacks a voter.
+    pub(super) fn not_replicated(&self) -> Option<String> {
+        let (size, log) = (self.kind.size.replicas as usize, &self.kind.log);
+        if let Some(at) = (0..size).find(|at| !self.is_ready(*at)) {
+            return Some(format!("n-{at} is not ready"));
+        }
+        if let Some(node) = self.nodes[size..]
+            .iter()
+            .find(|it| it.is_wanted || it.process.is_some())
+        {
+            return Some(format!(
+                "{} is not drained: {:?}",
+                node.name,
+                self.placement()
+            ));
+        }
+        let members: BTreeSet<_> = self.nodes[..size]
+            .iter()
+            .filter_map(|it| it.disk.raft.identity)
+            .collect();
+        let mut ranges = log
+            .voters
+            .iter()
+            .filter(|(group, _)| !log.merged.contains(group));
+        let factor = self.kind.parameters.replication_factor;
+        let (group, (_, voters)) =
+            ranges.find(|(_, (_, voters))| voters.intersection(&members).count() < factor)?;
+        Some(format!(
+            "g{group} is under-replicated: {voters:?} of {members:?}"
+        ))
+    }
+
+    pub(super) fn not_serving(&self) -> Option<String> {
+        (self.kind.served_in_a_row < MIN_SERVED).then(|| "requests keep failing".into())
+    }
+
+    pub(super) fn not_converged(&self) -> Option<String> {
+        if let Some((token, open)) = self.kind.requests.first_key_value() {
+            return Some(format!("n-{} does not answer request {token}", open.at));
+        }
+        if self.kind.backup.is_some() {
+            return Some("a backup does not end".into());
+        }
+        let mut members = 0..self.kind.size.replicas as usize;
+        self.not_replicated()
+            .or_else(|| members.find_map(|at| self.member_not_settled(at)))
+            .or_else(|| self.directory_not_settled())
+    }
+
+    fn member_not_settled(&self, at: usize) -> Option<String> {
+        let node = &self.nodes[at].process.as_ref()?.node;
+        self.range_ids(at)
+            .find_map(|group| self.replica_not_settled(at, group))
+            .or_else(|| {
+                let status = node.status();
+                let is_idle = node.is_idle()
+                    && status.eventual.index_bytes == 0
+                    && status.queued_requests == 0;
+                (!is_idle)
+                    .then(|| format!("n-{at} keeps pending writes, hints or requests: {status:?}"))
+            })
+    }
+
+    fn replica_not_settled(&self, at: usize, group: GroupId) -> Option<String> {
+        let groups = &self.nodes[at].member.as_ref()?.groups;
+        // A late message can leave an uninitialized replica, which has no state and no timers.
+        let (state, replica) = (self.range_state(at, group)?, groups.replica(group)?);
+        let voters = &replica.configuration.voters;
+        let peers = self
+            .nodes
+            .iter()
+            .filter_map(|it| it.member.as_ref()?.groups.raft(group));
+        let current: BTreeSet<_> = peers
+            .filter(|it| it.applied() == replica.applied)
+            .map(|it| it.id())
+            .collect();
+        // No wall clock of a random seed is behind this one.
+        let wall_ms = self.nodes[at].clock.wall(self.now()).as_millis() as u64;
+        let problems = [
+            (
+                state.is_frozen || self.kind.log.merged.contains(&group),
+                "is not merged and destroyed",
+            ),
+            (
+                voters.len() != self.kind.parameters.replication_factor
+                    || !replica.configuration.learners.is_empty(),
+                "is still moving",
+            ),
+            (
+                *voters != current,
+                "is not at the same index on exactly its voters",
+            ),
+            (
+                state.intents > 0 || state.transactions > 0,
+                "keeps a transaction",
+            ),
+            (
+                state.next_expiry_ms.is_some_and(|time| time < wall_ms),
+                "keeps an expired value",
+            ),
+            (!groups.is_quiescent(group), "still sends heartbeats"),
+        ];
+        let (_, problem) = problems.into_iter().find(|(applies, _)| *applies)?;
+        Some(format!(
+            "g{group} on n-{at} {problem}: {state:?} {replica:?}"
+        ))
+    }
+
+    /// The ranges must cover the keyspace once, and all members must know them.
+    fn directory_not_settled(&self) -> Option<String> {
+        let replicas = (0..self.nodes.len()).flat_map(|at| {
+            self.range_ids(at)
+                .filter_map(move |group| self.range_state(at, group))
+        });
+        let ranges: BTreeSet<_> = replicas
+            .map(|it| (it.descriptor.start, it.descriptor.end, it.descriptor.id))
+            .collect();
+        let end = ranges.iter().try_fold(keys::MIN, |next, (start, end, _)| {
+            (next == *start).then(|| end.clone())
+        });
+        if end != Some(keys::MAX) {
+            return Some(format!("the ranges have a gap or an overlap: {ranges:?}"));
+        }
+        for (node, process) in self
+            .nodes
+            .iter()
+            .filter_map(|it| Some((it, it.process.as_ref()?)))
+        {
+            let known: Vec<_> = process
+                .node
+                .context()
+                .routes
+                .iter()
+                .map(|it| it.descriptor.id)
+                .collect();
+            if !known.iter().eq(ranges.iter().map(|(.., id)| id)) {
+                return Some(format!(
+                    "{} has the routes {known:?} for {ranges:?}",
+                    node.name
+                ));
+            }
+        }
+        let placement = self.placement();
+        let is_healthy = placement.is_some_and(|it| {
+            it.ranges == ranges.len() as u64
+                && it.under_replicated_ranges + it.unavailable_ranges + it.moving_ranges == 0
+        });
+        (!is_healthy).then(|| {
+            format!(
+                "the controller reports {placement:?} for {} ranges",
+                ranges.len()
+            )
+        })
+    }
+}

@@ -1,0 +1,29 @@
+//! The KvStore simulation: the shipped node and multi-Raft, with ranges small enough to split, merge and move within seconds.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `parameters`, `state`, `kind` | a seed's settings and state, and the connection to the harness |
+//! | `process`, `operator`, `faults` | the server's shell, scaling and restarts, and the faults |
+//! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
+//! | `oracle` | checks the versions and stamps in each response |
+//! | `commands`, `audit` | check the ranges' logs and stored state |
+//! | `backup`, `liveness` | backups under load, and convergence |
+//! | `plan` | the chaos lab's plans |
+
+mod audit;
+mod backup;
+mod calls;
+mod client;
+mod commands;
+mod faults;
+mod kind;
+mod liveness;
+mod operator;
+mod oracle;
+mod parameters;
+mod plan;
+mod process;
+mod random_requests;
+mod state;
+
+pub use state::KvStore;

@@ -1,0 +1,160 @@
+//! The parameters of a seed. Timeouts are about a fifth of those in production.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use quorate_kv_store_core::eventual::EventualConfig;
+use quorate_kv_store_core::{node, placement, transaction};
+use quorate_raft::MemberAddress;
+
+use crate::queue::{Time, ms};
+
+pub(super) const MAX_REPLICATION_FACTOR: usize = 5;
+/// Longer than any run.
+const NEVER: Duration = Duration::from_secs(86_400);
+
+#[derive(Clone, Debug)]
+pub(super) struct Parameters {
+    pub replication_factor: usize,
+    /// The initial and the largest number of members.
+    pub members: usize,
+    pub max_members: usize,
+    pub zones: usize,
+    pub clients: usize,
+    pub max_think_time: Time,
+    /// Without failures there are only planned changes, and every request must succeed.
+    pub has_failures: bool,
+    pub has_backups: bool,
+    /// The step of two-phase commit after which coordinators die.
+    pub fatal_step: Option<&'static str>,
+    pub max_skew: Time,
+    pub request_timeout: Duration,
+    pub transaction_timeout: Duration,
+    /// Long intervals keep eventual writes pending across splits, merges and moves.
+    pub fold_interval: Duration,
+    pub hint_lifetime: Duration,
+    pub tombstone_lifetime: Duration,
+    pub batch_bytes: usize,
+    pub max_log_bytes: u64,
+    pub placement: placement::Config,
+}
+
+/// The steps of two-phase commit, as coverage counters.
+pub(super) const COMMIT_STEPS: [&str; 4] = [
+    "coordinators killed after the first prepare",
+    "coordinators killed after a later prepare",
+    "coordinators killed after the decision",
+    "coordinators killed after a resolve",
+];
+
+fn one_of<T: Copy, const N: usize>(rng: &mut Rng, choices: [T; N]) -> T {
+    choices[rng.usize(..N)]
+}
+
+impl Parameters {
+    pub fn draw(rng: &mut Rng) -> Self {
+        let millis = Duration::from_millis;
+        let replication_factor = one_of(rng, [1, 3, 3, 3, 3, 3, 3, 3, 3, MAX_REPLICATION_FACTOR]);
+        let max_members = replication_factor.max(3) + rng.usize(..=2);
+        let has_failures = rng.u8(..6) > 0;
+        let max_skew = ms(one_of(rng, [0, 0, 200, 3_600_000]));
+        let request_timeout = millis(if has_failures {
+            one_of(rng, [250, 600])
+        } else {
+            2000
+        });
+        let split_bytes = one_of(rng, [400, 1000, 2500]);
+        Self {
+            replication_factor,
+            members: rng.usize(replication_factor.max(3)..=max_members),
+            max_members,
+            zones: rng.usize(1..=3),
+            clients: rng.usize(3..=8),
+            max_think_time: ms(one_of(rng, [15, 60])),
+            has_failures,
+            has_backups: rng.bool(),
+            fatal_step: rng
+                .choice(COMMIT_STEPS)
+                .filter(|_| has_failures && rng.u8(..3) == 0),
+            max_skew,
+            request_timeout,
+            transaction_timeout: millis(if has_failures {
+                one_of(rng, [80, 300])
+            } else {
+                600
+            }),
+            fold_interval: millis(one_of(rng, [20, 20, 600])),
+            hint_lifetime: millis(if has_failures {
+                one_of(rng, [200, 2000])
+            } else {
+                2000
+            }),
+            // A paused coordinator can still acknowledge a write after its timeout.
+            tombstone_lifetime: Duration::from_micros(max_skew) + request_timeout + millis(1000),
+            batch_bytes: one_of(rng, [100, 4000]),
+            max_log_bytes: one_of(rng, [8 << 10, 1 << 20]),
+            placement: placement::Config {
+                replication_factor,
+                split_bytes,
+                split_requests_per_second: one_of(rng, [0, 40, 100]),
+                merge_bytes: split_bytes / 4,
+                replace_after: if has_failures && rng.u8(..3) == 0 {
+                    millis(600)
+                } else {
+                    NEVER
+                },
+                interval: millis(40),
+                load_window: millis(200),
+                merge_delay: millis(one_of(rng, [100, 400])),
+                move_timeout: millis(2000),
+            },
+        }
+    }
+
+    pub fn majority(&self) -> usize {
+        self.replication_factor / 2 + 1
+    }
+
+    pub fn replaces_members(&self) -> bool {
+        self.placement.replace_after < NEVER
+    }
+
+    /// The metadata group keeps these members, so the cluster never has fewer.
+    pub fn metadata_voters(&self) -> usize {
+        self.replication_factor.max(3)
+    }
+
+    pub fn node(&self, at: usize, address: MemberAddress, seed: u64) -> node::Config {
+        let millis = Duration::from_millis;
+        let defaults =
+            node::Config::new(address, seed, self.replication_factor, self.request_timeout);
+        node::Config {
+            zone: format!("zone-{}", at % self.zones),
+            tick_interval: millis(20),
+            heartbeat_interval: millis(50),
+            peer_timeout: millis(250),
+            attempt_timeout: millis(120),
+            follower_read_delay: millis(100),
+            latch_timeout: millis(200),
+            command_bytes: self.batch_bytes,
+            transaction: transaction::Config {
+                transaction_timeout: self.transaction_timeout,
+                maintenance_interval: millis(20),
+                backup_timeout: self.tombstone_lifetime,
+                ..defaults.transaction
+            },
+            eventual: EventualConfig {
+                retry_interval: millis(40),
+                fold_interval: self.fold_interval,
+                anti_entropy_interval: millis(200),
+                cleanup_interval: millis(400),
+                tombstone_lifetime: self.tombstone_lifetime,
+                hint_lifetime: self.hint_lifetime,
+                batch_bytes: self.batch_bytes,
+                ..defaults.eventual.clone()
+            },
+            placement: self.placement.clone(),
+            ..defaults
+        }
+    }
+}
