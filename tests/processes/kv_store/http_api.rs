@@ -22,6 +22,7 @@ fn every_route_works_across_ranges() -> Result<()> {
     scans(&clients[1], &keys).context("scans")?;
     batches(&clients[2]).context("batches")?;
     eventual_writes(&clients).context("eventual writes")?;
+    admin_routes(&host).context("admin routes")?;
     command(&host).context("quorate kv")?;
     for key in expiring {
         host.up.wait("the key expires", DEADLINE, || {
@@ -106,6 +107,27 @@ fn eventual_writes(clients: &[Client]) -> Result<()> {
     clients[0]
         .expect(404, "GET /kv/theme?consistency=eventual", &[], "")
         .map(drop)
+}
+
+fn admin_routes(host: &LocalHost) -> Result<()> {
+    let admin = Client(format!("http://{}:7072", host.up.members()?[0].address));
+    host.up
+        .wait("the ranges cover the keyspace", DEADLINE, || {
+            let response = admin.json(200, "GET /admin/ranges", &Value::Null)?;
+            let mut covered = &json!("/min");
+            for range in response["ranges"].as_array().context("no ranges")? {
+                ensure!(
+                    range["start"] == *covered && range["replicas"][2] == "demo-kvs-2",
+                    "{range}"
+                );
+                covered = &range["end"];
+            }
+            Ok(covered == "/max")
+        })?;
+    admin.json(202, "POST /admin/repairs", &Value::Null)?;
+    host.up.wait("no write is pending", DEADLINE, || {
+        Ok(admin.json(200, "GET /admin/repairs", &Value::Null)?["pendingWrites"] == 0)
+    })
 }
 
 fn command(host: &LocalHost) -> Result<()> {

@@ -1,5 +1,6 @@
 //! Tests of KvStore.
 
+mod backup;
 mod client;
 mod faults;
 mod http_api;

@@ -72,7 +72,7 @@ fn case(kind: &str) -> Result<Case> {
         "KvStore" => (
             json!({}),
             "send -X PUT -d v $IP:7070/kv/$KEY",
-            &["PUT /kv/{*key}"],
+            &["PUT /kv/{*key}", "kv_store.request", "kv_store.execute"],
         ),
         _ => bail!("add a traced request for {kind}"),
     };
