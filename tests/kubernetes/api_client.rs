@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 26] = [
+const KINDS: [(&str, &str, &str, bool); 27] = [
     (
         "application",
         "applications",
@@ -78,6 +78,7 @@ const KINDS: [(&str, &str, &str, bool); 26] = [
         true,
     ),
     ("commitlog", "commitlogs", "apis/quorate.dev/v1alpha1", true),
+    ("kvstore", "kvstores", "apis/quorate.dev/v1alpha1", true),
     ("geostore", "geostores", "apis/quorate.dev/v1alpha1", true),
     ("jobqueue", "jobqueues", "apis/quorate.dev/v1alpha1", true),
 ];

@@ -15,14 +15,19 @@ use crate::experiments::install_chaos_mesh;
 use crate::geo_store;
 use crate::gitops;
 use crate::images::check_image;
-use crate::install::{Tier, install_crds, install_operator_chart, uninstall_all, upgrade_operator};
+use crate::install::{
+    Tier, install_crds, install_operator_chart, install_with_loaded_image, uninstall_all,
+    upgrade_operator,
+};
 use crate::job_queue;
+use crate::kind_fixture::KindFixture;
+use crate::kinds;
+use crate::kv_store;
 use crate::lab;
 use crate::machine::{Machine, check_down_after_killed_up, check_nothing_is_left};
 use crate::monitoring::{check_alert_fires_and_resolves, install_prometheus_crds};
 use crate::node_faults::{FaultTarget, run_node_faults};
 use crate::raft_cluster::{self, RaftCluster};
-use crate::rate_limiter;
 use crate::recovery;
 use crate::stages::{Scenario, in_parallel, stage};
 use crate::validation::check_validation_cases;
@@ -51,7 +56,12 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         install_argo_rollouts_crds,
     )?;
     stage("the operator is installed", || {
-        install_operator_chart(&cluster)
+        // `check_image` loads the image, but only into our own cluster.
+        if web.is_some() {
+            install_with_loaded_image(&cluster)
+        } else {
+            install_operator_chart(&cluster)
+        }
     })?;
 
     // One example of each kind. They all go through the same node faults.
@@ -66,20 +76,9 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         })?;
     }
     let mut targets: Vec<Box<dyn FaultTarget>> = vec![Box::new(raft_cluster)];
-    let cache = stage("a Cache serves", || cache::start(&cluster))?;
-    let limiter = stage("a RateLimiter serves", || rate_limiter::start(&cluster))?;
-    let log = stage("a CommitLog serves", || commit_log::start(&cluster))?;
-    let geo = stage("a GeoStore serves", || geo_store::start(&cluster))?;
-    stage("kubectl quorate", || {
-        let raft = cluster.within(raft_cluster::NAMESPACE);
-        command_table::check_running(&raft, "raftcluster")?;
-        command_table::check_restricted_user(&raft)?;
-        for fixture in [&cache, &limiter, &log, &geo] {
-            command_table::check_running(&fixture.resource.cluster, fixture.resource.kind)?;
-        }
-        Ok(())
-    })?;
-    for fixture in [cache, limiter, log, geo] {
+    let fixtures = stage("the other kinds serve", || kinds::start_all(&cluster))?;
+    stage("kubectl quorate", || check_commands(&cluster, &fixtures))?;
+    for fixture in fixtures {
         targets.push(Box::new(fixture));
     }
     let instances = [
@@ -88,28 +87,34 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         (commit_log::NAMESPACE, "demo"),
         (geo_store::NAMESPACE, "demo"),
         (job_queue::NAMESPACE, "demo"),
+        (kv_store::NAMESPACE, "demo"),
     ];
     targets.extend(web.map(|web| Box::new(web) as Box<dyn FaultTarget>));
     if !skipped("a node is cut off, killed and drained") {
         let all: Vec<&dyn FaultTarget> = targets.iter().map(|target| &**target).collect();
         run_node_faults(&all)?;
     }
-    // The RaftCluster's scenarios kill and pause operators, so they run alone.
-    targets[0].run_own_faults(Tier::Fast)?;
-    let remaining = targets.into_iter().enumerate().map(|(index, target)| {
+    let raft_cluster = targets.remove(0);
+    let others = targets.into_iter().map(|target| -> Scenario<'_> {
         let run = move || {
-            if index > 0 {
-                target.run_own_faults(Tier::Fast)?;
-            }
+            target.run_own_faults(Tier::Fast)?;
             target.finish()
         };
-        ("verified and deleted", Box::new(run) as _)
+        ("verified and deleted", Box::new(run))
     });
-    in_parallel(remaining.collect())?;
-    let mut small: Vec<Scenario<'_>> = vec![(
-        "certificates are issued, and a backup is restored",
-        Box::new(|| recovery::check(&cluster)),
-    )];
+    in_parallel(others.collect())?;
+    // The RaftCluster's scenarios kill and pause operators, so they run alone.
+    raft_cluster.run_own_faults(Tier::Fast)?;
+    let mut small: Vec<Scenario<'_>> = vec![
+        (
+            "verified and deleted",
+            Box::new(move || raft_cluster.finish()),
+        ),
+        (
+            "certificates are issued, and a backup is restored",
+            Box::new(|| recovery::check(&cluster)),
+        ),
+    ];
     if !skipped("passwords and traces") {
         small.push((
             "passwords and traces",
@@ -147,6 +152,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         commit_log::NAMESPACE,
         geo_store::NAMESPACE,
         job_queue::NAMESPACE,
+        kv_store::NAMESPACE,
         recovery::NAMESPACE,
         "mistakes",
     ];
@@ -160,6 +166,22 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         check_down_after_killed_up(&state)?;
         check_nothing_is_left(&state, &before)
     })
+}
+
+fn check_commands(cluster: &RunningCluster, fixtures: &[KindFixture]) -> Result<()> {
+    let raft = cluster.within(raft_cluster::NAMESPACE);
+    let mut tables: Vec<Scenario<'_>> = vec![(
+        "raftcluster",
+        Box::new(|| {
+            command_table::check_running(&raft, "raftcluster")?;
+            command_table::check_restricted_user(&raft)
+        }),
+    )];
+    for KindFixture { resource, .. } in fixtures {
+        let check = || command_table::check_running(&resource.cluster, resource.kind);
+        tables.push((resource.kind, Box::new(check)));
+    }
+    in_parallel(tables)
 }
 
 /// The scenarios that run before the operator is installed.

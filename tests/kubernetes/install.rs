@@ -73,11 +73,11 @@ pub fn install_older_charts(cluster: &Cluster) -> Result<()> {
         &current_chart(CRDS_CHART),
         &[],
     )?;
+    load_image(&[])?;
     install(cluster, &older(OPERATOR), &[])
 }
 
 fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
-    load_image(&[])?;
     let restricted = "pod-security.kubernetes.io/enforce=restricted";
     cluster.kubectl(&["label", "namespace", SYSTEM, restricted])?;
     stage("helm install, until operators run", || {
@@ -87,6 +87,11 @@ fn install(cluster: &Cluster, chart: &str, options: &[&str]) -> Result<()> {
 }
 
 pub fn install_operator_chart(cluster: &Cluster) -> Result<()> {
+    load_image(&[])?;
+    install_with_loaded_image(cluster)
+}
+
+pub fn install_with_loaded_image(cluster: &Cluster) -> Result<()> {
     install(
         cluster,
         &current_chart(OPERATOR),

@@ -1,13 +1,41 @@
-//! Long-running Kubernetes test (`make soak`): upgrades and scales a Cache, a RateLimiter and a CommitLog under load.
+//! The kinds that share a [`KindFixture`]. `make soak` upgrades and scales them under load.
 
 use anyhow::Result;
 
-use crate::cluster::{RunningCluster, lock_machine};
+use crate::cluster::{Cluster, RunningCluster, lock_machine};
 use crate::install::{install_crds, install_operator_chart};
 use crate::kind_fixture::KindFixture;
 use crate::node_faults::FaultTarget;
 use crate::stages::{Scenario, in_parallel, stage};
-use crate::{cache, commit_log, geo_store, rate_limiter};
+use crate::{cache, commit_log, geo_store, kv_store, rate_limiter};
+
+/// Starts a Cache, a RateLimiter, a CommitLog, a GeoStore and a KvStore, with their clients.
+pub fn start_all(cluster: &Cluster) -> Result<[KindFixture; 5]> {
+    let mut fixtures = [const { None }; 5];
+    let [cache, limiter, log, geo, kv] = &mut fixtures;
+    let start = |slot: &mut Option<KindFixture>, start: fn(&Cluster) -> Result<KindFixture>| {
+        start(cluster).map(|it| *slot = Some(it))
+    };
+    in_parallel(vec![
+        (
+            "a Cache and a RateLimiter serve",
+            Box::new(|| {
+                start(cache, cache::start)?;
+                start(limiter, rate_limiter::start)
+            }),
+        ),
+        (
+            "a CommitLog serves",
+            Box::new(|| start(log, commit_log::start)),
+        ),
+        (
+            "a GeoStore serves",
+            Box::new(|| start(geo, geo_store::start)),
+        ),
+        ("a KvStore serves", Box::new(|| start(kv, kv_store::start))),
+    ])?;
+    Ok(fixtures.map(|it| it.expect("every start succeeded")))
+}
 
 /// The kinds run in parallel, because each mostly waits.
 #[test]
@@ -17,11 +45,9 @@ fn every_kind_is_upgraded_and_scaled_under_load() -> Result<()> {
     let cluster = stage("the cluster starts", RunningCluster::up)?;
     install_crds(&cluster)?;
     install_operator_chart(&cluster)?;
-    let cache = stage("a Cache serves", || cache::start(&cluster))?;
-    let limiter = stage("a RateLimiter serves", || rate_limiter::start(&cluster))?;
-    let log = stage("a CommitLog serves", || commit_log::start(&cluster))?;
-    let geo = stage("a GeoStore serves", || geo_store::start(&cluster))?;
+    let [cache, limiter, log, geo, kv] = start_all(&cluster)?;
     in_parallel(vec![
+        scenario(kv, |it| kv_store::check_data(&it.resource)),
         scenario(geo, |it| geo_store::check_counter(&it.resource)),
         scenario(cache, |_| Ok(())),
         scenario(limiter, rate_limiter::check_no_counter_in_doubt),

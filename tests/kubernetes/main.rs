@@ -34,6 +34,7 @@ mod interrupted;
 mod job_queue;
 mod kind_fixture;
 mod kinds;
+mod kv_store;
 mod lab;
 mod machine;
 mod many;

@@ -37,7 +37,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     };
     let workload = RateLimitWorkload {
         // The clients share two cores with the cluster.
-        pause: Duration::from_millis(200),
+        pause: Duration::from_millis(800),
         faults: FAULTS,
     };
     KindFixture::start(demo, hooks, workload)

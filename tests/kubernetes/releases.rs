@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_plan::ROLLOUT;
 use quorate_testkit::geo_store::GeoWorkload;
+use quorate_testkit::kv_store::KvWorkload;
 use quorate_testkit::raft_cluster::ClientOptions;
 use quorate_testkit::release::{Build, Host, Release, Upgrade};
 use quorate_testkit::{Load, Workload, cache, commit_log, rate_limiter};
@@ -115,6 +116,10 @@ fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Lo
         pause: CLIENT_PAUSE,
         ..GeoWorkload::default()
     };
+    let kv_clients = KvWorkload {
+        pause: CLIENT_PAUSE,
+        ..KvWorkload::default()
+    };
     let (at, limiter_spec) = ((cluster, build), rate_limiter::spec());
     let started = [
         start(at, ("raftcluster", "raft-cluster"), json!({}), raft_clients)?,
@@ -132,6 +137,7 @@ fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Lo
             log_clients,
         )?,
         start(at, ("geostore", "geo-store"), json!({}), geo_clients)?,
+        start(at, ("kvstore", "kv-store"), json!({}), kv_clients)?,
     ];
     Ok(started.into_iter().flatten().collect())
 }

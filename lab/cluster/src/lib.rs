@@ -139,9 +139,13 @@ impl Running {
     /// Loads an image's archive into every node.
     pub fn load(&self, archive: &Path) -> Result<()> {
         let _lock = self.0.lock()?;
-        Node::ALL
-            .into_iter()
-            .try_for_each(|node| node::load(&self.0, node, archive))
+        std::thread::scope(|scope| {
+            let loads =
+                Node::ALL.map(|node| scope.spawn(move || node::load(&self.0, node, archive)));
+            loads
+                .into_iter()
+                .try_for_each(|load| load.join().expect("loading does not panic"))
+        })
     }
 }
 

@@ -1,0 +1,132 @@
+//! KvStore scenarios on Kubernetes: the example with several ranges, under continuous load.
+
+use std::process::Command;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::kv_store::{KvWorkload, check_with_boto3};
+use serde_json::json;
+
+use crate::cluster::{Cluster, run, skipped, wait};
+use crate::install::delete_with_data;
+use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::node_faults::FaultTarget;
+use crate::pods::process;
+use crate::raft_fixture::curl;
+use crate::resource::Resource;
+
+pub const NAMESPACE: &str = "kv-store";
+const PROGRAM: &str = "quorate-kv-store";
+const ACCOUNT: &str = "account?consistency=strong";
+const THEME: &str = "theme?consistency=eventual&w=1";
+/// curl expands the brackets to one request per key.
+const FILLER_KEYS: &str = "filler/[01-20]";
+
+/// Creates the example, uses both of its APIs until its range splits, and starts the clients.
+pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+    let demo = Resource {
+        cluster: cluster.create_namespace(NAMESPACE)?,
+        kind: "kvstore",
+        name: "demo",
+    };
+    let spec = json!({
+        "ranges": { "splitBytes": 32768, "mergeBytes": 0 },
+        "resources": { "requests": { "cpu": "10m", "memory": "128Mi" } },
+        "storage": { "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } },
+    });
+    let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;
+    let url = demo.served_by(3)?.remove(0);
+    put(&url, ACCOUNT, "100", "204")?;
+    put(&url, THEME, "light", "204")?;
+    put(&url, FILLER_KEYS, &filler(), &"204".repeat(20))?;
+    let endpoint = demo.resource()?["status"]["endpoints"]["dynamodb"][0].take();
+    check_with_boto3(endpoint.as_str().context("no DynamoDB endpoint")?)?;
+    wait("the range splits", || {
+        Ok((demo.resource()?["status"]["ranges"].as_u64() > Some(1)).then_some(()))
+    })?;
+    let hooks = KindHooks {
+        program: Some(PROGRAM),
+        sizes: [(5, 5), (3, 3)],
+        run_own_faults,
+        delete: |it| delete_with_data(&it.cluster, it.kind, it.name),
+    };
+    let workload = KvWorkload {
+        clients: 3,
+        // The clients share two cores with the cluster.
+        pause: Duration::from_millis(80),
+        ..KvWorkload::default()
+    };
+    KindFixture::start(demo, hooks, workload)
+}
+
+/// Checks that every member serves what [`start`] wrote.
+pub fn check_data(demo: &Resource) -> Result<()> {
+    wait_for_value(demo, FILLER_KEYS, &filler().repeat(20))?;
+    wait_for_value(demo, ACCOUNT, "100")?;
+    wait_for_value(demo, "theme?consistency=local", "light")
+}
+
+fn run_own_faults(fixture: &KindFixture) -> Result<()> {
+    let demo = &fixture.resource;
+    check_data(demo)?;
+    if skipped("a KvStore member is cut off from its peers") {
+        return Ok(());
+    }
+    fixture.measure_fault("a member cut off", &mut || write_to_cut_off_member(demo))?;
+    wait_for_value(demo, "theme?consistency=local", "dark")?;
+    wait_for_value(demo, "account?consistency=local", "200")
+}
+
+/// The test can still reach the member, unlike one whose node is cut off.
+fn write_to_cut_off_member(demo: &Resource) -> Result<()> {
+    let (urls, mut peers) = (demo.served_by(3)?, demo.members()?);
+    let (pod, _) = peers.pop_first().context("no pods")?;
+    let pid = process(PROGRAM, &format!("QUORATE_NAME={pod}"))?.context("no process")?;
+    let change_routes = |verb| {
+        peers.values().try_for_each(|peer| {
+            let mut command = Command::new("nsenter");
+            command.arg(format!("--net=/proc/{pid}/ns/net"));
+            command.args(["ip", "route", verb, "blackhole", &peer.address]);
+            run(command).map(drop)
+        })
+    };
+    change_routes("add")?;
+    put(&urls[0], THEME, "dark", "204")?;
+    // Until the member notices the partition, the outcome of a strong write is unknown.
+    wait("strong writes are refused", || {
+        put(&urls[0], "other", "", "503").map(Some)
+    })?;
+    wait("the majority writes", || {
+        put(&urls[1], ACCOUNT, "200", "204").map(Some)
+    })?;
+    change_routes("delete")
+}
+
+fn filler() -> String {
+    "x".repeat(3000)
+}
+
+/// The response's status must be `expected`.
+fn put(url: &str, key: &str, value: &str, expected: &str) -> Result<()> {
+    let url = format!("{url}/kv/{key}");
+    let response = curl(&[
+        "-XPUT",
+        "--write-out",
+        "%{http_code}",
+        "--data",
+        value,
+        &url,
+    ])?;
+    ensure!(response.ends_with(expected), "PUT {url}: {response}");
+    Ok(())
+}
+
+fn wait_for_value(demo: &Resource, key: &str, expected: &str) -> Result<()> {
+    wait(&format!("every member reads {key}"), || {
+        for url in demo.served_by(3)? {
+            let value = curl(&[&format!("{url}/kv/{key}")])?;
+            ensure!(value == expected, "{url}: {value:.200}");
+        }
+        Ok(Some(()))
+    })
+}
