@@ -37,9 +37,9 @@ use crate::metrics::Class;
 use store::Store;
 
 /// The total size of the request bodies in flight, and separately of the large responses.
-const MAX_PENDING_BYTES: usize = 128 << 20;
+pub const MAX_PENDING_BYTES: usize = 128 << 20;
 /// How long a client may take to send a body.
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+pub const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The settings of the HTTP API.
 pub struct Config {
