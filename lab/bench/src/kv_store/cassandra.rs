@@ -1,7 +1,7 @@
 //! Three Cassandra nodes that fsync before they acknowledge, and their client.
 
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -34,6 +34,13 @@ const SCHEMA: [&str; 2] = [
     "CREATE KEYSPACE IF NOT EXISTS ycsb WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}",
     "CREATE TABLE IF NOT EXISTS ycsb.records (k text PRIMARY KEY, v blob, version bigint)",
 ];
+/// Without a configuration, Logback would spend CPU on debug messages.
+const LOGBACK: &str = r#"<configuration>
+  <appender name="out" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder><pattern>%msg%n</pattern></encoder>
+  </appender>
+  <root level="ERROR"><appender-ref ref="out"/></root>
+</configuration>"#;
 const LOADERS: usize = 48;
 
 pub struct Cassandra(Vec<Process>);
@@ -146,17 +153,16 @@ fn start_node(libraries: &Path, folder: &Path, number: usize) -> Result<Process>
         }],
     });
     std::fs::write(folder.join("cassandra.yaml"), format!("{settings:#}"))?;
-    // Without a configuration, Logback would spend CPU on debug messages.
-    std::fs::write(
-        folder.join("logback.xml"),
-        r#"<configuration><root level="OFF"/></configuration>"#,
-    )?;
+    std::fs::write(folder.join("logback.xml"), LOGBACK)?;
     let agent = libraries
         .read_dir()?
         .flatten()
         .find(|jar| jar.file_name().to_string_lossy().starts_with("jamm"));
     let mut java = Command::new("java");
-    java.current_dir(&folder).stdout(Stdio::null());
+    let log = std::fs::File::create(folder.join("log"))?;
+    java.current_dir(&folder)
+        .stdout(log.try_clone()?)
+        .stderr(log);
     java.args(
         OPENED_PACKAGES.map(|package| format!("--add-opens=java.base/{package}=ALL-UNNAMED")),
     );
@@ -170,6 +176,7 @@ fn start_node(libraries: &Path, folder: &Path, number: usize) -> Result<Process>
     ));
     java.args([
         "-Xmx2G",
+        "-XX:+ExitOnOutOfMemoryError",
         "-Dlogback.configurationFile=logback.xml",
         "-Dcassandra.storagedir=data",
         "-Dcassandra-foreground=yes",
@@ -178,6 +185,7 @@ fn start_node(libraries: &Path, folder: &Path, number: usize) -> Result<Process>
     java.arg("-cp").arg(libraries.join("*"));
     java.arg("org.apache.cassandra.service.CassandraDaemon");
     Process::start_within(&mut java, &address(host), DEADLINE)
+        .or_else(|error| Err(error.context(std::fs::read_to_string(folder.join("log"))?)))
 }
 
 /// A connection with its consistency levels and prepared statements.
