@@ -1,0 +1,131 @@
+//! DynamoDB's error types. Clients match on some messages, so those keep DynamoDB's wording.
+
+use std::fmt::Display;
+
+use http::StatusCode;
+use quorate_kv_store_core::api;
+use serde_json::{Value as Json, json};
+
+pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
+
+pub(crate) const VALIDATION: &str = "ValidationException";
+pub(crate) const CONDITION_FAILED: &str = "ConditionalCheckFailedException";
+const THROTTLING: &str = "ThrottlingException";
+const INTERNAL: &str = "InternalServerError";
+const UNAVAILABLE: &str = "ServiceUnavailable";
+const COUNT_PREFIX: &str = "1 validation error detected: ";
+
+/// An error response.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{code}: {message}")]
+pub struct Error {
+    pub(crate) code: &'static str,
+    pub(crate) message: String,
+    /// A further member of the response's body.
+    pub(crate) detail: Option<(&'static str, Json)>,
+}
+
+impl Error {
+    pub(crate) fn new(code: &'static str, message: impl Display) -> Self {
+        Self {
+            code,
+            message: message.to_string(),
+            detail: None,
+        }
+    }
+
+    /// The request breaks a rule or a limit of the API.
+    pub fn validation(message: impl Display) -> Self {
+        Self::new(VALIDATION, message)
+    }
+
+    /// The member is overloaded. SDKs retry with backoff.
+    pub fn throttled(message: impl Display) -> Self {
+        Self::new(THROTTLING, message)
+    }
+
+    /// The request failed, and a write may have taken effect.
+    pub fn internal(message: impl Display) -> Self {
+        Self::new(INTERNAL, message)
+    }
+
+    pub(crate) fn serialization(message: impl Display) -> Self {
+        Self::new("SerializationException", message)
+    }
+
+    pub(crate) fn not_found(what: impl Display) -> Self {
+        Self::new(
+            "ResourceNotFoundException",
+            format!("Requested resource not found: {what} not found"),
+        )
+    }
+
+    /// Adds the prefix that DynamoDB puts before some validation errors.
+    pub(crate) fn counted(mut self) -> Self {
+        if self.code == VALIDATION && !self.message.starts_with(COUNT_PREFIX) {
+            self.message.insert_str(0, COUNT_PREFIX);
+        }
+        self
+    }
+
+    /// Whether the server is at fault, so that the same request may succeed later.
+    pub fn is_server_fault(&self) -> bool {
+        matches!(self.code, THROTTLING | INTERNAL | UNAVAILABLE)
+    }
+
+    pub(crate) fn status(&self) -> StatusCode {
+        match self.code {
+            INTERNAL => StatusCode::INTERNAL_SERVER_ERROR,
+            UNAVAILABLE => StatusCode::SERVICE_UNAVAILABLE,
+            _ => StatusCode::BAD_REQUEST,
+        }
+    }
+
+    pub(crate) fn into_json(self) -> Json {
+        let mut body =
+            json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{}", self.code) });
+        // The service model capitalizes this member only for the errors of transactions.
+        let member = match self.code {
+            "TransactionCanceledException" | "IdempotentParameterMismatchException" => "Message",
+            _ => "message",
+        };
+        body[member] = self.message.into();
+        if let Some((name, detail)) = self.detail {
+            body[name] = detail;
+        }
+        body
+    }
+}
+
+impl From<api::Error> for Error {
+    fn from(error: api::Error) -> Self {
+        let code = match error {
+            api::Error::Invalid(_) | api::Error::TooLarge(_) => VALIDATION,
+            api::Error::Busy(_) | api::Error::ConditionFailed { .. } => THROTTLING,
+            api::Error::Unavailable(_) | api::Error::ReadOnly => UNAVAILABLE,
+            api::Error::Unknown(_) => INTERNAL,
+        };
+        Self::new(code, error)
+    }
+}
+
+/// The start of DynamoDB's messages about a parameter's value.
+pub(crate) const INVALID: &str = "One or more parameter values were invalid:";
+
+/// Returns a `ValidationException`.
+macro_rules! reject {
+    ($($message:tt)+) => {
+        return Err($crate::error::Error::validation(format_args!($($message)+)))
+    };
+}
+
+/// Returns a `ValidationException` unless the condition holds.
+macro_rules! require {
+    ($condition:expr, $($message:tt)+) => {
+        if !$condition {
+            $crate::error::reject!($($message)+);
+        }
+    };
+}
+
+pub(crate) use {reject, require};

@@ -1,0 +1,199 @@
+//! `GetItem`, `BatchGetItem` and `TransactGetItems`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures::future::join_all;
+use quorate_kv_store_core::api::{self, ReadLevel};
+use serde_json::{Value as Json, json};
+
+use super::{
+    DUPLICATE_IN_BATCH, DUPLICATE_IN_TRANSACTION, MAX_TRANSACTION_ITEMS, check_distinct, read_level,
+};
+use crate::body::print_with;
+use crate::capacity::Capacity;
+use crate::catalog::Catalog;
+use crate::error::{Result, require};
+use crate::expression::{Expressions, Projection};
+use crate::params::Params;
+use crate::table::Table;
+use crate::table::definition::{resolve_name, table_name};
+use crate::value::{Item, codec, item_size};
+use crate::write::MAX_TRANSACTION_BYTES;
+
+const MAX_BATCH_KEYS: usize = 100;
+const MAX_BATCH_BYTES: usize = 16 << 20;
+
+/// How the items of one table are read.
+struct Reader {
+    table: Arc<Table>,
+    level: ReadLevel,
+    projection: Option<Projection>,
+}
+
+impl Reader {
+    /// Reads the last parameters of a request.
+    async fn new(
+        catalog: &Catalog,
+        name: &str,
+        level: ReadLevel,
+        mut params: Params,
+    ) -> Result<Self> {
+        let mut expressions = Expressions::new(&mut params)?;
+        let projection = expressions.projection()?;
+        expressions.finish()?;
+        params.finish()?;
+        Ok(Self {
+            table: catalog.get(name, level).await?,
+            level,
+            projection,
+        })
+    }
+
+    async fn with_key(
+        catalog: &Catalog,
+        level: ReadLevel,
+        mut params: Params,
+    ) -> Result<(Self, Bytes)> {
+        let name = table_name(&mut params, "TableName")?;
+        let key = params.required("Key", Params::item)?;
+        let reader = Self::new(catalog, &name, level, params).await?;
+        let key = reader.table.exact_key(None, &key)?;
+        Ok((reader, key))
+    }
+
+    /// The projected item, and the size of the whole one.
+    fn decode(
+        &self,
+        stored: Option<api::Item>,
+        capacity: &mut Capacity,
+    ) -> Result<(Option<Item>, usize)> {
+        let mut item = stored
+            .map(|stored| codec::decode(&stored.value))
+            .transpose()?;
+        let size = item.as_ref().map_or(0, item_size);
+        capacity.read(&self.table, None, size, self.level == ReadLevel::Strong);
+        if let Some(projection) = &self.projection {
+            item = item.map(|item| projection.apply(&item));
+        }
+        Ok((item, size))
+    }
+}
+
+pub async fn get_item(catalog: &Catalog, mut params: Params) -> Result<Vec<u8>> {
+    let mut capacity = Capacity::parse(&mut params)?;
+    let level = read_level(&mut params)?;
+    let (reader, key) = Reader::with_key(catalog, level, params).await?;
+    let (item, _) = reader.decode(catalog.store.get(key, level).await?, &mut capacity)?;
+    Ok(print_with("Item", item, capacity.report(json!({}))))
+}
+
+pub async fn transact_get_items(catalog: &Catalog, mut params: Params) -> Result<Vec<u8>> {
+    let mut capacity = Capacity::parse(&mut params)?.for_transaction();
+    let (mut readers, mut keys) = (Vec::new(), Vec::new());
+    for request in params.objects("TransactItems", 1..=MAX_TRANSACTION_ITEMS)? {
+        let (reader, key) =
+            Reader::with_key(catalog, ReadLevel::Strong, request.variant(&["Get"])?.1).await?;
+        readers.push(reader);
+        keys.push(key);
+    }
+    params.finish()?;
+    check_distinct(keys.iter(), DUPLICATE_IN_TRANSACTION)?;
+    let (mut responses, mut bytes) = (Vec::new(), 0);
+    for (reader, stored) in readers.iter().zip(catalog.store.get_many(keys).await?) {
+        let (item, size) = reader.decode(stored, &mut capacity)?;
+        bytes += size;
+        require!(
+            bytes <= MAX_TRANSACTION_BYTES,
+            "Transaction response cannot be larger than 4 MB"
+        );
+        responses.push(BTreeMap::from_iter(item.map(|item| ("Item", item))));
+    }
+    Ok(print_with(
+        "Responses",
+        Some(responses),
+        capacity.report_all(json!({})),
+    ))
+}
+
+/// One key of a batch.
+struct BatchKey {
+    /// The table's name or ARN, as the request has it.
+    name: String,
+    position: usize,
+    reader: Arc<Reader>,
+    key: Bytes,
+}
+
+/// Keys that fail or exceed the size limit are returned as unprocessed, unless all of them fail.
+pub async fn batch_get_item(catalog: &Catalog, mut params: Params) -> Result<Vec<u8>> {
+    let mut capacity = Capacity::parse(&mut params)?;
+    let original = params.peek("RequestItems").cloned().unwrap_or(Json::Null);
+    let mut keys = Vec::new();
+    for (name, mut request) in params.entries("RequestItems")? {
+        let given = request.objects("Keys", 1..=MAX_BATCH_KEYS)?;
+        require!(
+            keys.len() + given.len() <= MAX_BATCH_KEYS,
+            "Too many items requested for the BatchGetItem call"
+        );
+        let level = read_level(&mut request)?;
+        let reader = Arc::new(Reader::new(catalog, resolve_name(&name)?, level, request).await?);
+        for (position, key) in given.into_iter().enumerate() {
+            let key = reader.table.exact_key(None, &key.into_item()?)?;
+            keys.push(BatchKey {
+                name: name.clone(),
+                position,
+                reader: Arc::clone(&reader),
+                key,
+            });
+        }
+    }
+    params.finish()?;
+    require!(
+        !keys.is_empty(),
+        "RequestItems must name at least one table"
+    );
+    check_distinct(keys.iter().map(|key| &key.key), DUPLICATE_IN_BATCH)?;
+
+    let results = join_all(
+        keys.iter()
+            .map(|key| catalog.store.get(key.key.clone(), key.reader.level)),
+    )
+    .await;
+    if let Err(error) = &results[0]
+        && results.iter().all(Result::is_err)
+    {
+        return Err(error.clone());
+    }
+    let mut found = BTreeMap::<&str, Vec<Item>>::new();
+    let mut unprocessed = BTreeMap::<&str, Vec<Json>>::new();
+    let mut bytes = 0;
+    for (key, result) in keys.iter().zip(results) {
+        let items = found.entry(&key.name).or_default();
+        bytes += result
+            .iter()
+            .flatten()
+            .map(|stored| stored.value.len())
+            .sum::<usize>();
+        match result {
+            Ok(stored) if bytes <= MAX_BATCH_BYTES => {
+                items.extend(key.reader.decode(stored, &mut capacity)?.0)
+            }
+            _ => unprocessed
+                .entry(&key.name)
+                .or_default()
+                .push(original[&key.name]["Keys"][key.position].clone()),
+        }
+    }
+    let mut response = json!({ "UnprocessedKeys": {} });
+    for (name, keys) in unprocessed {
+        response["UnprocessedKeys"][name] = original[name].clone();
+        response["UnprocessedKeys"][name]["Keys"] = keys.into();
+    }
+    Ok(print_with(
+        "Responses",
+        Some(found),
+        capacity.report_all(response),
+    ))
+}

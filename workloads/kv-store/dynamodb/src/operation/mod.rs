@@ -1,0 +1,34 @@
+//! The API's operations. Each validates its whole request before it writes.
+
+pub mod get;
+pub mod query;
+pub mod tables;
+pub mod write;
+
+use std::collections::BTreeSet;
+
+use bytes::Bytes;
+use quorate_kv_store_core::api::ReadLevel;
+
+use crate::error::{Result, require};
+use crate::params::Params;
+
+const MAX_TRANSACTION_ITEMS: usize = 100;
+const DUPLICATE_IN_BATCH: &str = "Provided list of item keys contains duplicates";
+const DUPLICATE_IN_TRANSACTION: &str =
+    "Transaction request cannot include multiple operations on one item";
+
+fn read_level(params: &mut Params) -> Result<ReadLevel> {
+    let is_consistent = params.optional("ConsistentRead")? == Some(true);
+    Ok(if is_consistent {
+        ReadLevel::Strong
+    } else {
+        ReadLevel::Leader
+    })
+}
+
+fn check_distinct<'a>(mut keys: impl Iterator<Item = &'a Bytes>, message: &str) -> Result<()> {
+    let mut seen = BTreeSet::new();
+    require!(keys.all(|key| seen.insert(key)), "{message}");
+    Ok(())
+}

@@ -1,0 +1,171 @@
+//! Operations on tables, their TTL setting and their tags.
+
+use std::sync::Arc;
+
+use quorate_kv_store_core::api::ReadLevel;
+use serde_json::{Value as Json, json};
+
+use crate::catalog::Catalog;
+use crate::error::{Result, reject, require};
+use crate::jobs::{self, Task};
+use crate::params::Params;
+use crate::store::now_ms;
+use crate::table::definition::table_name;
+use crate::table::{Table, Ttl};
+
+const MAX_LISTED_TABLES: u32 = 100;
+const COUNT_INTERVAL_MS: u64 = 6 * 3_600_000;
+
+/// The current definition of the table that the request's only parameter names.
+async fn named_table(catalog: &Catalog, mut params: Params, parameter: &str) -> Result<Arc<Table>> {
+    let name = table_name(&mut params, parameter)?;
+    params.finish()?;
+    catalog.refresh(&name, ReadLevel::Strong).await
+}
+
+pub async fn create_table(catalog: &Catalog, params: Params) -> Result<Json> {
+    let table = Table::create(params, now_ms())?;
+    catalog.create(&table).await?;
+    Ok(json!({ "TableDescription": table.describe("ACTIVE") }))
+}
+
+pub async fn describe_table(catalog: &Catalog, params: Params) -> Result<Json> {
+    let table = named_table(catalog, params, "TableName").await?;
+    if now_ms() > table.counted_at_ms + COUNT_INTERVAL_MS {
+        let start_count = |table: &mut Table| {
+            table.counted_at_ms = now_ms();
+            Ok(table
+                .schemas()
+                .map(|key| jobs::start(Task::Count, table, key.id))
+                .collect())
+        };
+        if let Err(error) = catalog.update(&table.name, start_count).await {
+            tracing::warn!(%error, table = table.name, "cannot start counting a table's items");
+        }
+    }
+    Ok(json!({ "Table": table.describe("ACTIVE") }))
+}
+
+pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = table_name(&mut params, "TableName")?;
+    let change = |table: &mut Table| {
+        let before: Vec<_> = table.schemas().map(|key| key.id).collect();
+        table.update(params.clone())?;
+        let deleted = before
+            .iter()
+            .filter(|id| table.schemas().all(|key| key.id != **id));
+        let mut started: Vec<_> = deleted
+            .map(|id| jobs::start(Task::Purge, table, *id))
+            .collect();
+        if table.schemas().any(|key| !before.contains(&key.id)) {
+            started.push(jobs::start(Task::Backfill, table, table.key.id));
+        }
+        Ok(started)
+    };
+    let table = catalog.update(&name, change).await?;
+    Ok(json!({ "TableDescription": table.describe("ACTIVE") }))
+}
+
+pub async fn delete_table(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = table_name(&mut params, "TableName")?;
+    params.finish()?;
+    let purge = |table: &mut Table| {
+        require!(
+            !table.is_deletion_protected,
+            "The table {name} is protected against deletion. Disable deletion protection first."
+        );
+        Ok(table
+            .schemas()
+            .map(|key| jobs::start(Task::Purge, table, key.id))
+            .collect())
+    };
+    let table = catalog.delete(&name, purge).await?;
+    Ok(json!({ "TableDescription": table.describe("DELETING") }))
+}
+
+pub async fn list_tables(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let limit = params
+        .integer("Limit", 1..=MAX_LISTED_TABLES)?
+        .unwrap_or(MAX_LISTED_TABLES);
+    let after = params.string("ExclusiveStartTableName", 3..=255)?;
+    params.finish()?;
+    let mut names = catalog
+        .list(after.as_deref().unwrap_or(""), limit + 1)
+        .await?;
+    if names.len() <= limit as usize {
+        return Ok(json!({ "TableNames": names }));
+    }
+    names.pop();
+    Ok(json!({ "TableNames": names, "LastEvaluatedTableName": names.last() }))
+}
+
+pub async fn update_time_to_live(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = table_name(&mut params, "TableName")?;
+    let mut specification = params.required("TimeToLiveSpecification", Params::object)?;
+    let attribute = specification.attribute_name()?;
+    let is_enabled: bool = specification.required("Enabled", Params::optional)?;
+    specification.finish()?;
+    params.finish()?;
+    let change = |table: &mut Table| {
+        table.ttl = match table.ttl.attribute() {
+            Some(current) if current != attribute => {
+                reject!("TimeToLive is active on a different AttributeName: {current}")
+            }
+            Some(_) if is_enabled => reject!("TimeToLive is already enabled"),
+            Some(_) => Ttl::Disabling(attribute.clone()),
+            None if is_enabled => Ttl::Enabling(attribute.clone()),
+            None => reject!("TimeToLive is already disabled"),
+        };
+        Ok(vec![jobs::start(Task::Backfill, table, table.key.id)])
+    };
+    catalog.update(&name, change).await?;
+    Ok(json!({ "TimeToLiveSpecification": { "AttributeName": attribute, "Enabled": is_enabled } }))
+}
+
+pub async fn describe_time_to_live(catalog: &Catalog, params: Params) -> Result<Json> {
+    let table = named_table(catalog, params, "TableName").await?;
+    let with_attribute =
+        |status, name| json!({ "TimeToLiveStatus": status, "AttributeName": name });
+    let description = match &table.ttl {
+        Ttl::Disabled => json!({ "TimeToLiveStatus": "DISABLED" }),
+        Ttl::Enabling(name) => with_attribute("ENABLING", name),
+        Ttl::Enabled(name) => with_attribute("ENABLED", name),
+        Ttl::Disabling(name) => with_attribute("DISABLING", name),
+    };
+    Ok(json!({ "TimeToLiveDescription": description }))
+}
+
+pub async fn tag_resource(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = table_name(&mut params, "ResourceArn")?;
+    require!(params.has("Tags"), "TagResource needs Tags");
+    let change = |table: &mut Table| {
+        let mut params = params.clone();
+        table.add_tags(&mut params)?;
+        params.finish()?;
+        Ok(Vec::new())
+    };
+    catalog.update(&name, change).await?;
+    Ok(json!({}))
+}
+
+pub async fn untag_resource(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = table_name(&mut params, "ResourceArn")?;
+    let keys: Vec<String> = params.required("TagKeys", Params::optional)?;
+    params.finish()?;
+    let change = |table: &mut Table| {
+        table.tags.retain(|key, _| !keys.contains(key));
+        Ok(Vec::new())
+    };
+    catalog.update(&name, change).await?;
+    Ok(json!({}))
+}
+
+pub async fn list_tags_of_resource(catalog: &Catalog, params: Params) -> Result<Json> {
+    let table = named_table(catalog, params, "ResourceArn").await?;
+    let tags: Json = table
+        .tags
+        .iter()
+        .map(|(key, value)| json!({ "Key": key, "Value": value }))
+        .collect();
+    Ok(json!({ "Tags": tags }))
+}

@@ -1,0 +1,181 @@
+//! The AWS JSON 1.0 protocol: dispatch by `X-Amz-Target`, and responses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use http::{Response, StatusCode};
+use serde_json::Value as Json;
+
+use crate::body::{self, print};
+use crate::catalog::{Catalog, Timing};
+use crate::error::{Error, Result};
+use crate::jobs;
+use crate::operation::write::Kind;
+use crate::operation::{get, query, tables, write};
+use crate::params::Params;
+use crate::store::Store;
+
+/// The largest request body.
+pub const MAX_REQUEST_BYTES: usize = 16 << 20;
+const DEFINITION_LEASE: Duration = Duration::from_secs(1);
+
+/// Unsupported features, by a part of their operations' names. The first match counts.
+const REFUSED: [(&str, &str); 13] = [
+    ("DynamoDBStreams_", "Streams"),
+    ("Kinesis", "Kinesis streaming"),
+    ("Execute", "PartiQL"),
+    ("ResourcePolicy", "resource policies"),
+    ("Export", "exports to S3"),
+    ("Import", "imports from S3"),
+    ("Backup", "AWS backups; use spec.backup"),
+    ("Restore", "AWS backups; use spec.restoreFrom"),
+    ("GlobalTable", "global tables"),
+    ("AutoScaling", "auto scaling"),
+    ("ContributorInsights", "Contributor Insights"),
+    ("DescribeLimits", "account quotas"),
+    ("DescribeEndpoints", "endpoint discovery"),
+];
+
+/// The DynamoDB API of one member.
+#[derive(Clone)]
+pub struct DynamoDb {
+    pub(crate) catalog: Arc<Catalog>,
+}
+
+/// A parsed request.
+pub struct Call {
+    operation: String,
+    params: Params,
+}
+
+/// What a request needs from the store.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Access {
+    /// A read that any replica may serve.
+    EventualRead,
+    /// A read that needs a quorum.
+    StrongRead,
+    /// A write.
+    Write,
+}
+
+impl Access {
+    /// The access of an operation, unless its parameters ask for a consistent read.
+    pub fn of_target(target: &str) -> Self {
+        let is_any = |verbs: [&str; 3]| verbs.iter().any(|verb| target.contains(verb));
+        if is_any(["TransactGet", "Describe", "List"]) {
+            Self::StrongRead
+        } else if is_any(["GetItem", "Query", "Scan"]) {
+            Self::EventualRead
+        } else {
+            Self::Write
+        }
+    }
+}
+
+impl Call {
+    /// Parses the `X-Amz-Target` header and the body.
+    pub fn parse(target: &str, body: &[u8]) -> Result<Self> {
+        let operation = target
+            .strip_prefix("DynamoDB_20120810.")
+            .ok_or_else(|| unknown_operation(target))?;
+        let json = body::parse(body)?;
+        Ok(Self {
+            operation: operation.into(),
+            params: Params::new(json)?,
+        })
+    }
+
+    /// The request's class in metrics.
+    pub fn access(&self) -> Access {
+        let is_consistent = match self.operation.as_str() {
+            "GetItem" | "Query" | "Scan" => {
+                self.params.peek("ConsistentRead") == Some(&Json::Bool(true))
+            }
+            "BatchGetItem" => {
+                let tables = self.params.peek("RequestItems").and_then(Json::as_object);
+                tables
+                    .into_iter()
+                    .flatten()
+                    .any(|(_, table)| table["ConsistentRead"] == Json::Bool(true))
+            }
+            name => return Access::of_target(name),
+        };
+        if is_consistent {
+            Access::StrongRead
+        } else {
+            Access::EventualRead
+        }
+    }
+}
+
+impl DynamoDb {
+    /// `request_timeout` is how long the store tries to complete a request.
+    pub fn new(store: Arc<dyn Store>, request_timeout: Duration) -> Self {
+        // A write is a read and a batch.
+        let timing = Timing {
+            lease: DEFINITION_LEASE,
+            job_delay: DEFINITION_LEASE + 2 * request_timeout,
+        };
+        Self {
+            catalog: Arc::new(Catalog::new(store, timing)),
+        }
+    }
+
+    /// Backfills indexes and purges deleted tables, until the future is dropped.
+    pub async fn run_jobs(self) {
+        jobs::run(self.catalog).await;
+    }
+
+    /// Returns the response's body. If the future is dropped, latches are held until they time out.
+    pub async fn execute(&self, Call { operation, params }: Call) -> Result<Vec<u8>> {
+        let catalog = &self.catalog;
+        let response = match operation.as_str() {
+            "GetItem" => return get::get_item(catalog, params).await,
+            "BatchGetItem" => return get::batch_get_item(catalog, params).await,
+            "TransactGetItems" => return get::transact_get_items(catalog, params).await,
+            "PutItem" => write::write_item(catalog, Kind::Put, params).await,
+            "UpdateItem" => write::write_item(catalog, Kind::Update, params).await,
+            "DeleteItem" => write::write_item(catalog, Kind::Delete, params).await,
+            "BatchWriteItem" => write::batch_write_item(catalog, params).await,
+            "TransactWriteItems" => write::transact_write_items(catalog, params).await,
+            "Query" => return query::query(catalog, params).await,
+            "Scan" => return query::scan(catalog, params).await,
+            "CreateTable" => tables::create_table(catalog, params).await,
+            "DescribeTable" => tables::describe_table(catalog, params).await,
+            "UpdateTable" => tables::update_table(catalog, params).await,
+            "DeleteTable" => tables::delete_table(catalog, params).await,
+            "ListTables" => tables::list_tables(catalog, params).await,
+            "UpdateTimeToLive" => tables::update_time_to_live(catalog, params).await,
+            "DescribeTimeToLive" => tables::describe_time_to_live(catalog, params).await,
+            "TagResource" => tables::tag_resource(catalog, params).await,
+            "UntagResource" => tables::untag_resource(catalog, params).await,
+            "ListTagsOfResource" => tables::list_tags_of_resource(catalog, params).await,
+            other => Err(unknown_operation(other)),
+        };
+        response.map(print)
+    }
+}
+
+fn unknown_operation(name: &str) -> Error {
+    let message = match REFUSED.iter().find(|(part, _)| name.contains(part)) {
+        Some((_, feature)) => format!("{name}: KvStore does not support {feature}"),
+        None => format!("X-Amz-Target names no known DynamoDB operation: '{name}'"),
+    };
+    Error::new("UnknownOperationException", message)
+}
+
+/// The HTTP response for a result, with the checksum that SDKs verify.
+pub fn http_response(result: Result<Vec<u8>>) -> Response<Vec<u8>> {
+    let (status, body) = match result {
+        Ok(body) => (StatusCode::OK, body),
+        Err(error) => (error.status(), print(error.into_json())),
+    };
+    Response::builder()
+        .status(status)
+        .header("content-type", "application/x-amz-json-1.0")
+        .header("x-amz-crc32", crc32fast::hash(&body))
+        .header("x-amzn-requestid", format!("{:032X}", fastrand::u128(..)))
+        .body(body)
+        .expect("the headers are valid")
+}

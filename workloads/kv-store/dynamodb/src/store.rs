@@ -1,0 +1,89 @@
+//! The interface to the key-value store.
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_kv_store_core::api::{
+    self, Batch, LatchId, Operation, Page, ReadLevel, Request, Response, Scan,
+};
+
+use crate::error::Result;
+
+/// The store under the DynamoDB API.
+#[async_trait]
+pub trait Store: Send + Sync + 'static {
+    /// Routes a request, and waits for its result.
+    async fn request(&self, request: Request) -> Result<Response, api::Error>;
+}
+
+impl dyn Store {
+    pub(crate) async fn get(&self, key: Bytes, level: ReadLevel) -> Result<Option<api::Item>> {
+        self.item(Request::Get { key, level }).await
+    }
+
+    pub(crate) async fn get_for_update(
+        &self,
+        key: Bytes,
+        latch: LatchId,
+    ) -> Result<Option<api::Item>> {
+        self.item(Request::GetForUpdate { key, latch }).await
+    }
+
+    async fn item(&self, request: Request) -> Result<Option<api::Item>> {
+        match self.request(request).await? {
+            Response::Item { item, .. } => Ok(item),
+            _ => unreachable!("a read of one key returns an item"),
+        }
+    }
+
+    pub(crate) async fn get_many(&self, keys: Vec<Bytes>) -> Result<Vec<Option<api::Item>>> {
+        match self.request(Request::GetMany(keys)).await? {
+            Response::Items(items) => Ok(items),
+            _ => unreachable!("a read of many keys returns items"),
+        }
+    }
+
+    pub(crate) async fn scan(&self, scan: &Scan, level: ReadLevel) -> Result<Page> {
+        if scan.start >= scan.end {
+            return Ok(Page::default());
+        }
+        match self.request(Request::Scan(scan.clone(), level)).await? {
+            Response::Page(page) => Ok(page),
+            _ => unreachable!("a scan returns a page"),
+        }
+    }
+
+    /// Returns the new version, or `None` if a condition failed.
+    pub(crate) async fn commit(
+        &self,
+        operations: Vec<Operation>,
+        latch: Option<LatchId>,
+    ) -> Result<Option<api::Version>> {
+        match self
+            .request(Request::Batch(Batch {
+                operations,
+                latch,
+                context: None,
+            }))
+            .await
+        {
+            Ok(Response::Committed(version)) => Ok(Some(version)),
+            Ok(_) => unreachable!("a batch returns its version"),
+            Err(api::Error::ConditionFailed { .. }) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    pub(crate) async fn unlatch(&self, keys: Vec<Bytes>, latch: LatchId) {
+        if let Err(error) = self.request(Request::Unlatch { keys, latch }).await {
+            tracing::debug!(%error, "latches are left to time out");
+        }
+    }
+}
+
+/// The clock of [`api::Item::expires_at_ms`].
+pub(crate) fn now_ms() -> u64 {
+    jiff::Timestamp::now()
+        .as_millisecond()
+        .max(0)
+        .unsigned_abs()
+}

@@ -1,0 +1,253 @@
+//! The API on an in-memory store, with one table.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use quorate_kv_store_core::api::{self, ABSENT, Batch, Item, Page, Request, Response, Scan, Stamp};
+use quorate_kv_store_core::keys::successor;
+use serde_json::{Value as Json, json};
+use tokio::sync::oneshot;
+
+use crate::catalog::{Catalog, Timing};
+use crate::error::Result;
+use crate::{Call, DynamoDb, Store};
+
+/// Pages end early, as they do at the end of a range.
+const PAGE_ITEMS: usize = 3;
+
+/// It has no latches, so concurrent writers conflict. Nothing expires.
+#[derive(Default)]
+pub struct MemoryStore {
+    pub items: BTreeMap<Bytes, Item>,
+    /// The next batch waits for this result, and fails if it is an error.
+    pub next_batch: Option<oneshot::Receiver<Result<(), api::Error>>>,
+    version: u64,
+}
+
+impl MemoryStore {
+    fn scan(&self, scan: Scan) -> Page {
+        let mut items: Vec<_> = self
+            .items
+            .range(scan.start..scan.end)
+            .map(|(_, item)| item.clone())
+            .collect();
+        if scan.reverse {
+            items.reverse();
+        }
+        items.truncate(PAGE_ITEMS.min(scan.max_items as usize));
+        let resume = items.last().map(|last| {
+            if scan.reverse {
+                last.key.clone()
+            } else {
+                successor(&last.key)
+            }
+        });
+        Page { items, resume }
+    }
+
+    fn commit(&mut self, batch: Batch) -> Result<Response, api::Error> {
+        for (index, operation) in batch.operations.iter().enumerate() {
+            let version = self
+                .items
+                .get(&operation.key)
+                .map_or(ABSENT, |item| item.version);
+            if operation.if_version.is_some_and(|wanted| wanted != version) {
+                return Err(api::Error::ConditionFailed { index, version });
+            }
+        }
+        self.version += 1;
+        for api::Operation { key, mutation, .. } in batch.operations {
+            let Some(api::Mutation {
+                value,
+                expires_at_ms,
+            }) = mutation
+            else {
+                continue;
+            };
+            match value {
+                Some(value) => self.items.insert(
+                    key.clone(),
+                    Item {
+                        key,
+                        value,
+                        version: self.version,
+                        expires_at_ms,
+                        stamp: Stamp::default(),
+                    },
+                ),
+                None => self.items.remove(&key),
+            };
+        }
+        Ok(Response::Committed(self.version))
+    }
+}
+
+#[async_trait]
+impl Store for Mutex<MemoryStore> {
+    async fn request(&self, request: Request) -> Result<Response, api::Error> {
+        request
+            .validate()
+            .expect("the API sends only valid requests");
+        tokio::task::yield_now().await;
+        let delay = self
+            .lock()
+            .unwrap()
+            .next_batch
+            .take_if(|_| matches!(request, Request::Batch(_)));
+        if let Some(delay) = delay {
+            delay.await.unwrap()?;
+        }
+        let mut store = self.lock().unwrap();
+        Ok(match request {
+            Request::Get { key, .. } | Request::GetForUpdate { key, .. } => Response::Item {
+                item: store.items.get(&key).cloned(),
+                context: Stamp::default(),
+            },
+            Request::GetMany(keys) => Response::Items(
+                keys.iter()
+                    .map(|key| store.items.get(key).cloned())
+                    .collect(),
+            ),
+            Request::Scan(scan, _) => Response::Page(store.scan(scan)),
+            Request::Batch(batch) => store.commit(batch)?,
+            Request::Unlatch { .. } => Response::Done,
+            Request::EventualWrite(_) => unreachable!("DynamoDB has no eventual writes"),
+        })
+    }
+}
+
+pub struct Fixture {
+    pub store: Arc<Mutex<MemoryStore>>,
+    pub api: DynamoDb,
+}
+
+impl Fixture {
+    /// Creates the table `items`, with the partition key `p` and the sort key `s` of this type.
+    pub async fn new(sort_type: &str) -> Self {
+        let store = Arc::new(Mutex::new(MemoryStore::default()));
+        let timing = Timing {
+            lease: Duration::from_millis(2),
+            job_delay: Duration::from_millis(20),
+        };
+        let api = DynamoDb {
+            catalog: Arc::new(Catalog::new(store.clone(), timing)),
+        };
+        let fixture = Self { store, api };
+        fixture.ok("CreateTable", definition(sort_type)).await;
+        fixture
+    }
+
+    /// Operations on one table get its name.
+    pub async fn call(&self, operation: &str, mut body: Json) -> Result<Json> {
+        if !operation.starts_with("Batch") && !operation.starts_with("Transact") {
+            body["TableName"] = "items".into();
+        }
+        let call = Call::parse(
+            &format!("DynamoDB_20120810.{operation}"),
+            body.to_string().as_bytes(),
+        )?;
+        Ok(serde_json::from_slice(&self.api.execute(call).await?).unwrap())
+    }
+
+    pub async fn ok(&self, operation: &str, body: Json) -> Json {
+        self.call(operation, body).await.unwrap()
+    }
+
+    pub async fn fails(&self, operation: &str, body: Json, cause: &str) {
+        let error = self
+            .call(operation, body)
+            .await
+            .expect_err(cause)
+            .to_string();
+        assert!(error.contains(cause), "{error} lacks {cause}");
+    }
+
+    pub async fn put(&self, sort_key: u32, value: Json) {
+        self.ok("PutItem", json!({ "Item": item(sort_key, value) }))
+            .await;
+    }
+
+    /// The attribute `v`.
+    pub async fn get(&self, sort_key: u32) -> Json {
+        self.ok("GetItem", json!({ "Key": key(sort_key) })).await["Item"]["v"].take()
+    }
+
+    /// The items of all pages.
+    pub async fn pages(&self, operation: &str, mut body: Json) -> Vec<Json> {
+        let mut items = Vec::new();
+        loop {
+            let mut page = self.ok(operation, body.clone()).await;
+            items.append(page["Items"].as_array_mut().unwrap());
+            let Some(last) = page.get("LastEvaluatedKey") else {
+                return items;
+            };
+            body["ExclusiveStartKey"] = last.clone();
+        }
+    }
+
+    /// Holds back the first batch of `request` until `meanwhile` has ended with the batch's fate.
+    pub async fn interleave<T>(
+        &self,
+        request: impl Future<Output = T>,
+        meanwhile: impl Future<Output = Result<(), api::Error>>,
+    ) -> T {
+        let (release, delay) = oneshot::channel();
+        self.store.lock().unwrap().next_batch = Some(delay);
+        let other = async {
+            self.wait(|store| store.next_batch.is_none()).await;
+            release.send(meanwhile.await).unwrap();
+        };
+        tokio::join!(request, other).0
+    }
+
+    /// Runs background jobs until none is left.
+    pub async fn finish_jobs(&self) {
+        let jobs = crate::layout::jobs();
+        tokio::select! {
+            () = self.api.clone().run_jobs() => unreachable!("it runs until it is dropped"),
+            () = self.wait(|store| !store.items.keys().any(|key| key.starts_with(&jobs))) => {}
+        }
+    }
+
+    async fn wait(&self, holds: impl Fn(&MemoryStore) -> bool) {
+        let poll = async {
+            while !holds(&self.store.lock().unwrap()) {
+                tokio::time::sleep(Duration::from_millis(1)).await;
+            }
+        };
+        tokio::time::timeout(Duration::from_secs(60), poll)
+            .await
+            .unwrap();
+    }
+}
+
+pub fn definition(sort_type: &str) -> Json {
+    json!({
+        "BillingMode": "PAY_PER_REQUEST",
+        "KeySchema": [
+            { "AttributeName": "p", "KeyType": "HASH" },
+            { "AttributeName": "s", "KeyType": "RANGE" },
+        ],
+        "AttributeDefinitions": [
+            { "AttributeName": "p", "AttributeType": "S" },
+            { "AttributeName": "s", "AttributeType": sort_type },
+        ],
+    })
+}
+
+pub fn number(value: impl ToString) -> Json {
+    json!({ "N": value.to_string() })
+}
+
+pub fn key(sort_key: u32) -> Json {
+    json!({ "p": { "S": "a" }, "s": number(sort_key) })
+}
+
+pub fn item(sort_key: u32, value: Json) -> Json {
+    let mut item = key(sort_key);
+    item["v"] = value;
+    item
+}

@@ -1,0 +1,151 @@
+//! Index maintenance, TTL and the background jobs.
+
+use serde_json::{Value as Json, json};
+
+use super::fixture::{Fixture, definition, item, key, number};
+use crate::store::now_ms;
+
+pub fn new_index() -> Json {
+    json!({
+        "AttributeDefinitions": [{ "AttributeName": "v", "AttributeType": "N" }],
+        "GlobalSecondaryIndexUpdates": [{ "Create": {
+            "IndexName": "by-v",
+            "KeySchema": [
+                { "AttributeName": "v", "KeyType": "HASH" },
+            ],
+            "Projection": { "ProjectionType": "KEYS_ONLY" },
+        } }],
+    })
+}
+
+async fn entries(db: &Fixture) -> Vec<Json> {
+    let mut entries = db
+        .pages("Scan", json!({ "IndexName": "by-v", "Limit": 2 }))
+        .await;
+    entries.sort_by_key(Json::to_string);
+    entries
+}
+
+#[tokio::test]
+async fn a_new_index_is_backfilled_and_follows_writes() {
+    let db = Fixture::new("N").await;
+    for sort_key in 0..8 {
+        db.put(sort_key, number(1)).await;
+    }
+    db.put(8, json!({ "S": "predates the index" })).await;
+    db.ok("UpdateTable", new_index()).await;
+    db.fails("Scan", json!({ "IndexName": "by-v" }), "backfilling")
+        .await;
+    db.finish_jobs().await;
+    db.ok("DeleteItem", json!({ "Key": key(0) })).await;
+    db.ok("PutItem", json!({ "Item": key(1) })).await;
+    db.put(7, number(2)).await;
+    db.fails(
+        "PutItem",
+        json!({ "Item": item(2, json!({ "S": "x" })) }),
+        "Type mismatch",
+    )
+    .await;
+    let expected = (2..7)
+        .map(|sort_key| item(sort_key, number(1)))
+        .chain([item(7, number(2))]);
+    assert_eq!(entries(&db).await, Vec::from_iter(expected));
+}
+
+#[tokio::test]
+async fn a_write_that_outlasts_the_backfill_is_indexed() {
+    let db = Fixture::new("N").await;
+    let backfill = async {
+        db.ok("UpdateTable", new_index()).await;
+        db.finish_jobs().await;
+        Ok(())
+    };
+    db.interleave(db.put(1, number(1)), backfill).await;
+    assert_eq!(entries(&db).await, [item(1, number(1))]);
+}
+
+#[tokio::test]
+async fn another_member_resumes_a_stalled_job() {
+    let db = Fixture::new("N").await;
+    db.put(1, number(1)).await;
+    db.ok("UpdateTable", new_index()).await;
+    let other_member = async {
+        db.finish_jobs().await;
+        db.put(1, number(2)).await;
+        Ok(())
+    };
+    let stalled = tokio::spawn(db.api.clone().run_jobs());
+    db.interleave(async {}, other_member).await;
+    assert_eq!(entries(&db).await, [item(1, number(2))]);
+    stalled.abort();
+}
+
+#[tokio::test]
+async fn ttl_applies_to_existing_items_and_their_entries() {
+    let db = Fixture::new("N").await;
+    let seconds = now_ms() / 1000 + 3600;
+    db.ok("UpdateTable", new_index()).await;
+    db.put(1, number(seconds)).await;
+    db.put(2, number(0)).await;
+    for (is_enabled, status, count) in [(true, "ENABLED", 2), (false, "DISABLED", 0)] {
+        let ttl = json!({ "AttributeName": "v", "Enabled": is_enabled });
+        db.ok(
+            "UpdateTimeToLive",
+            json!({ "TimeToLiveSpecification": ttl }),
+        )
+        .await;
+        db.finish_jobs().await;
+        let described = db.ok("DescribeTimeToLive", json!({})).await;
+        assert_eq!(
+            described["TimeToLiveDescription"]["TimeToLiveStatus"],
+            status
+        );
+        let store = db.store.lock().unwrap();
+        let expiries = store.items.values().filter_map(|item| item.expires_at_ms);
+        assert_eq!(Vec::from_iter(expiries), vec![seconds * 1000; count]);
+    }
+}
+
+#[tokio::test]
+async fn a_deleted_table_is_purged_and_its_successor_is_not() {
+    let db = Fixture::new("N").await;
+    db.ok("UpdateTable", new_index()).await;
+    for sort_key in 0..8 {
+        db.put(sort_key, number(1)).await;
+    }
+    db.ok("DeleteTable", json!({})).await;
+    db.fails("Scan", json!({}), "ResourceNotFoundException")
+        .await;
+    db.ok("CreateTable", definition("N")).await;
+    db.put(1, number(2)).await;
+    assert_eq!(db.pages("Scan", json!({})).await, [item(1, number(2))]);
+    db.finish_jobs().await;
+    assert_eq!(
+        db.store.lock().unwrap().items.len(),
+        2,
+        "the definition and one item"
+    );
+}
+
+#[tokio::test]
+async fn describing_a_table_refreshes_an_old_count() {
+    let db = Fixture::new("N").await;
+    for sort_key in 0..8 {
+        db.put(sort_key, number(1)).await;
+    }
+    db.api
+        .catalog
+        .update("items", |table| {
+            table.counted_at_ms = 0;
+            Ok(Vec::new())
+        })
+        .await
+        .unwrap();
+    for count in [0, 8] {
+        assert_eq!(
+            db.ok("DescribeTable", json!({})).await["Table"]["ItemCount"],
+            count
+        );
+        db.finish_jobs().await;
+    }
+}

@@ -1,0 +1,9 @@
+//! Tests of the API on an in-memory store. The outside suites run in `tests/processes`.
+
+mod expressions;
+mod fixture;
+mod indexes;
+mod limits;
+mod properties;
+mod signatures;
+mod transactions;

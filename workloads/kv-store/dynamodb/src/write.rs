@@ -1,0 +1,336 @@
+//! The write path: latch and read the items, evaluate, then commit items and index entries in one
+//! batch that is conditional on the versions read.
+//!
+//! The versions make a write correct. The latches only make contending writers queue, and are taken
+//! in key order so that they cannot deadlock.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_kv_store_core::api::{self, ABSENT, LatchId, Operation, ReadLevel};
+
+use crate::capacity::Capacity;
+use crate::catalog::{Catalog, MAX_ATTEMPTS, too_many_conflicts};
+use crate::error::{CONDITION_FAILED, Error, Result, require};
+use crate::expression::{Condition, Update};
+use crate::store::now_ms;
+use crate::table::{Index, Table};
+use crate::value::{Item, codec, item_size, item_to_json};
+
+pub const MAX_TRANSACTION_BYTES: usize = 4 << 20;
+const TOKEN_TTL_MS: u64 = 600_000;
+
+pub enum Change {
+    Put(Item),
+    /// The key attributes, from which a missing item is created, and the update.
+    Update(Item, Update),
+    Delete,
+    Check,
+    /// Brings the expiry time and the index entries in line with the table's definition. Also
+    /// removes the entries of the given earlier value.
+    Reindex(Option<Item>),
+}
+
+/// A change to one item.
+pub struct Write {
+    pub table: Arc<Table>,
+    pub key: Bytes,
+    pub change: Change,
+    pub condition: Option<Condition>,
+    pub returns_item_on_failure: bool,
+}
+
+/// An item before and after a write.
+pub struct Images {
+    pub old: Option<Item>,
+    pub new: Option<Item>,
+}
+
+/// A `ClientRequestToken`, with the digest of its request.
+pub struct Token {
+    pub key: Bytes,
+    pub digest: Bytes,
+}
+
+pub enum Outcome {
+    Committed(Vec<Images>),
+    /// Nothing was written. Has the error of each write that failed.
+    Canceled(Vec<Option<Error>>),
+    /// A request with this token has already committed.
+    Replayed,
+}
+
+/// A put or a delete in an index.
+struct EntryChange<'a> {
+    index: &'a Index,
+    key: Bytes,
+    entry: Item,
+    is_delete: bool,
+}
+
+impl Write {
+    pub fn new(table: Arc<Table>, key: Bytes, change: Change) -> Self {
+        Self {
+            table,
+            key,
+            change,
+            condition: None,
+            returns_item_on_failure: false,
+        }
+    }
+
+    /// Commits this write alone.
+    pub async fn execute(&self, catalog: &Catalog) -> Result<Images> {
+        match execute(catalog, std::slice::from_ref(self), None).await? {
+            Outcome::Committed(mut images) => Ok(images.remove(0)),
+            Outcome::Canceled(mut errors) => Err(errors.remove(0).expect("the only write failed")),
+            Outcome::Replayed => unreachable!("the write has no token"),
+        }
+    }
+
+    pub fn charge(&self, images: &Images, capacity: &mut Capacity) {
+        if capacity.is_requested() {
+            capacity.write(&self.table, None, images.size());
+            for change in self.entry_changes(images, false) {
+                capacity.write(&self.table, Some(change.index), item_size(&change.entry));
+            }
+        }
+    }
+
+    fn evaluate(&self, old: Option<Item>) -> Result<Images> {
+        if let Some(condition) = &self.condition
+            && !condition.holds(old.as_ref().unwrap_or(&Item::new()))
+        {
+            let detail = old
+                .filter(|_| self.returns_item_on_failure)
+                .map(|old| ("Item", item_to_json(old)));
+            return Err(Error {
+                detail,
+                ..Error::new(CONDITION_FAILED, "The conditional request failed")
+            });
+        }
+        let new = match &self.change {
+            Change::Put(item) => Some(item.clone()),
+            Change::Update(key, update) => {
+                let new = update.apply(old.as_ref().unwrap_or(key))?;
+                self.table.check(&new, old.as_ref())?;
+                Some(new)
+            }
+            Change::Delete => None,
+            Change::Check => old.clone(),
+            Change::Reindex(earlier) => {
+                return Ok(Images {
+                    old: earlier.clone(),
+                    new: old,
+                });
+            }
+        };
+        Ok(Images { old, new })
+    }
+
+    fn entry_changes(&self, images: &Images, has_new_expiry: bool) -> Vec<EntryChange<'_>> {
+        let mut changes = Vec::new();
+        for index in &self.table.indexes {
+            let [old, new] =
+                [&images.old, &images.new].map(|item| self.table.entry(index, item.as_ref()?));
+            let is_reindex = matches!(self.change, Change::Reindex(_));
+            if old == new && !has_new_expiry && !is_reindex {
+                continue;
+            }
+            if let Some((key, entry)) = old
+                && new.as_ref().is_none_or(|new| new.0 != key)
+            {
+                changes.push(EntryChange {
+                    index,
+                    key,
+                    entry,
+                    is_delete: true,
+                });
+            }
+            if let Some((key, entry)) = new {
+                changes.push(EntryChange {
+                    index,
+                    key,
+                    entry,
+                    is_delete: false,
+                });
+            }
+        }
+        changes
+    }
+
+    fn push_operations(
+        &self,
+        stored: Option<&api::Item>,
+        images: &Images,
+        operations: &mut Vec<Operation>,
+    ) {
+        let version = stored.map_or(ABSENT, |stored| stored.version);
+        if matches!(self.change, Change::Check) {
+            operations.push(Operation::check(self.key.clone(), version));
+            return;
+        }
+        let expiry = images
+            .new
+            .as_ref()
+            .and_then(|new| self.table.expires_at_ms(new, now_ms()));
+        operations.push(
+            Operation::write(
+                self.key.clone(),
+                images.new.as_ref().map(codec::encode),
+                expiry,
+            )
+            .when(version),
+        );
+        for change in self.entry_changes(
+            images,
+            expiry != stored.and_then(|stored| stored.expires_at_ms),
+        ) {
+            operations.push(if change.is_delete {
+                Operation::delete(change.key)
+            } else {
+                Operation::write(change.key, Some(codec::encode(&change.entry)), expiry)
+            });
+        }
+    }
+
+    /// Reindexes the item if the table's definition has changed since this write read it.
+    async fn repair(&self, catalog: &Catalog, images: &Images) -> Result<()> {
+        let (table, _) = catalog.read(&self.table.name, ReadLevel::Strong).await?;
+        let Some(table) = table.filter(|table| table.key == self.table.key) else {
+            return Ok(());
+        };
+        if !table.schemas().eq(self.table.schemas()) || table.ttl != self.table.ttl {
+            let reindex = Self::new(
+                Arc::new(table),
+                self.key.clone(),
+                Change::Reindex(images.old.clone()),
+            );
+            commit(catalog, &[reindex], None).await?;
+        }
+        Ok(())
+    }
+}
+
+impl Images {
+    fn size(&self) -> usize {
+        self.old
+            .iter()
+            .chain(&self.new)
+            .map(item_size)
+            .max()
+            .unwrap_or(0)
+    }
+}
+
+/// Commits writes to distinct items atomically.
+pub async fn execute(
+    catalog: &Catalog,
+    writes: &[Write],
+    token: Option<&Token>,
+) -> Result<Outcome> {
+    let outcome = commit(catalog, writes, token).await?;
+    if let Outcome::Committed(images) = &outcome {
+        for (write, images) in writes.iter().zip(images) {
+            // A backfill may have passed the item before so slow a write took effect.
+            if write.table.read_at.elapsed() >= catalog.timing.job_delay {
+                write
+                    .repair(catalog, images)
+                    .await
+                    .map_err(Error::internal)?;
+            }
+        }
+    }
+    Ok(outcome)
+}
+
+async fn commit(catalog: &Catalog, writes: &[Write], token: Option<&Token>) -> Result<Outcome> {
+    for _ in 0..MAX_ATTEMPTS {
+        let mut attempt = Attempt {
+            catalog,
+            latch: fastrand::u64(..),
+            latched: Vec::new(),
+        };
+        let outcome = attempt.run(writes, token).await;
+        if !attempt.latched.is_empty() {
+            // The response does not wait for a range that may be unavailable.
+            let (store, keys, latch) = (Arc::clone(&catalog.store), attempt.latched, attempt.latch);
+            tokio::spawn(async move { store.unlatch(keys, latch).await });
+        }
+        if let Some(outcome) = outcome? {
+            return Ok(outcome);
+        }
+    }
+    Err(too_many_conflicts())
+}
+
+struct Attempt<'a> {
+    catalog: &'a Catalog,
+    latch: LatchId,
+    /// The keys whose latches are still held.
+    latched: Vec<Bytes>,
+}
+
+impl Attempt<'_> {
+    /// Returns `None` if an item changed between its read and the commit.
+    async fn run(&mut self, writes: &[Write], token: Option<&Token>) -> Result<Option<Outcome>> {
+        let store = &self.catalog.store;
+        let mut order: Vec<usize> = (0..writes.len()).collect();
+        order.sort_by_key(|position| &writes[*position].key);
+        let mut stored = vec![None; writes.len()];
+        for position in order {
+            let key = &writes[position].key;
+            stored[position] = store.get_for_update(key.clone(), self.latch).await?;
+            self.latched.push(key.clone());
+        }
+        // The token is read last. Otherwise a retry could miss the token of the original request,
+        // see its writes, and report a failed condition.
+        if let Some(token) = token
+            && let Some(used) = store.get(token.key.clone(), ReadLevel::Strong).await?
+        {
+            if used.value != token.digest {
+                return Err(Error::new(
+                    "IdempotentParameterMismatchException",
+                    "The ClientRequestToken was already used for a different request",
+                ));
+            }
+            return Ok(Some(Outcome::Replayed));
+        }
+        let (mut operations, mut results, mut bytes) = (Vec::new(), Vec::new(), 0);
+        for (write, stored) in writes.iter().zip(&stored) {
+            let result = write.evaluate(
+                stored
+                    .as_ref()
+                    .map(|stored| codec::decode(&stored.value))
+                    .transpose()?,
+            );
+            if let Ok(images) = &result {
+                bytes += images.new.as_ref().map_or(0, item_size);
+                require!(
+                    bytes <= MAX_TRANSACTION_BYTES,
+                    "Transaction request cannot be larger than 4 MB"
+                );
+                write.push_operations(stored.as_ref(), images, &mut operations);
+            }
+            results.push(result);
+        }
+        if results.iter().any(Result::is_err) {
+            return Ok(Some(Outcome::Canceled(
+                results.into_iter().map(Result::err).collect(),
+            )));
+        }
+        if let Some(Token { key, digest }) = token {
+            operations.push(
+                Operation::write(
+                    key.clone(),
+                    Some(digest.clone()),
+                    Some(now_ms() + TOKEN_TTL_MS),
+                )
+                .when(ABSENT),
+            );
+        }
+        let version = store.commit(operations, Some(self.latch)).await?;
+        self.latched.clear();
+        Ok(version.map(|_| Outcome::Committed(results.into_iter().flatten().collect())))
+    }
+}

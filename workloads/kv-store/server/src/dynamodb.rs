@@ -1,0 +1,168 @@
+//! The DynamoDB listener: authentication, admission and metrics around the DynamoDB API.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant, SystemTime};
+
+use async_trait::async_trait;
+use axum::Router;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::Response;
+use axum::routing::post;
+use http::Uri;
+use quorate_kv_store_core::api;
+use quorate_kv_store_dynamodb::sigv4::Signature;
+use quorate_kv_store_dynamodb::{
+    Access, Call, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
+};
+use quorate_server_base::auth::Authenticator;
+use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
+use quorate_server_base::http::body;
+use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
+use quorate_server_base::trace;
+
+use crate::handle::Handle;
+use crate::http::{BODY_TIMEOUT, MAX_PENDING_BYTES};
+use crate::metrics::{Class, Protocol};
+use crate::settings::MemberSettings;
+
+const LIMIT_NAME: &str = "the DynamoDB request size limit";
+
+struct Listener {
+    dynamodb: DynamoDb,
+    node: Handle,
+    access_keys: Option<Authenticator>,
+    admission: Admission,
+}
+
+#[async_trait]
+impl Store for Handle {
+    async fn request(&self, request: api::Request) -> Result<api::Response, api::Error> {
+        Handle::request(self, request).await
+    }
+}
+
+/// The listener's router, and the future that runs backfills and purges.
+pub fn routes(
+    node: Handle,
+    access_keys: Option<Authenticator>,
+    settings: &MemberSettings,
+) -> (Router, impl Future<Output = ()> + use<>) {
+    let dynamodb = DynamoDb::new(Arc::new(node.clone()), settings.request_timeout());
+    let jobs = dynamodb.clone().run_jobs();
+    let admission = Admission::new(settings.max_pending_requests, MAX_PENDING_BYTES);
+    let router = Router::new()
+        .route("/", post(serve))
+        .fallback(path_fallback)
+        .method_not_allowed_fallback(method_not_allowed)
+        .with_state(Arc::new(Listener {
+            dynamodb,
+            node,
+            access_keys,
+            admission,
+        }));
+    (router, jobs)
+}
+
+async fn path_fallback(uri: Uri) -> ApiError {
+    no_such_path(uri.path(), "POST / (the DynamoDB API)")
+}
+
+async fn serve(
+    State(listener): State<Arc<Listener>>,
+    usage: ConnectionUsage,
+    request: Request,
+) -> Response {
+    let target = request.headers().get("x-amz-target");
+    let target = target
+        .and_then(|target| target.to_str().ok())
+        .unwrap_or("")
+        .to_owned();
+    let (access, result, elapsed) = match listener.receive(&usage, &target, request).await {
+        Ok((call, admitted)) => {
+            let (access, started) = (call.access(), Instant::now());
+            let result = listener.execute(&usage, call, admitted).await;
+            (access, result, started.elapsed())
+        }
+        Err(error) => (Access::of_target(&target), Err(error), Duration::ZERO),
+    };
+    let class = match access {
+        Access::EventualRead => Class::EventualRead,
+        Access::StrongRead => Class::StrongRead,
+        Access::Write => Class::StrongWrite,
+    };
+    let has_failed = result.as_ref().is_err_and(Error::is_server_fault);
+    listener
+        .node
+        .metrics()
+        .record(Protocol::DynamoDb, class, has_failed, elapsed);
+    result.unwrap_or_else(|error| http_response(Err(error)).map(Body::from))
+}
+
+impl Listener {
+    /// Authenticates, admits and parses a request.
+    async fn receive(
+        &self,
+        usage: &ConnectionUsage,
+        target: &str,
+        request: Request,
+    ) -> Result<(Call, Admitted), Error> {
+        let (head, body) = request.into_parts();
+        let parse =
+            |keys: &Authenticator| Signature::parse(&head, SystemTime::now(), |id| keys.secret(id));
+        let signature = self.access_keys.as_ref().map(parse).transpose()?;
+        let mut admitted = self
+            .admission
+            .admit(usage, &head.headers, MAX_REQUEST_BYTES, "body", LIMIT_NAME)
+            .map_err(refusal)?;
+        let body = body::read(body, BODY_TIMEOUT, MAX_REQUEST_BYTES, LIMIT_NAME)
+            .await
+            .map_err(refusal)?;
+        admitted.shrink(body.len());
+        if let Some(signature) = signature {
+            signature.verify(&body)?;
+        }
+        Ok((Call::parse(target, &body)?, admitted))
+    }
+
+    async fn execute(
+        &self,
+        usage: &ConnectionUsage,
+        call: Call,
+        admitted: Admitted,
+    ) -> Result<Response, Error> {
+        let (dynamodb, access) = (self.dynamodb.clone(), call.access());
+        let work = async move {
+            let _admitted = admitted;
+            dynamodb.execute(call).await
+        };
+        let result = if access == Access::Write {
+            // A task of its own releases the latches even if the client disconnects.
+            tokio::spawn(trace::within(trace::current(), work))
+                .await
+                .map_err(Error::internal)?
+        } else {
+            work.await
+        };
+        match result {
+            Err(error) if error.is_server_fault() => Err(error),
+            // Throttling this response would make the SDK repeat a write that took effect.
+            Ok(body) if access == Access::Write => Ok(http_response(Ok(body)).map(Body::from)),
+            result => {
+                let (head, bytes) = http_response(result).into_parts();
+                let body = self
+                    .admission
+                    .response_body(usage, bytes.into())
+                    .map_err(refusal)?;
+                Ok(Response::from_parts(head, body))
+            }
+        }
+    }
+}
+
+fn refusal(error: ApiError) -> Error {
+    match error.retry_after {
+        Some(_) => Error::throttled(error.problem.detail),
+        None => Error::validation(error.problem.detail),
+    }
+}
