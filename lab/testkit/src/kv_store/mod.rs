@@ -1,6 +1,8 @@
 //! The load and the stored data of KvStore tests.
 
+mod aws;
 pub(crate) mod fixture;
 mod workload;
 
+pub use aws::{AWS_KEY, aws_command, boto3_path, check_with_boto3};
 pub use workload::KvWorkload;
