@@ -88,7 +88,7 @@ impl Node {
             executor: Executor::new(&config),
             coordinator: Coordinator::new(config.transaction),
             eventual: Eventual::open(config.eventual, pending, ctx.rng.u64(..))?,
-            placement: Placement::new(config.placement),
+            placement: Placement::new(config.placement, ctx.rng.u64(1..)),
             tick_interval: config.tick_interval,
             next_tick: time.now,
             last_raft_id: 0,

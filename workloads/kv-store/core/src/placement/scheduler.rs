@@ -1,0 +1,225 @@
+//! Plans at most one operation per range: splits and repairs first, then merges, then balance.
+//!
+//! Nothing here is durable. A new controller finds an interrupted move as a range with a learner or
+//! a surplus voter, and repairs it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+
+use quorate_multi_raft_core::GroupId;
+use quorate_raft::Now;
+use quorate_wire::kv_store::KvStorePlacement;
+
+use super::allocator::{Allocator, Health, Members};
+use super::config::Config;
+use super::directory::{Cursor, Directory, RangeInfo};
+use super::message::{Operation, Order};
+use crate::range::Descriptor;
+
+/// No merge or balancing starts while this many operations are in progress.
+const MAX_OPERATIONS: usize = 64;
+
+/// Splits in progress. Each occupies the apply thread of its replicas.
+const MAX_SPLITS: usize = 16;
+
+#[derive(Debug)]
+struct Pending {
+    descriptor: Descriptor,
+    operation: Operation,
+    deadline: Now,
+}
+
+/// The operations in progress.
+#[derive(Debug, Default)]
+pub(super) struct Scheduler {
+    /// Reserved and unused range IDs.
+    pub ids: Range<GroupId>,
+    /// The range counts as of the last round.
+    pub counts: KvStorePlacement,
+    pending: BTreeMap<GroupId, Pending>,
+    /// The inputs of the last round, if it found nothing to do.
+    idle: Option<(Cursor, Members, GroupId)>,
+}
+
+impl Scheduler {
+    /// Runs one round, and returns the orders with their receivers.
+    pub fn plan(
+        &mut self,
+        directory: &Directory,
+        members: &Members,
+        config: &Config,
+        now: Now,
+    ) -> Vec<(u64, Order)> {
+        let inputs = Some((directory.head(), members.clone(), self.ids.end));
+        if self.idle == inputs {
+            return Vec::new();
+        }
+        let mut allocator = Allocator::new(members, config.replication_factor, directory.iter());
+        self.pending.retain(|_, pending| {
+            let range = directory.get(&pending.descriptor).filter(|range| {
+                range.descriptor == pending.descriptor
+                    && now < pending.deadline
+                    && is_runnable(&pending.operation, range, &allocator)
+            });
+            range
+                .inspect(|range| allocator.record(range, &pending.operation))
+                .is_some()
+        });
+        let mut round = Round {
+            pending: &mut self.pending,
+            allocator,
+            config,
+            now,
+        };
+        round.split(directory, &mut self.ids);
+        for range in directory.iter() {
+            round.start(range, |allocator| allocator.repair(range));
+        }
+        let merging = round.merge(directory);
+        for balance in [Allocator::balance_replicas, Allocator::balance_leaders] {
+            for range in directory.iter().filter(|it| !merging.contains(&it.id())) {
+                if round.pending.len() < MAX_OPERATIONS {
+                    round.start(range, |allocator| balance(allocator, range));
+                }
+            }
+        }
+        self.counts = round.counts(directory);
+        self.idle = inputs.filter(|_| self.pending.is_empty());
+        let orders = self.pending.values().filter_map(|pending| {
+            let range = directory.get(&pending.descriptor)?;
+            let order = Order {
+                descriptor: pending.descriptor.clone(),
+                configuration_index: range.configuration_index,
+                operation: Some(pending.operation.clone()),
+            };
+            Some((range.leader?, order))
+        });
+        orders.collect()
+    }
+}
+
+/// Whether an operation is unfinished and can make progress.
+fn is_runnable(operation: &Operation, range: &RangeInfo, allocator: &Allocator<'_>) -> bool {
+    allocator.has_quorum(range)
+        && match operation {
+            Operation::Split(_) => range.usage.wants_split,
+            Operation::Merge(()) => range.usage.wants_merge && allocator.is_healthy(range),
+            Operation::TransferLeader(to) => {
+                range.leader != Some(*to) && allocator.is_eligible(*to)
+            }
+            Operation::Move(target) => {
+                let mut added = target.voters.iter().filter(|id| !range.voters.contains(id));
+                // A removal waits for the pending eventual writes of every voter that is not lost.
+                let is_blocked = range.voters.len() > target.voters.len()
+                    && range
+                        .voters
+                        .iter()
+                        .any(|&id| allocator.health(id) == Health::Down);
+                (range.voters != target.voters || !range.learners.is_empty())
+                    && added.all(|&id| allocator.is_eligible(id))
+                    && !is_blocked
+            }
+        }
+}
+
+struct Round<'a> {
+    pending: &'a mut BTreeMap<GroupId, Pending>,
+    allocator: Allocator<'a>,
+    config: &'a Config,
+    now: Now,
+}
+
+impl<'a> Round<'a> {
+    /// Starts the chosen operation, unless the range has one.
+    fn start(
+        &mut self,
+        range: &RangeInfo,
+        choose: impl FnOnce(&Allocator<'a>) -> Option<Operation>,
+    ) {
+        if self.pending.contains_key(&range.id()) || !self.allocator.has_quorum(range) {
+            return;
+        }
+        let Some(operation) =
+            choose(&self.allocator).filter(|it| is_runnable(it, range, &self.allocator))
+        else {
+            return;
+        };
+        self.allocator.record(range, &operation);
+        let timeout = match operation {
+            Operation::Move(_) => self.config.move_timeout,
+            _ => self.config.message_lifetime(),
+        };
+        let pending = Pending {
+            descriptor: range.descriptor.clone(),
+            operation,
+            deadline: self.now + timeout,
+        };
+        self.pending.insert(range.id(), pending);
+    }
+
+    fn count(&self, matches: fn(&Operation) -> bool) -> usize {
+        self.pending
+            .values()
+            .filter(|it| matches(&it.operation))
+            .count()
+    }
+
+    fn split(&mut self, directory: &Directory, ids: &mut Range<GroupId>) {
+        for range in directory.iter().filter(|it| it.usage.wants_split) {
+            if self.count(|it| matches!(it, Operation::Split(_))) >= MAX_SPLITS {
+                break;
+            }
+            self.start(range, |_| ids.next().map(Operation::Split));
+        }
+    }
+
+    /// Merges disjoint pairs of neighbours, and returns their IDs.
+    ///
+    /// The right range first moves to the members of the left one. A voter that fails during the
+    /// merge then still has its pending eventual writes in the right place, so the frozen range need
+    /// not wait for it.
+    fn merge(&mut self, directory: &Directory) -> BTreeSet<GroupId> {
+        let mut merging = BTreeSet::new();
+        for (left, right) in directory.iter().zip(directory.iter().skip(1)) {
+            let is_pair = right.usage.wants_merge
+                && left.usage.accepts_merge
+                && left.descriptor.end == right.descriptor.start
+                && !merging.contains(&left.id());
+            if is_pair || right.usage.is_frozen {
+                merging.extend([left.id(), right.id()]);
+            }
+            if is_pair
+                && self.pending.len() < MAX_OPERATIONS
+                && !self.pending.contains_key(&left.id())
+                && self.allocator.is_healthy(left)
+                && self.allocator.is_healthy(right)
+            {
+                self.start(right, |allocator| {
+                    if left.voters == right.voters {
+                        Some(Operation::Merge(()))
+                    } else {
+                        allocator.colocate(right, left)
+                    }
+                });
+            }
+        }
+        merging
+    }
+
+    fn counts(&self, directory: &Directory) -> KvStorePlacement {
+        let mut counts = KvStorePlacement {
+            unavailable_ranges: directory.gaps() as u64,
+            moving_ranges: self.count(|it| matches!(it, Operation::Move(_))) as u64,
+            ..KvStorePlacement::default()
+        };
+        let (allocator, factor) = (&self.allocator, self.config.replication_factor);
+        for range in directory.iter() {
+            counts.ranges += 1;
+            counts.under_replicated_ranges += u64::from(allocator.reachable_voters(range) < factor);
+            counts.unavailable_ranges += u64::from(!allocator.has_quorum(range));
+            counts.draining_ranges +=
+                u64::from(range.replicas().any(|id| allocator.is_draining(id)));
+        }
+        counts
+    }
+}
