@@ -72,6 +72,12 @@ impl Raft {
                 progress.matched = 0;
                 progress.probe(1);
             }
+            // A later leader has removed this voter, which would reject every new probe too.
+            Err(conflict)
+                if self.config.members_may_rejoin && conflict.rejected <= progress.matched =>
+            {
+                self.ignore(Ignored::Stale);
+            }
             Err(conflict) => {
                 let agree = self
                     .log
@@ -260,13 +266,14 @@ impl Context<'_> {
                 self.send_from(progress, self.max_append_bytes, send);
                 silent = false;
             }
-            State::Replicate => {
+            // After a failed snapshot, an empty follower's heartbeat response also leads to this state.
+            State::Replicate if known => {
                 while progress.next <= self.log.last_index() && progress.has_room(self.window) {
                     self.send_from(progress, self.max_append_bytes, send);
                     silent = false;
                 }
             }
-            State::Probe { .. } | State::Snapshot { .. } => {}
+            State::Probe { .. } | State::Replicate | State::Snapshot { .. } => {}
         }
         let commit_known = self.commit.min(progress.next - 1);
         let commit_advanced =

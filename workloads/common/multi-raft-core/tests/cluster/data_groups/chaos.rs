@@ -18,7 +18,10 @@ fn splits_and_moves_lose_nothing() {
 #[test]
 #[ignore = "a longer run of the same test"]
 fn splits_and_moves_lose_nothing_on_many_seeds() {
-    (10..400).for_each(run_seed);
+    let failed: Vec<_> = (10..400)
+        .filter(|seed| std::panic::catch_unwind(|| run_seed(*seed)).is_err())
+        .collect();
+    assert!(failed.is_empty(), "seeds {failed:?}");
 }
 
 fn run_seed(seed: u64) {
@@ -73,6 +76,7 @@ fn run_seed(seed: u64) {
         }
         for _ in 0..net.rng.u32(..6) {
             net.advance();
+            assert_no_message_storm(&net);
             late.extend(net.copies());
         }
         late.drain(..late.len().saturating_sub(2000));
@@ -92,6 +96,16 @@ fn run_seed(seed: u64) {
     for (group, requests) in writes {
         net.group = group;
         check_group(&mut net, &requests);
+    }
+}
+
+/// Duplication makes an endless exchange of messages grow exponentially.
+fn assert_no_message_storm(net: &Net) {
+    let in_flight = net.copies();
+    if let Some((to, from, bytes)) = in_flight.get(5_000) {
+        let message = decode_message(bytes.clone()).unwrap();
+        let replicas = NAMES.map(|name| (net.id(name), net.groups(name).status(message.group)));
+        panic!("a storm of {message:?} from {from} to {to}: {replicas:?}");
     }
 }
 
