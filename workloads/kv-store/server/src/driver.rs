@@ -65,14 +65,14 @@ impl Driver {
             let first =
                 inbox.recv_timeout(self.node.deadline().saturating_sub(self.origin.elapsed()));
             let time = time(self.origin);
-            // Without heartbeats, the other members count this one as down.
-            if time.now >= next_status
-                && matches!(
-                    self.groups.status().borrow().state,
-                    MemberState::Damaged | MemberState::Removed
-                )
-            {
-                return Ok(());
+            if time.now >= next_status {
+                let groups = Arc::clone(&self.groups.status().borrow());
+                // Without heartbeats, the other members count this one as down.
+                if matches!(groups.state, MemberState::Damaged | MemberState::Removed) {
+                    return Ok(());
+                }
+                self.handle
+                    .input(Input::Degraded(groups.degradation.is_some()));
             }
             for event in first.into_iter().chain(inbox.try_iter()).take(MAX_ROUND) {
                 responders.last_token += 1;

@@ -71,6 +71,8 @@ pub struct Context {
     pub peers: Peers,
     /// Whether free disk space is below the reserve.
     pub is_read_only: bool,
+    /// Whether the disk is too slow or too full for this member to lead ranges.
+    pub is_degraded: bool,
     /// This member's name and address.
     pub address: MemberAddress,
     /// This member's zone; empty if it is unknown.
@@ -95,6 +97,7 @@ impl Context {
             routes: RoutingTable::default(),
             peers: Peers::new(me, config.peer_timeout, time.now),
             is_read_only: false,
+            is_degraded: false,
             address: config.address.clone(),
             zone: config.zone.clone(),
             trace: Bytes::new(),

@@ -66,6 +66,8 @@ pub enum Input {
     Synced(u64),
     /// Whether free disk space is below the reserve.
     ReadOnly(bool),
+    /// Whether multi-Raft finds the disk slow, stalled or full.
+    Degraded(bool),
     /// The operator sets the number of members.
     Resize(Resize),
     /// Starts anti-entropy for all local ranges.

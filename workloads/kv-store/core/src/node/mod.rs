@@ -174,6 +174,7 @@ impl Node {
                 .try_for_each(|it| self.on_replica_change(it))?,
             Input::Synced(id) => self.eventual.on_synced(id, ctx.of(Part::Eventual))?,
             Input::ReadOnly(is_read_only) => ctx.is_read_only = is_read_only,
+            Input::Degraded(is_degraded) => ctx.is_degraded = is_degraded,
             Input::Resize(resize) => self.placement.resize(resize, ctx.of(Part::Placement)),
             Input::Repair => self.eventual.repair(),
             Input::Shutdown => self.placement.begin_shutdown(ctx.of(Part::Placement)),

@@ -201,7 +201,7 @@ impl Gossip {
                 address: ctx.address.address.clone(),
                 zone: ctx.zone.clone(),
             },
-            is_degraded: self.is_stopping || ctx.is_read_only,
+            is_degraded: self.is_stopping || ctx.is_read_only || ctx.is_degraded,
             has_replicas: ctx.replicas.keys().any(|&group| group != GROUP),
         }
     }
