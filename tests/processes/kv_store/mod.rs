@@ -2,6 +2,7 @@
 
 mod backup;
 mod client;
+mod dynamodb;
 mod faults;
 mod http_api;
 mod plans;

@@ -1,0 +1,64 @@
+//! Tests of the DynamoDB API with boto3.
+
+mod fixture;
+mod namespace;
+mod suites;
+
+use anyhow::Result;
+use quorate_testkit::kv_store::{boto3_path, check_with_boto3};
+use serde_json::json;
+
+use super::client::{small_ranges, wait_status};
+use crate::local_host::{DEADLINE, LocalHost};
+use fixture::{Clients, endpoints, start_with_auth};
+
+#[test]
+fn boto3_uses_the_example() -> Result<()> {
+    let host = LocalHost::start("KvStore")?;
+    host.sh("quorate example kvstore | quorate apply -f -")?;
+    host.up.wait_ready(host.kind, "demo", DEADLINE)?;
+    check_with_boto3(&endpoints(&host)?[0])
+}
+
+fn scenarios(clients: &Clients, names: &str) -> Result<()> {
+    let command = format!(r#"PYTHONPATH=. python3 "$SOURCES/scenarios.py" {names}"#);
+    clients.run(boto3_path()?.as_ref(), &command).map(drop)
+}
+
+/// Creates the accounts, and waits until they span several ranges.
+fn start_bank() -> Result<(LocalHost, Clients)> {
+    let (host, clients) = start_with_auth(small_ranges())?;
+    scenarios(&clients, "open_accounts")?;
+    wait_status(&host, "the ranges split", |status| {
+        status["ranges"].as_u64() >= Some(4)
+    })?;
+    Ok((host, clients))
+}
+
+#[test]
+fn signed_transactions_span_ranges_and_contended_items_queue() -> Result<()> {
+    let (host, clients) = start_bank()?;
+    scenarios(&clients, "authentication contention transfers")?;
+    host.up.ensure_no_restarts()
+}
+
+#[test]
+#[ignore = "takes a minute: make soak PART=ranges"]
+fn transactions_apply_once_while_members_are_killed() -> Result<()> {
+    let (host, clients) = start_bank()?;
+    let members = host.up.members()?;
+    for victim in members.chunks(1) {
+        scenarios(&clients, &format!("transfers --kill {}", victim[0].pid))?;
+        host.up.wait_restarted(victim, DEADLINE)?;
+        host.up.wait_ready(host.kind, "demo", DEADLINE)?;
+    }
+    Ok(())
+}
+
+#[test]
+#[ignore = "waits for background jobs: make soak PART=ranges"]
+fn backfills_and_the_largest_requests_complete() -> Result<()> {
+    let (host, clients) = start_with_auth(json!({ "ranges": { "splitBytes": 4 << 20 } }))?;
+    scenarios(&clients, "backfill largest_requests")?;
+    host.up.ensure_no_restarts()
+}

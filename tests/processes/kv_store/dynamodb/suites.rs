@@ -1,0 +1,86 @@
+//! Outside suites and clients, unmodified. All of them sign their requests.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::fixture::{SOURCES, start_with_auth};
+use super::namespace::isolated;
+use crate::known_failures::{Server, SuiteResult, check_failures, known_failures};
+use crate::shell::cached;
+
+/// Runs a command against a new KvStore, and checks its output.
+fn run(tools: &Path, command: &str, check: impl FnOnce(&str) -> Result<()>) -> Result<()> {
+    isolated(|| {
+        let (host, clients) =
+            start_with_auth(json!({ "ranges": { "splitBytes": 65_536, "mergeBytes": 0 } }))?;
+        check(&clients.run(tools, command)?)?;
+        host.up.ensure_no_restarts()
+    })
+}
+
+/// Checks that a suite ran `total` tests, and that exactly those in `NAME.txt` failed.
+fn run_suite(name: &str, tools: &Path, total: usize) -> Result<()> {
+    let known = std::fs::read_to_string(format!("{SOURCES}/{name}.txt"))?;
+    run(tools, &format!(r#". "$SOURCES/{name}.sh""#), |printed| {
+        println!("{name}: the output is in {}/last.log", tools.display());
+        let result = SuiteResult::parse(printed, "PASSED ", "FAILED ");
+        check_failures(name, &result, &known_failures(&known, Server::Ours)?)?;
+        ensure!(
+            result.passed + result.failed.len() == total,
+            "{name} did not run {total} tests"
+        );
+        Ok(())
+    })
+}
+
+fn python_tools() -> Result<PathBuf> {
+    cached(
+        "dynamodb-python-1",
+        "python3 -m pip install -q --target python 'moto[dynamodb]==5.2.5' boto3==1.45.10 \
+           botocore==1.45.10 pytest==9.2.0 freezegun==1.5.5 awscli==1.46.3 pynamodb==6.1.0
+         python3 -m pip download -q --no-deps --no-binary moto moto==5.2.5
+         tar -xf moto-5.2.5.tar.gz --strip-components 1 moto-5.2.5/{tests,setup.cfg}",
+    )
+}
+
+#[test]
+#[ignore = "installs moto, and needs root: make soak PART=ranges"]
+fn motos_aws_verified_tests_pass_except_for_known_failures() -> Result<()> {
+    run_suite("moto", &python_tools()?, 169)
+}
+
+#[test]
+#[ignore = "compiles the Go SDK, and needs root: make soak PART=ranges"]
+fn guregu_dynamos_tests_pass() -> Result<()> {
+    let tools = cached(
+        "guregu-dynamo-2.1.1",
+        "test -f go.mod || go mod init suite
+         go get -t github.com/guregu/dynamo/v2@v2.1.1
+         go test -vet=off -c -o suite github.com/guregu/dynamo/v2",
+    )?;
+    run_suite("guregu", &tools, 46)
+}
+
+#[test]
+#[ignore = "installs the clients, and needs root: make soak PART=ranges"]
+fn the_aws_cli_and_pynamodb_work() -> Result<()> {
+    let command =
+        r#"export PYTHONPATH=python; bash "$SOURCES/cli.sh"; python3 "$SOURCES/forum.py""#;
+    run(&python_tools()?, command, |_| Ok(()))
+}
+
+#[test]
+#[ignore = "installs the SDK, and needs root: make soak PART=ranges"]
+fn the_javascript_sdk_works() -> Result<()> {
+    let tools = cached(
+        "aws-sdk-js-3.1186.0",
+        "npm install --silent --ignore-scripts --prefix . @aws-sdk/{client,lib}-dynamodb@3.1186.0",
+    )?;
+    run(
+        &tools,
+        r#"NODE_PATH=node_modules node "$SOURCES/sdk.js""#,
+        |_| Ok(()),
+    )
+}
