@@ -5,6 +5,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
+use quorate_replication::timestamp_at;
 
 use crate::keys::{self, Class};
 
@@ -20,6 +21,8 @@ pub const MAX_BATCH_BYTES: usize = 8 << 20;
 pub const MAX_SCAN_ITEMS: u32 = 10_000;
 /// The largest [`Scan::max_bytes`].
 pub const MAX_SCAN_BYTES: u32 = 4 << 20;
+/// A context further ahead is malformed. Without a limit, one could exhaust a key's stamps.
+const MAX_CONTEXT_LEAD_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
 
 /// A key's version. It increases with every committed write and never repeats.
 pub type Version = u64;
@@ -299,6 +302,19 @@ pub enum Error {
 }
 
 impl Request {
+    /// Checks a write's causal context against the wall clock.
+    pub(crate) fn validate_context(&self, now_ms: u64) -> Result<(), Error> {
+        if let Self::Batch(Batch { context, .. })
+        | Self::EventualWrite(EventualWrite { context, .. }) = self
+            && context.is_some_and(|it| it.time > timestamp_at(now_ms + MAX_CONTEXT_LEAD_MS))
+        {
+            return Err(Error::Invalid(
+                "the context is not valid; send the one that a read returned".into(),
+            ));
+        }
+        Ok(())
+    }
+
     /// Checks the keys and the limits.
     pub fn validate(&self) -> Result<(), Error> {
         match self {

@@ -104,12 +104,13 @@ impl Eventual {
         request: Request,
         ctx: &mut Context,
     ) -> Result<(), StateError> {
-        if let Err(error) = self.check_quorum_size(&request) {
+        let context = request.validate_context(ctx.wall_ms());
+        if let Err(error) = self.check_quorum_size(&request).and(context) {
             ctx.reply(token, Err(error));
             return Ok(());
         }
         match request {
-            Request::EventualWrite(write) => self.start_write(token, write, ctx),
+            Request::EventualWrite(write) => self.unstamped.push((token, write)),
             Request::Get { key, level } => {
                 self.start_read(token, message::Query::Get(key), level, ctx)
             }

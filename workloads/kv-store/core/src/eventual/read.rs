@@ -71,12 +71,19 @@ impl Eventual {
         self.send_read(id, read, r, ctx);
     }
 
-    /// Asks up to `count` more replicas, this member first.
+    /// Asks up to `count` more replicas: this member first, and then the leader, which is the only
+    /// replica that applies a strong write before it is acknowledged.
     fn send_read(&mut self, id: u64, mut read: QuorumRead, count: usize, ctx: &mut Context) {
-        let mut targets = read.quorum.targets(Position::of(&read.query), ctx);
+        let position = Position::of(&read.query);
+        // Reads of one replica stay spread over all of them.
+        let leader = position
+            .route(ctx)
+            .and_then(|route| route.leader)
+            .filter(|_| count > 1);
+        let mut targets = read.quorum.targets(position, ctx);
         targets.retain(|target| ctx.is_alive(*target) && !read.asked.contains(target));
         ctx.rng.shuffle(&mut targets);
-        targets.sort_by_key(|target| *target != ctx.me);
+        targets.sort_by_key(|target| (*target != ctx.me, Some(*target) != leader));
         targets.truncate(count);
         read.awaited = targets.len();
         for target in targets {

@@ -5,7 +5,6 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_raft::{MemberId, Now};
-use quorate_replication::timestamp_at;
 use quorate_store::StateError;
 
 use super::Eventual;
@@ -16,9 +15,6 @@ use crate::api::{Error, EventualWrite, Response, Stamp};
 use crate::node::{Context, Token};
 use crate::planted::planted;
 use crate::range::{Entry, Record};
-
-/// A context further ahead is malformed. Without a limit, one could exhaust a key's stamps.
-const MAX_CONTEXT_LEAD_MS: u64 = 100 * 365 * 24 * 3600 * 1000;
 
 /// A write that waits for its quorum.
 pub(super) struct QuorumWrite {
@@ -35,19 +31,6 @@ pub(super) struct QuorumWrite {
 }
 
 impl Eventual {
-    pub(super) fn start_write(&mut self, token: Token, write: EventualWrite, ctx: &mut Context) {
-        let limit = timestamp_at(ctx.wall_ms() + MAX_CONTEXT_LEAD_MS);
-        if write.context.is_some_and(|context| context.time > limit) {
-            return ctx.reply(
-                token,
-                Err(Error::Invalid(
-                    "the context is not valid; send the one that a read returned".into(),
-                )),
-            );
-        }
-        self.unstamped.push((token, write));
-    }
-
     /// Stamps each new write above its context and above this member's value of the key.
     pub(super) fn stamp_writes(
         &mut self,

@@ -55,6 +55,10 @@ impl Coordinator {
         request: Request,
         ctx: &mut Context,
     ) -> Result<(), StateError> {
+        if let Err(error) = request.validate_context(ctx.wall_ms()) {
+            ctx.reply(client, Err(error));
+            return Ok(());
+        }
         let deadline = ctx.now + self.config.request_timeout;
         match request {
             Request::Get { key, level } => {

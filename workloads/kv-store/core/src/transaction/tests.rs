@@ -1,5 +1,5 @@
 use super::testing::{Fixture, NAMES};
-use crate::api::{ABSENT, Error, Operation, ReadLevel, Request, Response, Scan};
+use crate::api::{ABSENT, Error, Operation, ReadLevel, Request, Response, Scan, Stamp};
 use crate::backup::Export;
 use crate::node::Token;
 use crate::range::layout::Space;
@@ -74,6 +74,17 @@ fn only_a_lost_decision_has_an_unknown_outcome() {
         );
         assert_eq!(fixture.values(), [i64::from(steps == 3); 5]);
     }
+}
+
+#[test]
+fn a_context_centuries_ahead_is_refused() {
+    let mut batch = batch([put("a", 1)]);
+    batch.context = Some(Stamp {
+        time: 1 << 61,
+        origin: 0,
+    });
+    let result = Fixture::new().run(Request::Batch(batch));
+    assert!(matches!(result, Err(Error::Invalid(_))), "{result:?}");
 }
 
 #[test]

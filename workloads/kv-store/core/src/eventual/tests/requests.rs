@@ -180,6 +180,21 @@ fn the_most_recent_replica_decides_a_read_of_a_strong_table() {
 }
 
 #[test]
+fn a_quorum_read_sees_a_strong_write_that_only_the_leader_has_applied() {
+    let mut cluster = Cluster::new(without_repair());
+    cluster.isolate(&[1, 2]);
+    cluster.commit(Op::Write(Batch {
+        operations: vec![Operation::put(key("k"), "v".into())],
+        ..Batch::default()
+    }));
+    cluster.isolate(&[]);
+    for member in [1, 2, 3].repeat(10) {
+        assert_eq!(cluster.get(member, "k", 2).unwrap(), "v");
+    }
+    assert_eq!(cluster.get(1, "k", 1), None);
+}
+
+#[test]
 fn paged_scans_of_diverged_replicas_match_a_model() {
     for seed in 0..30 {
         let (mut rng, mut cluster) = (
