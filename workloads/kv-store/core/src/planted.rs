@@ -27,4 +27,10 @@ quorate_planted::bugs! {
     StrongSkipsCollect,
     /// A move or a merge does not wait for the old replicas' pending writes.
     MoveSkipsDrain,
+    /// A scale-in releases a member that still has replicas.
+    MemberRemovedBeforeDrain,
+    /// A lost member's replicas are never replaced.
+    LostMemberNotReplaced,
+    /// Replicas are placed without regard to zones.
+    ZonesIgnored,
 }

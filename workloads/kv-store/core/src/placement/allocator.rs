@@ -7,7 +7,7 @@ use super::directory::RangeInfo;
 use super::message::{Operation, Target};
 
 /// Number of replicas that a member receives at a time.
-pub(super) const MAX_INCOMING_REPLICAS: usize = 4;
+const MAX_INCOMING_REPLICAS: usize = 4;
 
 /// The registered members by ID. Any other ID is [`Health::Lost`].
 pub(super) type Members = BTreeMap<u64, MemberView>;
@@ -19,6 +19,12 @@ pub(super) struct MemberView {
     pub zone: usize,
     pub health: Health,
     pub is_draining: bool,
+}
+
+impl MemberView {
+    fn is_eligible(&self) -> bool {
+        self.health == Health::Up && !self.is_draining
+    }
 }
 
 /// From best to worst.
@@ -42,6 +48,12 @@ struct Load {
     leaders: [usize; 2],
 }
 
+impl Load {
+    fn is_saturated(&self) -> bool {
+        self.incoming >= MAX_INCOMING_REPLICAS
+    }
+}
+
 /// The state of one round of planning.
 pub(super) struct Allocator<'a> {
     members: &'a Members,
@@ -49,6 +61,8 @@ pub(super) struct Allocator<'a> {
     loads: BTreeMap<u64, Load>,
     /// The least loaded members of each zone, which include the best target for any range.
     candidates: Vec<u64>,
+    /// The highest replica count among the eligible members of each zone.
+    max_replicas: BTreeMap<usize, usize>,
 }
 
 impl<'a> Allocator<'a> {
@@ -71,6 +85,7 @@ impl<'a> Allocator<'a> {
             replication_factor,
             loads,
             candidates: Vec::new(),
+            max_replicas: BTreeMap::new(),
         };
         allocator.rank_candidates();
         allocator
@@ -106,20 +121,25 @@ impl<'a> Allocator<'a> {
     }
 
     fn rank_candidates(&mut self) {
-        let mut ranked: Vec<_> = self
-            .members
-            .keys()
-            .copied()
-            .filter(|&id| self.is_eligible(id))
+        let eligible = self.members.iter().filter(|(_, it)| it.is_eligible());
+        let mut ranked = Vec::from_iter(eligible.map(|(&id, member)| {
+            let load = self.loads[&id];
+            (load.is_saturated(), load.replicas, id, member.zone)
+        }));
+        ranked.sort_unstable();
+        self.candidates.clear();
+        let mut zones = BTreeMap::<_, (usize, usize)>::new();
+        for (_, replicas, id, zone) in ranked {
+            let (count, max) = zones.entry(zone).or_default();
+            (*count, *max) = (*count + 1, replicas.max(*max));
+            if *count <= self.replication_factor + 1 {
+                self.candidates.push(id);
+            }
+        }
+        self.max_replicas = zones
+            .into_iter()
+            .map(|(zone, (_, max))| (zone, max))
             .collect();
-        ranked.sort_by_cached_key(|id| (self.is_saturated(*id), self.loads[id].replicas));
-        let mut per_zone = BTreeMap::<_, usize>::new();
-        ranked.retain(|id| {
-            let count = per_zone.entry(self.members[id].zone).or_default();
-            *count += 1;
-            *count <= self.replication_factor + 1
-        });
-        self.candidates = ranked;
     }
 
     pub fn health(&self, id: u64) -> Health {
@@ -132,11 +152,11 @@ impl<'a> Allocator<'a> {
 
     /// Whether a member may get replicas and leadership.
     pub fn is_eligible(&self, id: u64) -> bool {
-        self.health(id) == Health::Up && !self.is_draining(id)
+        self.members.get(&id).is_some_and(MemberView::is_eligible)
     }
 
     fn is_saturated(&self, id: u64) -> bool {
-        self.loads[&id].incoming >= MAX_INCOMING_REPLICAS
+        self.loads[&id].is_saturated()
     }
 
     fn must_leave(&self, id: u64) -> bool {
@@ -181,7 +201,9 @@ impl<'a> Allocator<'a> {
             .chain(&self.candidates)
             .copied()
             .filter(|id| !range.voters.contains(id));
-        let best = candidates.min_by_key(|&id| self.zone_peers(range, id, leaving))?;
+        let peers = |&id: &u64| self.zone_peers(range, id, leaving);
+        let in_new_zone = candidates.clone().find(|id| peers(id) == 0);
+        let best = in_new_zone.or_else(|| candidates.min_by_key(peers))?;
         (!self.is_saturated(best)).then_some(best)
     }
 
@@ -216,14 +238,19 @@ impl<'a> Allocator<'a> {
             return None;
         }
         let moves = range.voters.iter().filter_map(|&from| {
+            let (peers, replicas) = (
+                self.zone_peers(range, from, None),
+                self.loads[&from].replicas,
+            );
+            // Any other member could fall below the average, and would have to get a replica back.
+            let is_fullest = replicas == self.max_replicas[&self.members[&from].zone];
+            if peers == 0 && !is_fullest {
+                return None;
+            }
             let to = self.best_target(range, Some(from))?;
-            let zones = self
-                .zone_peers(range, from, None)
-                .checked_sub(self.zone_peers(range, to, Some(from)))?;
-            let excess = self.loads[&from]
-                .replicas
-                .saturating_sub(self.loads[&to].replicas);
-            (zones > 0 || excess > 1).then_some((zones, excess, from, to))
+            let zones = peers.checked_sub(self.zone_peers(range, to, Some(from)))?;
+            let excess = replicas.saturating_sub(self.loads[&to].replicas);
+            (zones > 0 || (is_fullest && excess > 1)).then_some((zones, excess, from, to))
         });
         moves
             .max()

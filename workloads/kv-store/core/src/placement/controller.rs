@@ -14,6 +14,7 @@ use super::message::Message;
 use super::metadata::{Command, Size, ordinal};
 use super::scheduler::Scheduler;
 use crate::node::Context;
+use crate::planted::planted;
 
 /// Number of range IDs that one command reserves. A change of leader skips the unused ones.
 const RESERVED_IDS: u64 = 32;
@@ -192,6 +193,9 @@ impl ActiveController {
             ..
         } = gossip;
         let mut needed = metadata.size.map_or(0, |it| it.members);
+        if planted!(MemberRemovedBeforeDrain) {
+            return needed;
+        }
         for (id, name) in known_members(ctx) {
             let Some(ordinal) = ordinal(name) else {
                 continue;
@@ -235,7 +239,11 @@ fn member_views(gossip: &Gossip, ctx: &Context) -> Members {
             _ if gossip.is_lost(id, ctx) => Health::Lost,
             _ => Health::Down,
         };
-        let next_zone = zones.len();
+        let next_zone = if planted!(ZonesIgnored) {
+            0
+        } else {
+            zones.len()
+        };
         let zone = *zones
             .entry(registration.map(|it| &it.zone))
             .or_insert(next_zone);

@@ -14,6 +14,7 @@ use super::directory::{Cursor, Directory, RangeInfo};
 use super::message::{ControllerId, Heartbeat, Message, Report};
 use super::metadata::{Metadata, Registration};
 use crate::node::{Context, Route};
+use crate::planted::planted;
 
 /// The state of the exchange with one peer.
 #[derive(Default)]
@@ -218,7 +219,7 @@ impl Gossip {
 
     /// Whether a member was silent for `replace_after`, or has come back with another disk.
     pub fn is_lost(&self, id: MemberId, ctx: &Context) -> bool {
-        if ctx.is_alive(id) {
+        if ctx.is_alive(id) || planted!(LostMemberNotReplaced) {
             return false;
         }
         // The successor must be alive: in outdated metadata it could be the predecessor.

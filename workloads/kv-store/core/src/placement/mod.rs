@@ -25,6 +25,8 @@ mod metadata;
 mod reconfigure;
 mod scheduler;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use quorate_multi_raft_core::metadata::{GROUP, applied};
 use quorate_multi_raft_core::{GroupId, Reply};
