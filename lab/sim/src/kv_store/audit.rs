@@ -29,7 +29,7 @@ impl World {
         Some(RangeView::open(&*store, group).expect(READABLE)?.state)
     }
 
-    fn records(&self, at: usize, group: GroupId) -> BTreeMap<Bytes, Record> {
+    pub(super) fn records(&self, at: usize, group: GroupId) -> BTreeMap<Bytes, Record> {
         let mut records = BTreeMap::new();
         if let Some(range) =
             RangeView::open(&self.nodes[at].disk.raft.store, group).expect(READABLE)

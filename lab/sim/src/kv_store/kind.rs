@@ -1,5 +1,7 @@
 //! Connects the KvStore to the simulation harness, by implementing [`Kind`].
 
+use std::time::Duration;
+
 use bytes::Bytes;
 use fastrand::Rng;
 use prost::Message as _;
@@ -49,6 +51,7 @@ impl Kind for KvStore {
         "members with conflicts",
         "requests with an unknown outcome",
         "full disks",
+        "rounds of a degraded member",
         "crashes in the middle of a disk task",
     ];
     const OPERATIONS: &[&str] = &[
@@ -178,6 +181,9 @@ impl Kind for KvStore {
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         config.max_log_bytes = self.parameters.max_log_bytes;
         config.chunk_bytes = 8 * self.parameters.batch_bytes;
+        config.stall_threshold = Duration::from_millis(300);
+        config.slow_threshold = Duration::from_millis(600);
+        config.min_transfer_interval = Duration::from_secs(1);
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {

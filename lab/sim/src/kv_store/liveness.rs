@@ -1,11 +1,12 @@
 //! What must hold once the faults have ended.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kv_store_core::keys;
 use quorate_multi_raft_core::GroupId;
 
 use super::state::World;
+use crate::harness::GROUP;
 
 /// How many requests in a row must succeed before the clients stop.
 const MIN_SERVED: usize = 30;
@@ -58,6 +59,7 @@ impl World {
         self.not_replicated()
             .or_else(|| members.find_map(|at| self.member_not_settled(at)))
             .or_else(|| self.directory_not_settled())
+            .or_else(|| self.not_balanced())
     }
 
     fn member_not_settled(&self, at: usize) -> Option<String> {
@@ -111,12 +113,56 @@ impl World {
                 state.next_expiry_ms.is_some_and(|time| time < wall_ms),
                 "keeps an expired value",
             ),
+            (
+                state.bytes >= self.kind.parameters.placement.split_bytes
+                    && self.records(at, group).len() > 1,
+                "is not split",
+            ),
             (!groups.is_quiescent(group), "still sends heartbeats"),
         ];
         let (_, problem) = problems.into_iter().find(|(applies, _)| *applies)?;
         Some(format!(
             "g{group} on n-{at} {problem}: {state:?} {replica:?}"
         ))
+    }
+
+    /// Each range must span as many zones as it can. No move within a zone, and no transfer of
+    /// leadership, may be left that would even out two members.
+    fn not_balanced(&self) -> Option<String> {
+        let (parameters, size) = (&self.kind.parameters, self.kind.size.replicas as usize);
+        let (mut replicas, mut led) = (vec![0; size], vec![Vec::new(); size]);
+        let mut hosts = BTreeMap::<GroupId, Vec<usize>>::new();
+        for (at, node) in self.nodes[..size].iter().enumerate() {
+            let member = node.member.as_ref().expect("the member is ready");
+            led[at].extend(member.groups.led_ids().filter(|group| *group != GROUP));
+            for group in self
+                .range_ids(at)
+                .filter(|group| self.range_state(at, *group).is_some())
+            {
+                hosts.entry(group).or_default().push(at);
+                replicas[at] += 1;
+            }
+        }
+        for (group, hosts) in &hosts {
+            let zones: BTreeSet<_> = hosts.iter().map(|at| parameters.zone(*at)).collect();
+            if zones.len() < parameters.zones.min(parameters.replication_factor) {
+                return Some(format!("g{group} is only in the zones {zones:?}"));
+            }
+        }
+        for at in 0..size {
+            let mut zone = (0..size).filter(|other| parameters.zone(*other) == parameters.zone(at));
+            if zone.any(|other| replicas[at] > replicas[other] + 1) {
+                return Some(format!("n-{at} has too many replicas: {replicas:?}"));
+            }
+            let mut followers = led[at]
+                .iter()
+                .filter_map(|group| hosts.get(group))
+                .flatten();
+            if followers.any(|other| led[at].len() > led[*other].len() + 1) {
+                return Some(format!("n-{at} leads too many ranges: {led:?}"));
+            }
+        }
+        None
     }
 
     /// The ranges must cover the keyspace once, and all members must know them.

@@ -115,6 +115,10 @@ impl Parameters {
         self.replication_factor / 2 + 1
     }
 
+    pub fn zone(&self, at: usize) -> usize {
+        at % self.zones
+    }
+
     pub fn replaces_members(&self) -> bool {
         self.placement.replace_after < NEVER
     }
@@ -129,7 +133,7 @@ impl Parameters {
         let defaults =
             node::Config::new(address, seed, self.replication_factor, self.request_timeout);
         node::Config {
-            zone: format!("zone-{}", at % self.zones),
+            zone: format!("zone-{}", self.zone(at)),
             tick_interval: millis(20),
             heartbeat_interval: millis(50),
             peer_timeout: millis(250),

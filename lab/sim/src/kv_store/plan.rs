@@ -19,7 +19,6 @@ use super::state::{KvStore, Requester, World};
 use crate::harness::{Call, Response};
 use crate::plan::{Features, Setup, Spec, Target, largest_size, numbered};
 
-const MAX_MEMBERS: usize = 12;
 const TABLE: &str = "default";
 
 impl Target for KvStore {
@@ -122,7 +121,7 @@ fn parameters(plan: &Plan, spec: &mut Spec, rng: &mut Rng) -> Result<Parameters>
         replication_factor,
         ..Parameters::draw(rng)
     };
-    let sizes = drawn.metadata_voters()..=MAX_MEMBERS;
+    let sizes = drawn.metadata_voters()..=limits::MAX_MEMBERS;
     let members = spec.count("replicas", 3, sizes.clone())?;
     let mut limit = |it: Limit| {
         spec.count(

@@ -88,6 +88,10 @@ impl World {
 
     pub(super) fn run_node(&mut self, at: usize) {
         let (time, mut effects) = (self.time(at), Vec::new());
+        let member = self.nodes[at].member.as_ref();
+        let is_degraded = member.is_some_and(|it| it.groups.degradation().is_some());
+        self.counters
+            .add_if("rounds of a degraded member", is_degraded);
         let Some(Process {
             node,
             inbox,
@@ -101,6 +105,7 @@ impl World {
             metered(|| node.step(input, time, &mut effects));
         }
         if node.deadline() <= time.now {
+            node.step(Input::Degraded(is_degraded), time, &mut effects);
             metered(|| node.step(Input::Tick, time, &mut effects));
         }
         metered(|| node.flush(time, &mut effects));
