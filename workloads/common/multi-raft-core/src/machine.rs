@@ -109,10 +109,10 @@ impl<'a, 'b> Txn<'a, 'b> {
             false
         })?;
         if !exists {
-            for (key, value) in pairs {
-                self.overlay
-                    .put(keys::key(group, Space::Machine, &key), value);
-            }
+            let pairs = pairs
+                .into_iter()
+                .map(|(key, value)| (keys::key(group, Space::Machine, &key), value));
+            self.overlay.load(pairs);
             self.created.push(group);
         }
         Ok(())
@@ -131,6 +131,12 @@ impl<'a, 'b> Txn<'a, 'b> {
     /// Removes a key.
     pub fn delete(&mut self, key: &[u8]) {
         self.overlay.delete(self.key(key));
+    }
+
+    /// Removes the keys from `start` (inclusive) to `end` (exclusive). Use it only for rare, large
+    /// deletions: each empties the row cache, and slows reads until it is compacted.
+    pub fn delete_range(&mut self, start: &[u8], end: &[u8]) {
+        self.overlay.delete_range(self.key(start)..self.key(end));
     }
 
     /// Visits pairs in key order from `start` (inclusive) to `end` (exclusive; `None` is unbounded) until `visit` returns

@@ -3,7 +3,7 @@
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, Range};
 
 use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError};
@@ -15,6 +15,10 @@ pub(crate) type Visit<'v> = &'v mut dyn FnMut(&[u8], &[u8]) -> bool;
 pub(crate) struct Overlay<'a> {
     base: &'a dyn Read,
     writes: BTreeMap<Bytes, Option<Bytes>>,
+    /// Spans of the store that are deleted before `writes` apply.
+    deleted: Vec<Range<Bytes>>,
+    /// See [`Self::load`].
+    loaded: Vec<BatchWrite>,
 }
 
 impl<'a> Overlay<'a> {
@@ -22,12 +26,15 @@ impl<'a> Overlay<'a> {
         Self {
             base,
             writes: BTreeMap::new(),
+            deleted: Vec::new(),
+            loaded: Vec::new(),
         }
     }
 
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         match self.writes.get(key) {
             Some(value) => Ok(value.clone()),
+            None if self.is_deleted(key) => Ok(None),
             None => self.base.get(key),
         }
     }
@@ -38,6 +45,23 @@ impl<'a> Overlay<'a> {
 
     pub(crate) fn delete(&mut self, key: Bytes) {
         self.writes.insert(key, None);
+    }
+
+    pub(crate) fn delete_range(&mut self, span: Range<Bytes>) {
+        self.writes.retain(|key, _| !span.contains(key));
+        self.deleted.push(span);
+    }
+
+    /// Adds pairs to the batch without indexing them. No other call may use their keys.
+    pub(crate) fn load(&mut self, pairs: impl Iterator<Item = (Bytes, Bytes)>) {
+        self.loaded
+            .extend(pairs.map(|(key, value)| BatchWrite::Put(key, value)));
+    }
+
+    fn is_deleted(&self, key: &[u8]) -> bool {
+        self.deleted
+            .iter()
+            .any(|span| *span.start <= *key && *key < *span.end)
     }
 
     /// Pairs in order from `start` (inclusive) to `end` (exclusive).
@@ -52,7 +76,7 @@ impl<'a> Overlay<'a> {
         }
         let range = (Bound::Included(start), Bound::Excluded(end));
         let own = self.writes.range::<[u8], _>(range);
-        Self::merge(
+        self.merge(
             own,
             |visit| self.base.scan(start, end, visit),
             Ordering::Less,
@@ -72,7 +96,7 @@ impl<'a> Overlay<'a> {
         }
         let range = (Bound::Included(start), Bound::Excluded(end));
         let own = self.writes.range::<[u8], _>(range).rev();
-        Self::merge(
+        self.merge(
             own,
             |visit| self.base.scan_reverse(start, end, visit),
             Ordering::Greater,
@@ -82,6 +106,7 @@ impl<'a> Overlay<'a> {
 
     /// Merges buffered writes into a scan of the store. In both, a key compares as `order` to the next.
     fn merge<'w>(
+        &self,
         own: impl Iterator<Item = (&'w Bytes, &'w Option<Bytes>)>,
         scan_base: impl FnOnce(Visit<'_>) -> Result<(), StateError>,
         order: Ordering,
@@ -103,7 +128,7 @@ impl<'a> Overlay<'a> {
             more = match own.next_if(|(own_key, _)| own_key.as_ref() == key) {
                 Some((_, Some(own_value))) => visit(key, own_value),
                 Some((_, None)) => true,
-                None => visit(key, value),
+                None => self.is_deleted(key) || visit(key, value),
             };
             more
         })?;
@@ -117,13 +142,17 @@ impl<'a> Overlay<'a> {
     }
 
     pub(crate) fn into_batch(self) -> Batch {
-        let writes = self.writes.into_iter().map(|(key, value)| match value {
+        let mut writes = self.loaded;
+        let deleted = self
+            .deleted
+            .into_iter()
+            .map(|span| BatchWrite::DeleteRange(span.start, span.end));
+        let buffered = self.writes.into_iter().map(|(key, value)| match value {
             Some(value) => BatchWrite::Put(key, value),
             None => BatchWrite::Delete(key),
         });
-        Batch {
-            writes: writes.collect(),
-        }
+        writes.extend(deleted.chain(buffered));
+        Batch { writes }
     }
 }
 
@@ -155,17 +184,27 @@ mod tests {
             range in (0u8..22, 0u8..22),
             max in 1usize..25,
         ) {
-            let store = MapStore::default();
+            let (store, direct) = (MapStore::default(), MapStore::default());
             let pair = |key: u8, value: u8| (Bytes::from(vec![key]), Bytes::from(vec![value]));
-            let writes = old.iter().map(|(key, value)| pair(*key, *value));
-            store.write(Batch { writes: writes.map(|(key, value)| BatchWrite::Put(key, value)).collect() }).unwrap();
+            for store in [&store, &direct] {
+                let writes = old.iter().map(|(key, value)| pair(*key, *value));
+                store.write(Batch { writes: writes.map(|(key, value)| BatchWrite::Put(key, value)).collect() }).unwrap();
+            }
             let base = store.view().unwrap();
             let mut overlay = Overlay::new(&*base);
             for (key, value) in new {
-                match value {
-                    Some(value) => overlay.put(vec![key].into(), vec![value].into()),
-                    None => overlay.delete(vec![key].into()),
+                let (start, end) = pair(key, key + 4);
+                let write = match value {
+                    Some(..48) => BatchWrite::DeleteRange(start, end),
+                    Some(value) => BatchWrite::Put(start, vec![value].into()),
+                    None => BatchWrite::Delete(start),
+                };
+                match write.clone() {
+                    BatchWrite::Put(key, value) => overlay.put(key, value),
+                    BatchWrite::Delete(key) => overlay.delete(key),
+                    BatchWrite::DeleteRange(start, end) => overlay.delete_range(start..end),
                 }
+                direct.write(Batch { writes: vec![write] }).unwrap();
             }
             let (start, end) = ([range.0], [range.1]);
             let over = collect(|visit| overlay.scan(&start, &end, visit), max);
@@ -175,6 +214,7 @@ mod tests {
             prop_assert_eq!(reverse, collect(|visit| store.scan_reverse(&start, &end, visit), max));
             prop_assert_eq!(over, collect(|visit| store.scan(&start, &end, visit), max));
             for (key, value) in gets.into_iter().enumerate() {
+                prop_assert_eq!(&value, &direct.get(&[key as u8]).unwrap());
                 prop_assert_eq!(value, store.get(&[key as u8]).unwrap());
             }
         }

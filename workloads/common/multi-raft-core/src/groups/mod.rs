@@ -32,6 +32,8 @@ use wal::PendingWrite;
 
 /// Maximum number of groups on one member.
 const MAX_GROUPS: usize = 1 << 16;
+/// How many times per heartbeat interval the leaders of data groups can tick.
+const HEARTBEAT_SLOTS: u32 = 4;
 
 /// The sans-io state machine of one member, for all its groups. Pass all available inputs to [`Groups::step`], then end
 /// the batch with [`Groups::flush`], so that all groups share one write, one fsync and one batch of messages per peer.
@@ -387,7 +389,18 @@ impl Groups {
     }
 
     fn arm_timer(&mut self, id: GroupId) {
-        let deadline = self.groups.get(&id).and_then(Group::deadline);
+        let config = &self.shared.config;
+        let deadline = self.groups.get(&id).and_then(|group| {
+            let deadline = group.deadline()?;
+            if !config.is_data_group(id) || group.raft().role() != Role::Leader {
+                return Some(deadline);
+            }
+            // Leaders tick together, so that their heartbeats share wakeups and frames.
+            let slot = (config.heartbeat_interval / HEARTBEAT_SLOTS).as_nanos();
+            Some(Now::from_nanos(
+                deadline.as_nanos().next_multiple_of(slot) as u64
+            ))
+        });
         if let Some(armed) = self.armed.remove(&id) {
             self.timers.remove(&(armed, id));
         }

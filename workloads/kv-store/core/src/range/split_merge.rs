@@ -7,6 +7,7 @@ use super::request::{Merge, Split};
 use super::response::Outcome;
 use super::state::{Descriptor, Row};
 use super::writer::RangeWriter;
+use crate::planted::planted;
 
 /// The largest range that can be merged into its neighbour: its rows must fit in one command.
 pub const MAX_MERGE_BYTES: u64 = 8 << 20;
@@ -53,6 +54,7 @@ impl RangeWriter<'_, '_, '_> {
         right.intents = intents.len() as u64;
         right.transactions = transactions.len() as u64;
 
+        let data_rows = rows.len();
         for more in [
             intents,
             transactions,
@@ -62,12 +64,16 @@ impl RangeWriter<'_, '_, '_> {
         ] {
             rows.extend(more);
         }
-        for (row, _) in &rows {
+        self.txn
+            .delete_range(&Space::Data.key(&key), &Space::Data.end());
+        for (row, _) in &rows[data_rows..] {
             self.txn.delete(row);
         }
         // A retry can arrive at either half.
-        rows.extend(self.all_rows(Space::Origin)?);
-        rows.extend(self.all_rows(Space::Response)?);
+        if !planted!(SplitDropsResponses) {
+            rows.extend(self.all_rows(Space::Origin)?);
+            rows.extend(self.all_rows(Space::Response)?);
+        }
         rows.push((Bytes::from_static(STATE), encode(&right)));
         self.txn.create_group(child, rows)?;
 
@@ -146,7 +152,9 @@ impl RangeWriter<'_, '_, '_> {
         left.descriptor.generation =
             left.descriptor.generation.max(right.descriptor.generation) + 1;
         left.next = right.next;
-        left.version = left.version.max(right.version);
+        if !planted!(MergeForgetsVersion) {
+            left.version = left.version.max(right.version);
+        }
         left.stamp_floor = left.stamp_floor.max(right.stamp_floor);
         left.bytes += right.bytes;
         left.intents += right.intents;
