@@ -9,6 +9,14 @@ quorate_planted::bugs! {
     FrozenRangeServes,
     /// A strong read returns the value under a transaction's intent.
     ReadIgnoresIntent,
+    /// An atomic read across ranges returns its first round without locks.
+    AtomicReadNotValidated,
+    /// A merged range keeps the version counter of its left half.
+    MergeForgetsVersion,
+    /// The new range of a split lacks the responses that deduplicate retries.
+    SplitDropsResponses,
+    /// Replicas never compare their pending writes.
+    AntiEntropySkipped,
     /// A coordinator commits a transaction that recovery has aborted.
     CommitAfterAbort,
     /// A transaction's writes are in or after a backup depending on each range's own epoch.

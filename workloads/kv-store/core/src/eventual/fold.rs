@@ -10,6 +10,7 @@ use super::Eventual;
 use super::local_range::{LocalRange, LocalRanges, Position};
 use crate::keys;
 use crate::node::{Context, Token};
+use crate::planted::planted;
 use crate::range::{Command, Fold, Op, Purge};
 
 /// The number of pending writes that one sweep visits.
@@ -137,7 +138,7 @@ impl Eventual {
         if is_leader {
             return self.fold(group, &due, ctx);
         }
-        if !due.is_empty() {
+        if !due.is_empty() && !planted!(AntiEntropySkipped) {
             self.start_comparison(keys, range, ctx);
         }
         Ok(())

@@ -67,7 +67,9 @@ impl RangeView<'_> {
             if self.intent(key)?.as_ref().is_some_and(blocks_reads) {
                 return Ok(Outcome::Locked(key.clone()));
             }
+            // The range's version shows an atomic read that the key may have existed meanwhile.
             let absent = || Record {
+                version: self.state.version,
                 stamp: self.state.stamp_floor,
                 ..Record::default()
             };

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use bytes::Bytes;
 use quorate_multi_raft_core::GroupId;
 use quorate_store::StateError;
 
 use super::config::Config;
 use super::maintenance::{Job, Maintenance};
 use super::paged_scan::PagedScan;
+use super::parallel_get::ParallelGet;
 use super::resolver::Resolution;
 use super::two_phase_commit::Transaction;
 use crate::api::{Error, Page, ReadLevel, Request, Response};
@@ -20,6 +22,8 @@ pub struct Coordinator {
     config: Config,
     last_token: Token,
     calls: BTreeMap<Token, Caller>,
+    /// The transactions that are reading, with their clients.
+    reads: BTreeMap<Token, (Token, Transaction, ParallelGet)>,
     resolutions: BTreeMap<Token, Resolution>,
     maintenance: Maintenance,
 }
@@ -30,6 +34,7 @@ enum Caller {
     Get(Token),
     Scan(Token, PagedScan),
     Transaction(Token, Transaction),
+    Read(Token, Vec<Bytes>),
     Resolution(Token, Op),
     Maintenance(GroupId),
     Unlatch,
@@ -43,6 +48,7 @@ impl Coordinator {
             config,
             last_token: 0,
             calls: BTreeMap::new(),
+            reads: BTreeMap::new(),
             resolutions: BTreeMap::new(),
             maintenance: Maintenance::new(config),
         }
@@ -135,18 +141,16 @@ impl Coordinator {
             (Caller::Get(client) | Caller::Scan(client, _), result) => {
                 ctx.reply(client, result.and_then(|outcome| Err(outcome.into_error())));
             }
-            (Caller::Transaction(client, mut transaction), result) => {
-                let step = transaction.on_result(result, ctx);
-                if let Some(resolution) = step.resolution {
-                    self.resolve(resolution, ctx);
-                }
-                if let Some(result) = step.result {
-                    for op in transaction.unlatch_requests() {
-                        self.call(op, Caller::Unlatch, ctx);
+            (Caller::Transaction(client, transaction), result) => {
+                self.on_step(client, transaction, result, ctx)
+            }
+            (Caller::Read(id, keys), result) => {
+                // The read is gone if another of its requests has failed.
+                if let Some((client, transaction, mut read)) = self.reads.remove(&id) {
+                    match read.on_result(keys, result).transpose() {
+                        Some(result) => self.on_step(client, transaction, result, ctx),
+                        None => self.continue_read(id, client, transaction, read, ctx),
                     }
-                    ctx.reply(client, result);
-                } else {
-                    self.advance(client, transaction, ctx);
                 }
             }
             (Caller::Resolution(id, request), result) => {
@@ -198,12 +202,56 @@ impl Coordinator {
         self.calls.is_empty()
     }
 
+    fn on_step(
+        &mut self,
+        client: Token,
+        mut transaction: Transaction,
+        result: Result<Outcome, Error>,
+        ctx: &mut Context,
+    ) {
+        let step = transaction.on_result(result, ctx);
+        if let Some(resolution) = step.resolution {
+            self.resolve(resolution, ctx);
+        }
+        if let Some(result) = step.result {
+            for op in transaction.unlatch_requests() {
+                self.call(op, Caller::Unlatch, ctx);
+            }
+            ctx.reply(client, result);
+        } else {
+            self.advance(client, transaction, ctx);
+        }
+    }
+
     fn advance(&mut self, client: Token, transaction: Transaction, ctx: &mut Context) {
-        self.call(
-            transaction.request(ctx),
-            Caller::Transaction(client, transaction),
-            ctx,
-        );
+        match transaction.request(ctx) {
+            Op::Get(get) if transaction.spans_ranges() => {
+                self.last_token += 1;
+                self.continue_read(
+                    self.last_token,
+                    client,
+                    transaction,
+                    ParallelGet::new(get),
+                    ctx,
+                );
+            }
+            op => self.call(op, Caller::Transaction(client, transaction), ctx),
+        }
+    }
+
+    fn continue_read(
+        &mut self,
+        id: Token,
+        client: Token,
+        transaction: Transaction,
+        mut read: ParallelGet,
+        ctx: &mut Context,
+    ) {
+        while let Some(get) = read.next_request(ctx) {
+            let caller = Caller::Read(id, get.keys.clone());
+            self.call(Op::Get(get), caller, ctx);
+        }
+        self.reads.insert(id, (client, transaction, read));
     }
 
     fn resolve(&mut self, mut resolution: Resolution, ctx: &mut Context) {

@@ -111,6 +111,48 @@ fn results_follow_the_order_of_the_request() {
 }
 
 #[test]
+fn an_uncontended_atomic_read_asks_all_ranges_at_once_and_writes_nothing() {
+    let mut fixture = Fixture::new();
+    fixture.ranges.split("c");
+    fixture.request(1, Request::GetMany(NAMES.map(key).into()));
+    assert_eq!(fixture.calls.len(), 3);
+    fixture.deliver_many(8);
+    assert!(
+        matches!(&fixture.replies[&1], Ok(Response::Items(it)) if it.iter().flatten().count() == 5)
+    );
+    assert!(!fixture.delivered.iter().any(range::Request::is_write));
+}
+
+#[test]
+fn an_atomic_read_notices_keys_that_existed_only_between_its_rounds() {
+    let (mut fixture, mut names) = (Fixture::new(), ["a", "e"]);
+    fixture.request(1, Request::GetMany(names.map(key).into()));
+    // One key always exists, but never the one that is being read.
+    while matches!(fixture.calls[0].1.op, Some(range::Op::Get(_))) {
+        fixture.ranges.write(put(names[1], 1));
+        fixture.ranges.write(Operation::delete(key(names[0])));
+        fixture.deliver(0);
+        assert!(fixture.replies.is_empty());
+        names.reverse();
+    }
+    fixture.deliver_many(100);
+    fixture.assert_finished();
+    assert!(matches!(&fixture.replies[&1], Ok(Response::Items(it)) if it[0].is_some()));
+}
+
+#[test]
+fn an_atomic_read_has_one_size_limit_over_all_ranges() {
+    let mut fixture = Fixture::new();
+    let names = ["a", "a1", "a2", "a3", "b", "b1", "b2", "b3", "e"];
+    for name in names {
+        fixture.ranges.write(put(name, "0".repeat(1 << 20)));
+    }
+    let result = fixture.run(Request::GetMany(names.map(key).into()));
+    assert!(matches!(result, Err(Error::TooLarge(_))));
+    fixture.assert_finished();
+}
+
+#[test]
 fn contending_transactions_all_commit_without_a_timeout() {
     let mut fixture = Fixture::new();
     for client in 0..20 {

@@ -5,12 +5,15 @@ use prost::Message;
 use quorate_raft::Now;
 
 use super::resolver::{Resolution, same_range};
-use crate::api::{Batch, Error, Item, MAX_BATCH_BYTES, Operation, Response};
+use crate::api::{Batch, Error, Item, Operation, Response};
 use crate::node::Context;
+use crate::planted::planted;
 use crate::range::{Commit, Decide, Entry, Get, Op, Outcome, Prepare, TransactionId, Unlatch};
 
 /// Leaves room in the first command for the list of all keys.
 const MAX_PREPARE_BYTES: usize = 1 << 20;
+/// An atomic read takes locks if writes have changed its keys between each of this many rounds.
+const MAX_OPTIMISTIC_ROUNDS: u8 = 3;
 
 #[derive(Debug)]
 pub(super) struct Transaction {
@@ -18,7 +21,7 @@ pub(super) struct Transaction {
     batch: Batch,
     /// Each operation's position in the client's request.
     positions: Vec<usize>,
-    /// What a multi-key read has found so far. `None` for a write.
+    /// The result of a multi-key read's latest round. `None` for a write.
     read: Option<Vec<Entry>>,
     deadline: Now,
     phase: Phase,
@@ -32,6 +35,8 @@ pub(super) struct Transaction {
 enum Phase {
     /// One range probably holds all keys, so no locks are needed.
     SingleRange,
+    /// This round of a read without locks, counted from 1.
+    Optimistic(u8),
     Preparing,
     Reading,
     /// A read commits too, which proves that it has not lost a lock to recovery.
@@ -81,10 +86,16 @@ impl Transaction {
             operations,
             ..Batch::default()
         };
-        Self {
-            read: Some(Vec::new()),
-            ..Self::write(batch, deadline, ctx)
+        let mut transaction = Self::write(batch, deadline, ctx);
+        transaction.read = Some(Vec::new());
+        if transaction.spans_ranges() {
+            transaction.phase = Phase::Optimistic(1);
         }
+        transaction
+    }
+
+    pub fn spans_ranges(&self) -> bool {
+        self.phase != Phase::SingleRange
     }
 
     pub fn request(&self, ctx: &Context) -> Op {
@@ -94,8 +105,8 @@ impl Transaction {
                 transaction: self.id(),
                 commit: Some(self.commit),
             }),
-            (phase, Some(found)) => Op::Get(Get {
-                keys: self.keys(found.len()),
+            (phase, Some(_)) => Op::Get(Get {
+                keys: self.keys(0),
                 holds_locks: phase == Phase::Reading,
                 ..Get::default()
             }),
@@ -140,8 +151,21 @@ impl Transaction {
                 self.read = Some(found.entries);
                 return self.succeed(None);
             }
-            (Phase::SingleRange, Outcome::SpansRanges(()) | Outcome::Entries(_)) => {
-                self.phase = Phase::Preparing
+            (Phase::SingleRange, Outcome::SpansRanges(())) => self.phase = Phase::Preparing,
+            (Phase::SingleRange, Outcome::Entries(_)) => self.phase = Phase::Optimistic(1),
+            (Phase::Optimistic(round), Outcome::Entries(found)) => {
+                let previous = self.read.replace(found.entries);
+                if previous == self.read || planted!(AtomicReadNotValidated) {
+                    return self.succeed(None);
+                }
+                if ctx.now >= self.deadline {
+                    return self.fail(timed_out());
+                }
+                self.phase = if round < MAX_OPTIMISTIC_ROUNDS {
+                    Phase::Optimistic(round + 1)
+                } else {
+                    Phase::Preparing
+                };
             }
             (_, Outcome::ConditionFailed(failed)) => {
                 let index = self.positions[self.locked + failed.index as usize];
@@ -165,16 +189,9 @@ impl Transaction {
                     return self.fail(timed_out());
                 }
             }
-            (Phase::Reading, Outcome::Entries(more)) => {
-                let found = self.read.as_mut().expect("only a read has this phase");
-                found.extend(more.entries);
-                let bytes: usize = found.iter().map(Entry::bytes).sum();
-                if bytes > MAX_BATCH_BYTES {
-                    return self.fail(Outcome::TooLarge(bytes as u64).into_error());
-                }
-                if found.len() == total {
-                    self.phase = Phase::Committing;
-                }
+            (Phase::Reading, Outcome::Entries(found)) => {
+                self.read = Some(found.entries);
+                self.phase = Phase::Committing;
             }
             (Phase::Committing, Outcome::Decided(decided)) => {
                 let is_committed = decided.commit.is_some();
@@ -184,7 +201,6 @@ impl Transaction {
                 }
                 // Recovery took this coordinator for dead. The next attempt is a new transaction.
                 (self.phase, self.locked, self.nonce) = (Phase::Preparing, 0, ctx.rng.u64(..));
-                self.read.iter_mut().for_each(Vec::clear);
                 return Step {
                     result: (ctx.now >= self.deadline).then(|| Err(timed_out())),
                     resolution,
