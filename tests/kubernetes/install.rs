@@ -3,7 +3,7 @@
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use crate::cluster::{Cluster, external_loader, load_image, run, wait};
+use crate::cluster::{Cluster, RunningCluster, external_loader, load_image, run, wait};
 use crate::stages::stage;
 
 /// Where the operator runs.
@@ -192,4 +192,12 @@ pub fn delete_with_data(cluster: &Cluster, kind: &str, name: &str) -> Result<()>
 /// The path of a file in the repository.
 pub fn path(name: &str) -> String {
     format!("{}/../{name}", env!("CARGO_MANIFEST_DIR"))
+}
+
+/// Starts a cluster with the CRDs and the operator.
+pub fn start_cluster() -> Result<RunningCluster> {
+    let cluster = stage("the cluster starts", RunningCluster::up)?;
+    install_crds(&cluster)?;
+    install_operator_chart(&cluster)?;
+    Ok(cluster)
 }

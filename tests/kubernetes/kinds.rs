@@ -2,11 +2,11 @@
 
 use anyhow::Result;
 
-use crate::cluster::{Cluster, RunningCluster, lock_machine};
-use crate::install::{install_crds, install_operator_chart};
+use crate::cluster::{Cluster, lock_machine};
+use crate::install::start_cluster;
 use crate::kind_fixture::KindFixture;
 use crate::node_faults::FaultTarget;
-use crate::stages::{Scenario, in_parallel, stage};
+use crate::stages::{Scenario, in_parallel};
 use crate::{cache, commit_log, geo_store, kv_store, rate_limiter};
 
 /// Starts a Cache, a RateLimiter, a CommitLog, a GeoStore and a KvStore, with their clients.
@@ -42,9 +42,7 @@ pub fn start_all(cluster: &Cluster) -> Result<[KindFixture; 5]> {
 #[ignore = "the long tier"]
 fn every_kind_is_upgraded_and_scaled_under_load() -> Result<()> {
     let _lock = lock_machine();
-    let cluster = stage("the cluster starts", RunningCluster::up)?;
-    install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
+    let cluster = start_cluster()?;
     let [cache, limiter, log, geo, kv] = start_all(&cluster)?;
     in_parallel(vec![
         scenario(kv, |it| kv_store::check_data(&it.resource)),

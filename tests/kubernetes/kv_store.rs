@@ -7,8 +7,9 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::kv_store::{KvWorkload, check_with_boto3};
 use serde_json::json;
 
-use crate::cluster::{Cluster, run, skipped, wait};
-use crate::install::delete_with_data;
+use crate::cluster::{Cluster, lock_machine, run, skipped, wait};
+use crate::command_table;
+use crate::install::{delete_with_data, start_cluster};
 use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::pods::process;
@@ -57,6 +58,19 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         ..KvWorkload::default()
     };
     KindFixture::start(demo, hooks, workload)
+}
+
+#[test]
+#[ignore = "the long tier"]
+fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = start_cluster()?;
+    let fixture = start(&cluster)?;
+    command_table::check_running(fixture.cluster(), "kvstore")?;
+    fixture.upgrade_after_missing_image()?;
+    fixture.scale_out_and_in()?;
+    run_own_faults(&fixture)?;
+    Box::new(fixture).finish()
 }
 
 /// Checks that every member serves what [`start`] wrote.

@@ -14,10 +14,8 @@ use anyhow::{Context, Result, ensure};
 use quorate_testkit::job_queue::JobWorkload;
 use serde_json::{Value, json};
 
-use crate::cluster::{
-    Cluster, RunningCluster, cluster as cluster_command, lock_machine, run, wait,
-};
-use crate::install::{delete_with_data, install_crds, install_operator_chart, path};
+use crate::cluster::{Cluster, cluster as cluster_command, lock_machine, run, wait};
+use crate::install::{delete_with_data, path, start_cluster};
 use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::resource::Resource;
@@ -189,13 +187,6 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     crate::command_table::check_running(&demo.cluster, demo.kind)?;
     check_removed_tenant(&demo)?;
     Box::new(with_load(demo)?).finish()
-}
-
-fn start_cluster() -> Result<RunningCluster> {
-    let cluster = stage("the cluster starts", RunningCluster::up)?;
-    install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
-    Ok(cluster)
 }
 
 #[test]

@@ -143,6 +143,12 @@ pub const PARTS: &[Part] = &[
                 "--plant=recorded",
                 "--recorded=lab/sim/src/job_queue/planted.txt",
             ]),
+            FindPlantedBugs(&[
+                "kv",
+                "--seeds=5000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/kv_store/planted.txt",
+            ]),
         ],
     },
     Part {
@@ -285,8 +291,16 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "ranges",
-        about: "KvStore on processes: splits, moves, backups and the DynamoDB suites",
+        about: "KvStore on processes: splits, moves, backups and the DynamoDB suites; its long unit tests",
         steps: &[
+            Cargo(
+                UNITS,
+                &[
+                    "--ignored",
+                    "splits_and_moves_lose_nothing_on_many_seeds",
+                    "a_hundred_members_balance_a_thousand_ranges",
+                ],
+            ),
             BINARIES,
             Cargo(
                 PROCESSES,
@@ -573,6 +587,7 @@ pub const PARTS: &[Part] = &[
                     "--include-ignored",
                     "--nocapture",
                     "a_job_queue_survives",
+                    "a_kv_store_survives",
                     "outside_clients_follow_a_commit_log",
                     "every_kind_is_upgraded_and_scaled_under_load",
                 ],
