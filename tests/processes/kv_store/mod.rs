@@ -6,3 +6,4 @@ mod dynamodb;
 mod faults;
 mod http_api;
 mod plans;
+mod repair;
