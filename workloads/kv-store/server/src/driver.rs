@@ -1,6 +1,7 @@
 //! The thread that owns the node. Each round steps all waiting events and then executes the effects.
 
 use std::collections::HashMap;
+use std::ops::ControlFlow;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, SystemTime};
 
@@ -48,7 +49,7 @@ pub fn time(origin: Instant) -> Time {
 }
 
 impl Driver {
-    /// Runs until [`Event::Stop`], or until the member is damaged or removed. Blocks.
+    /// Runs until [`Event::Stop`], or until the member's replicas are out of service. Blocks.
     pub fn run(mut self, inbox: mpsc::Receiver<Event>) -> Result<(), StateError> {
         let result = self.run_rounds(inbox);
         self.metrics.clear_gauges();
@@ -65,14 +66,8 @@ impl Driver {
             let first =
                 inbox.recv_timeout(self.node.deadline().saturating_sub(self.origin.elapsed()));
             let time = time(self.origin);
-            if time.now >= next_status {
-                let groups = Arc::clone(&self.groups.status().borrow());
-                // Without heartbeats, the other members count this one as down.
-                if matches!(groups.state, MemberState::Damaged | MemberState::Removed) {
-                    return Ok(());
-                }
-                self.handle
-                    .input(Input::Degraded(groups.degradation.is_some()));
+            if time.now >= next_status && self.follow_groups().is_break() {
+                return Ok(());
             }
             for event in first.into_iter().chain(inbox.try_iter()).take(MAX_ROUND) {
                 responders.last_token += 1;
@@ -119,6 +114,29 @@ impl Driver {
                 self.status.send_replace(Arc::new(status));
             }
         }
+    }
+
+    /// Passes the groups' health to the node. Breaks if the node must stop its heartbeats, so that
+    /// the other members count this one's replicas as down.
+    fn follow_groups(&self) -> ControlFlow<()> {
+        let (groups, ctx) = (
+            Arc::clone(&self.groups.status().borrow()),
+            self.node.context(),
+        );
+        let is_voter = || {
+            ctx.routes
+                .iter()
+                .any(|route| route.voters.contains(&ctx.me))
+        };
+        let is_degraded = match groups.state {
+            MemberState::Damaged => return ControlFlow::Break(()),
+            MemberState::Removed if is_voter() => return ControlFlow::Break(()),
+            // A scale-down removes a drained member before it stops, and clients still use it.
+            MemberState::Removed => true,
+            _ => groups.degradation.is_some(),
+        };
+        self.handle.input(Input::Degraded(is_degraded));
+        ControlFlow::Continue(())
     }
 
     fn execute(&mut self, effect: Effect, responders: &mut Responders) -> Result<(), StateError> {
