@@ -106,7 +106,13 @@ impl Api {
         call: impl Future<Output = Result<T, Error>>,
     ) -> Result<T, Error> {
         let started = Instant::now();
-        let result = call.await;
+        let result = call.await.map_err(|error| match (error, class) {
+            // A read has no effect, so its outcome is never unknown.
+            (Error::Unknown(cause), Class::StrongRead | Class::EventualRead) => {
+                Error::Unavailable(cause)
+            }
+            (error, _) => error,
+        });
         let failed = result.as_ref().is_err_and(problems::is_server_failure);
         self.store.record(class, failed, started.elapsed());
         result

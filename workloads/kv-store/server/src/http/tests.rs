@@ -248,6 +248,12 @@ async fn only_server_errors_count_as_failures() {
 }
 
 #[tokio::test]
+async fn an_interrupted_read_is_unavailable() {
+    let api = Fixture::new([Err(Error::Unknown(String::new()))]);
+    assert_eq!(api.send("GET /kv/a", "").await.status(), 503);
+}
+
+#[tokio::test]
 async fn a_page_is_filled_across_ranges() {
     let pages = [
         (vec![item("a")], "b"),
