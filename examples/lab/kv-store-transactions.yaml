@@ -11,4 +11,4 @@ duration: 30s
 nemeses:
   - {fault: partition, shape: halves}
   - {fault: partition, shape: bridge}
-  - {fault: kill, nodes: leader}
+  - kill
