@@ -98,13 +98,14 @@ fn credentials_reach_only_the_users_own_clients() -> Result<()> {
 }
 
 #[test]
-#[ignore = "runs 13 members: make soak PART=connect"]
+#[ignore = "runs 14 members: make soak PART=connect"]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
     for kind in kinds() {
         printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
     }
     redis_cluster(&Proxy::start(&host, "Cache")?)?;
+    dynamodb(&Proxy::start(&host, "KvStore")?)?;
     kafka(&Proxy::start(&host, "CommitLog")?)
 }
 
@@ -255,4 +256,20 @@ fn kafka(proxy: &Proxy<'_>) -> Result<()> {
         &format!("{CURL} $QUORATE_URL/groups"),
         r#""moreAt":["http://127.0.0.1:"#,
     )
+}
+
+/// A signature covers the `Host` header, so it holds only if the proxy keeps that header.
+fn dynamodb(proxy: &Proxy<'_>) -> Result<()> {
+    for (secret, expected) in [
+        ("$AWS_SECRET_ACCESS_KEY", "TableNames"),
+        ("wrong", "InvalidSignatureException"),
+    ] {
+        let command = format!(
+            "curl -sS --max-time 60 --noproxy '*' --aws-sigv4 aws:amz:$AWS_REGION:dynamodb \
+             -u \"$AWS_ACCESS_KEY_ID:{secret}\" -H 'x-amz-target: DynamoDB_20120810.ListTables' \
+             -H 'content-type: application/x-amz-json-1.0' -d {{}} $AWS_ENDPOINT_URL_DYNAMODB"
+        );
+        proxy.prints(&command, expected)?;
+    }
+    Ok(())
 }

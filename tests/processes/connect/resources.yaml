@@ -66,3 +66,12 @@ metadata: { name: demo }
 spec:
   replicas: 1
   tls: { issuer: Operator }
+---
+apiVersion: quorate.dev/v1alpha1
+kind: KvStore
+metadata: { name: demo }
+spec:
+  replicas: 1
+  replicationFactor: 1
+  tls: { issuer: Operator }
+  auth: { secretName: passwords }

@@ -1,8 +1,9 @@
 //! Tests what the lab's checkers do not: who serves during a fault, and where the replicas end up.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use quorate_testkit::{NetworkPartition, signal};
 use rustix::process::Signal;
 use serde_json::json;
@@ -64,6 +65,8 @@ fn scaling_and_an_upgrade_fail_no_request() -> Result<()> {
     host.create(small_ranges())?;
     let (clients, is_done) = (Client::all(&host)?, AtomicBool::new(false));
     let keys = fill(&host, &clients[0])?;
+    // The members that join also get requests, until they stop.
+    let scaled = OnceLock::new();
     let load = |level: &str| {
         let rounds = keys.iter().cycle().enumerate();
         for (round, key) in rounds.take_while(|_| !is_done.load(SeqCst)) {
@@ -71,8 +74,9 @@ fn scaling_and_an_upgrade_fail_no_request() -> Result<()> {
                 format!("{key}/{level}?consistency={level}"),
                 round.to_string(),
             );
-            on_running_member(&clients, round, |client| client.put(&key, &value))?;
-            let read = on_running_member(&clients, round + 1, |client| client.get(&key))?;
+            let clients = scaled.get().unwrap_or(&clients);
+            on_running_member(clients, round, |client| client.put(&key, &value))?;
+            let read = on_running_member(clients, round + 1, |client| client.get(&key))?;
             ensure!(read == value, "{key} holds {read} instead of {value}");
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
@@ -83,6 +87,9 @@ fn scaling_and_an_upgrade_fail_no_request() -> Result<()> {
         wait_status(&host, "replicas move", |it| {
             it["members"][4]["ranges"].as_u64() > Some(0)
         })?;
+        host.up.wait_ready(host.kind, "demo", DEADLINE)?;
+        let all = Client::all(&host)?;
+        ensure!(scaled.get_or_init(|| all).len() == 5);
         let old = host.up.members()?;
         host.sh("quorate rollout restart kvstore/demo")?;
         host.up.wait_restarted(&old, DEADLINE)?;
@@ -109,12 +116,13 @@ fn on_running_member<T>(
     index: usize,
     send: impl Fn(&Client) -> Result<T>,
 ) -> Result<T> {
-    match send(&clients[index % clients.len()]) {
-        Err(error) if error.is::<hyper_util::client::legacy::Error>() => {
-            send(&clients[(index + 1) % clients.len()])
+    for client in clients.iter().cycle().skip(index).take(clients.len()) {
+        match send(client) {
+            Err(error) if error.is::<hyper_util::client::legacy::Error>() => {}
+            result => return result,
         }
-        result => result,
     }
+    bail!("no member accepts connections")
 }
 
 #[test]
