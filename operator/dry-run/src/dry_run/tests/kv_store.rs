@@ -33,10 +33,17 @@ fn decide(members: i32, own: &Value) -> (i32, String) {
 
 #[test]
 fn a_pod_leaves_only_after_the_current_request_has_drained_it() {
-    for (generation, needed, pods) in [(1, 3, 4), (2, 4, 4), (2, 3, 3)] {
+    for (generation, needed, step) in [
+        (1, 3, "reassigning all ranges"),
+        (2, 4, "to be drained"),
+        (2, 3, "removing a-kvs-3"),
+    ] {
         let placement = json!({ "generation": generation, "needed": needed, "ranges": 9 });
-        let (actual, message) = decide(4, &json!({ "placement": placement }));
-        assert_eq!(actual, pods, "{placement}: {message}");
+        let (pods, message) = decide(4, &json!({ "placement": placement }));
+        assert!(
+            pods == 4 && message.contains(step),
+            "{placement}: {message}"
+        );
     }
 }
 
@@ -55,4 +62,14 @@ fn an_under_replicated_store_is_not_ready() {
         json!({ "generation": 2, "needed": 3, "ranges": 9, "underReplicatedRanges": 2 });
     let (_, message) = decide(3, &json!({ "placement": placement }));
     assert_eq!(message, "2 ranges are under-replicated");
+}
+
+/// With three voters, a scale-in from five members would quarantine the ranges of the fourth.
+#[test]
+fn the_fourth_member_keeps_its_vote() {
+    let (status, _) = running(kind(), &[4]);
+    assert!(
+        status.to_string().contains("4 members are voters"),
+        "{status}"
+    );
 }

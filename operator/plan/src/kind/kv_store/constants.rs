@@ -1,5 +1,6 @@
 //! The operator's constants for KvStore resources: object names, Raft group ID and ports.
 
+use crate::group::Voters;
 use crate::pool::{Audience, KindNames, PoolName, Port};
 
 /// The kind.
@@ -18,6 +19,10 @@ pub const POOL: PoolName = PoolName::new("member", "");
 
 /// The number of the metadata group.
 pub(super) const GROUP: u64 = 1;
+
+/// The voters of the metadata group, even if that makes four. Removal from the group quarantines a
+/// member's ranges too, so a member that stays must never lose its vote.
+pub(super) const VOTERS: Voters = Voters::First(5);
 
 /// Its name is also that of the listener and of the entry in `status.endpoints`.
 pub(super) const DYNAMODB_PORT: Port = Port::new("dynamodb", 8000, Audience::Clients);

@@ -5,12 +5,10 @@ use jiff::Timestamp;
 use quorate_api::{KvStore, KvStoreStatus};
 use quorate_wire::kv_store::{KvStoreMemberStatus, Resize};
 
-use super::constants::{GROUP, KvStores};
+use super::constants::{GROUP, KvStores, VOTERS};
 use super::status::placement;
 use crate::common::owner::spec_version;
-use crate::group::{
-    self, Drain, DrainProgress, Group, GroupHooks, GroupSpec, RestartRules, Voters,
-};
+use crate::group::{self, Drain, DrainProgress, Group, GroupHooks, GroupSpec, RestartRules};
 use crate::pool::{MemberSet, Reason, Step, View};
 use crate::{Decision, Desired, Observed};
 
@@ -19,12 +17,9 @@ pub(super) fn decide(
     observed: &Observed,
     now: Timestamp,
 ) -> Decision<KvStoreStatus> {
-    let set = observed.stateful_sets.get(&desired.pools[0].set);
-    let current = set.and_then(|set| set.spec.as_ref()?.replicas).unwrap_or(0);
     let spec = GroupSpec {
         number: GROUP,
-        // Leaving members keep their vote while they exist.
-        voters: Voters::three_or_five(desired.valid.replicas.max(current)),
+        voters: VOTERS,
         salvage_hint: "GET /kv?consistency=local lists its keys without a leader, at the addresses in status.endpoints",
         other_data: Some("ranges"),
     };
@@ -33,7 +28,7 @@ pub(super) fn decide(
         after_phases: |resource, group, before| {
             drain(resource)
                 .step(group, before)
-                .and(await_replication(group))
+                .and(await_placement(resource, group))
         },
         restarts: Some(restart_rules),
     };
@@ -65,8 +60,9 @@ fn drain(resource: &KvStore) -> Drain {
     }
 }
 
-/// Keeps the resource from being Ready until every range has all its replicas.
-fn await_replication(group: &Group<'_>) -> Step {
+/// Keeps the resource from being Ready until every range has all its replicas, and the leaving
+/// members are released.
+fn await_placement(resource: &KvStore, group: &Group<'_>) -> Step {
     let Some(lead) = group.leader_view() else {
         return Step::default();
     };
@@ -75,6 +71,10 @@ fn await_replication(group: &Group<'_>) -> Step {
         None => Step::waits(
             Reason::WAITING,
             "waiting for the members to report their ranges",
+        ),
+        Some(0) if group.view().wanted() > resource.spec.replicas => Step::waits(
+            Reason::SCALING,
+            "waiting for the leaving members to be drained",
         ),
         Some(0) => Step::default(),
         Some(count) => Step::waits(

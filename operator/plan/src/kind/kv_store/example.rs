@@ -4,7 +4,7 @@ use quorate_api::KvStoreSpec;
 use quorate_api::kv_store::CASES;
 use quorate_wire::kv_store::LIMITS;
 
-use crate::Voters;
+use super::constants::VOTERS;
 use crate::testing::{Example, PoolSize, defaults};
 
 /// This kind's test fixture.
@@ -14,7 +14,7 @@ pub const EXAMPLE: Example = Example {
         members: &[3, 4, 5],
     }],
     extra_spec: "{}",
-    voters: Some(Voters::First(3)),
+    voters: Some(VOTERS),
     leader_drains: false,
     limits: &LIMITS,
     defaults: defaults::<KvStoreSpec>,

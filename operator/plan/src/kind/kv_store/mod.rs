@@ -24,7 +24,7 @@ use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Rules};
 
 pub use constants::{KvStores, POOL};
-use constants::{NAMES, PORTS};
+use constants::{NAMES, PORTS, VOTERS};
 pub use validate::{ValidKvStore, validate};
 
 /// Startup replays the log, which is slow on a slow disk.
@@ -77,8 +77,8 @@ impl Kind for KvStores {
         }]
     }
 
-    fn voters(valid: &ValidKvStore) -> Option<Voters> {
-        Some(Voters::three_or_five(valid.replicas))
+    fn voters(_: &ValidKvStore) -> Option<Voters> {
+        Some(VOTERS)
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
