@@ -32,6 +32,7 @@ rules:
   - commitlogs
   - geostores
   - jobqueues
+  - kvstores
   verbs:
   - list
   - watch
@@ -44,6 +45,7 @@ rules:
   - commitlogs/status
   - geostores/status
   - jobqueues/status
+  - kvstores/status
   verbs:
   - patch
 - apiGroups:
@@ -55,6 +57,7 @@ rules:
   - commitlogs/finalizers
   - geostores/finalizers
   - jobqueues/finalizers
+  - kvstores/finalizers
   verbs:
   - update
 - apiGroups:
@@ -238,6 +241,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - get
   - list
@@ -267,6 +272,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - create
   - delete
@@ -298,6 +305,7 @@ spec:
       - commitlogs
       - geostores
       - jobqueues
+      - kvstores
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

@@ -28,6 +28,7 @@ rules:
   - commitlogs
   - geostores
   - jobqueues
+  - kvstores
   verbs:
   - list
   - watch
@@ -40,6 +41,7 @@ rules:
   - commitlogs/status
   - geostores/status
   - jobqueues/status
+  - kvstores/status
   verbs:
   - patch
 - apiGroups:
@@ -51,6 +53,7 @@ rules:
   - commitlogs/finalizers
   - geostores/finalizers
   - jobqueues/finalizers
+  - kvstores/finalizers
   verbs:
   - update
 - apiGroups:
@@ -255,6 +258,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - get
   - list
@@ -286,6 +291,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - create
   - delete
@@ -319,6 +326,7 @@ spec:
       - commitlogs
       - geostores
       - jobqueues
+      - kvstores
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

@@ -28,6 +28,7 @@ spec:
       - commit-log
       - geo-store
       - job-queue
+      - kv-store
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

@@ -18,6 +18,7 @@ rules:
   - commitlogs
   - geostores
   - jobqueues
+  - kvstores
   verbs:
   - list
   - watch
@@ -30,6 +31,7 @@ rules:
   - commitlogs/status
   - geostores/status
   - jobqueues/status
+  - kvstores/status
   verbs:
   - patch
 - apiGroups:
@@ -41,6 +43,7 @@ rules:
   - commitlogs/finalizers
   - geostores/finalizers
   - jobqueues/finalizers
+  - kvstores/finalizers
   verbs:
   - update
 - apiGroups:
@@ -190,6 +193,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - get
   - list
@@ -218,6 +223,8 @@ rules:
   - geostores/scale
   - jobqueues
   - jobqueues/scale
+  - kvstores
+  - kvstores/scale
   verbs:
   - create
   - delete
