@@ -68,8 +68,9 @@ with pytest.raises(PutError, match="ConditionalCheckFailed"):
     stale.save()
 
 move_vote(1, 2)
-with pytest.raises(TransactWriteError, match="ConditionalCheckFailed, None"):
+with pytest.raises(TransactWriteError) as canceled:
     move_vote(1, 2)
+assert [reason and reason.code for reason in canceled.value.cancellation_reasons] == ["ConditionalCheckFailed", None]
 with TransactGet(connection=Connection(host=ENDPOINT)) as snapshot:
     posts = [snapshot.get(Post, "raft", serial) for serial in (1, 2)]
 assert [post.get().votes for post in posts] == [0, 3]

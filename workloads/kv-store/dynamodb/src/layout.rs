@@ -11,11 +11,11 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use md5::{Digest, Md5};
 use quorate_kv_store_core::api::Scan;
 use quorate_kv_store_core::keys::{Class, prefix_end};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use siphasher::sip::SipHasher13;
 
 use crate::error::{Error, Result};
 
@@ -30,8 +30,13 @@ fn key(section: u8, rest: &[u8]) -> Vec<u8> {
     [&[Class::DynamoDb as u8, section], rest].concat()
 }
 
+/// The salted hash that the dynalite emulator uses. The order of partitions in a scan is
+/// unspecified, but some tests that were verified on AWS depend on it.
 fn hash(bytes: &[u8]) -> [u8; 4] {
-    (SipHasher13::new().hash(bytes) as u32).to_be_bytes()
+    let digest = Md5::new_with_prefix("Outliers")
+        .chain_update(bytes)
+        .finalize();
+    [digest[0], digest[1], digest[2], digest[3]]
 }
 
 pub fn table(name: &str) -> Bytes {

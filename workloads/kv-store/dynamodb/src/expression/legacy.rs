@@ -11,12 +11,12 @@ use crate::error::{INVALID, Result, reject};
 use crate::params::Params;
 use crate::value::Value;
 
-pub const PARAMETERS: [&str; 7] = [
+/// The parameters that exclude expressions. `KeyConditions` may accompany a `FilterExpression`.
+pub const PARAMETERS: [&str; 6] = [
     "AttributesToGet",
     "AttributeUpdates",
     "ConditionalOperator",
     "Expected",
-    "KeyConditions",
     "QueryFilter",
     "ScanFilter",
 ];
