@@ -57,6 +57,10 @@ impl Agent {
         self.due.append(&mut self.loaded);
     }
 
+    pub fn leader_count(&self) -> usize {
+        self.leaders.len()
+    }
+
     pub fn check_all_leaders(&mut self) {
         self.due.extend(self.leaders.keys());
     }

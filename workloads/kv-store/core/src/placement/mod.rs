@@ -28,6 +28,8 @@ mod status;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
+
 use quorate_multi_raft_core::metadata::{GROUP, applied};
 use quorate_multi_raft_core::{GroupId, Reply};
 use quorate_raft::{MemberId, Now};
@@ -52,6 +54,8 @@ pub(crate) struct Placement {
     agent: Agent,
     controller: Controller,
     next_round: Now,
+    /// The local ranges that can block a restart even while all peers are alive.
+    at_risk: BTreeSet<GroupId>,
 }
 
 impl Placement {
@@ -62,6 +66,7 @@ impl Placement {
             agent: Agent::new(config.clone()),
             controller: Controller::new(config.clone()),
             next_round: Now::ZERO,
+            at_risk: BTreeSet::new(),
             config,
         }
     }
@@ -102,6 +107,7 @@ impl Placement {
         ctx: &mut Context,
     ) -> Result<(), StateError> {
         if group != GROUP {
+            self.update_at_risk(group, ctx);
             self.agent.on_replica_changed(group, &mut self.gossip, ctx);
             return Ok(());
         }

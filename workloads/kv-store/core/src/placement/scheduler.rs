@@ -19,8 +19,11 @@ use crate::range::Descriptor;
 /// No merge or balancing starts while this many operations are in progress.
 const MAX_OPERATIONS: usize = 64;
 
-/// Splits in progress. Each occupies the apply thread of its replicas.
-const MAX_SPLITS: usize = 16;
+/// Splits in progress per member. Each occupies the member's only apply thread.
+const MAX_SPLITS: u64 = 4;
+
+/// The total size of those ranges, unless there is only one.
+const MAX_SPLITTING_BYTES: u64 = 16 << 20;
 
 #[derive(Debug)]
 struct Pending {
@@ -165,12 +168,26 @@ impl<'a> Round<'a> {
     }
 
     fn split(&mut self, directory: &Directory, ids: &mut Range<GroupId>) {
-        for range in directory.iter().filter(|it| it.usage.wants_split) {
-            if self.count(|it| matches!(it, Operation::Split(_))) >= MAX_SPLITS {
-                break;
+        let limit = (MAX_SPLITTING_BYTES / self.config.split_bytes).clamp(1, MAX_SPLITS);
+        let mut ranges: Vec<_> = directory.iter().filter(|it| it.usage.wants_split).collect();
+        // Count the running splits first. The lowest generation follows, so that no range starves.
+        ranges.sort_by_key(|it| (!self.is_splitting(it), it.descriptor.generation));
+        let mut splits = BTreeMap::<u64, u64>::new();
+        for range in ranges {
+            if range.replicas().all(|id| splits.get(&id) < Some(&limit)) {
+                self.start(range, |_| ids.next().map(Operation::Split));
             }
-            self.start(range, |_| ids.next().map(Operation::Split));
+            if self.is_splitting(range) {
+                range
+                    .replicas()
+                    .for_each(|id| *splits.entry(id).or_default() += 1);
+            }
         }
+    }
+
+    fn is_splitting(&self, range: &RangeInfo) -> bool {
+        let pending = self.pending.get(&range.id());
+        pending.is_some_and(|it| matches!(it.operation, Operation::Split(_)))
     }
 
     /// Merges disjoint pairs of neighbours, and returns their IDs.

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use quorate_multi_raft_core::GroupId;
+use quorate_multi_raft_core::metadata::GROUP;
 use quorate_wire::RestartBlocker;
 use quorate_wire::kv_store::KvStoreMemberStatus;
 
@@ -11,11 +13,11 @@ use crate::node::{Context, LocalReplica};
 
 impl Placement {
     pub fn status(&self, ctx: &Context) -> KvStoreMemberStatus {
-        let led = || ranges(ctx).filter(|it| it.leader == Some(ctx.me));
         let mut required = BTreeSet::new();
         // With one replica per range, waiting would never make a restart safe.
         if self.config.replication_factor > 1 {
-            for replica in led() {
+            let replicas = self.replicas_at_risk(ctx).into_iter();
+            for replica in replicas.filter(|it| it.leader == Some(ctx.me)) {
                 let configuration = &replica.configuration;
                 let is_available = |id| replica.caught_up.contains(&id) && ctx.is_alive(id);
                 let voters = required_voters(configuration, is_available);
@@ -23,8 +25,8 @@ impl Placement {
             }
         }
         KvStoreMemberStatus {
-            ranges: ranges(ctx).count() as u64,
-            leader_ranges: led().count() as u64,
+            ranges: ctx.replicas.len() as u64 - u64::from(ctx.replicas.contains_key(&GROUP)),
+            leader_ranges: self.agent.leader_count() as u64,
             required_members: required.into_iter().cloned().collect(),
             placement: self.controller.status(),
         }
@@ -33,7 +35,7 @@ impl Placement {
     /// During an election no leader reports the required members, so each voter blocks its own
     /// restart. A range without a live quorum has none to lose.
     pub fn restart_blockers(&self, ctx: &Context) -> Vec<RestartBlocker> {
-        let electing = ranges(ctx).filter(|it| {
+        let electing = self.replicas_at_risk(ctx).into_iter().filter(|it| {
             it.leader.is_none_or(|id| !ctx.is_alive(id))
                 && it.configuration.voters.contains(&ctx.me)
                 && it.configuration.is_quorum(|id| ctx.is_alive(id))
@@ -45,10 +47,32 @@ impl Placement {
             blocks_rollback: false,
         }))
     }
-}
 
-fn ranges(ctx: &Context) -> impl Iterator<Item = &LocalReplica> {
-    ctx.replicas
-        .range(FIRST_RANGE..)
-        .map(|(_, replica)| replica)
+    pub(super) fn update_at_risk(&mut self, group: GroupId, ctx: &Context) {
+        let is_at_risk = ctx.replicas.get(&group).is_some_and(|it| {
+            let mut required = required_voters(&it.configuration, |id| it.caught_up.contains(&id));
+            it.leader
+                .is_none_or(|id| id == ctx.me && required.next().is_some())
+        });
+        if is_at_risk {
+            self.at_risk.insert(group);
+        } else {
+            self.at_risk.remove(&group);
+        }
+    }
+
+    /// The replicas that may block a restart. A healthy cluster has none.
+    fn replicas_at_risk<'a>(&self, ctx: &'a Context) -> Vec<&'a LocalReplica> {
+        if ctx.peers.ids().all(|id| ctx.is_alive(id)) {
+            self.at_risk
+                .iter()
+                .map(|group| &ctx.replicas[group])
+                .collect()
+        } else {
+            ctx.replicas
+                .range(FIRST_RANGE..)
+                .map(|(_, it)| it)
+                .collect()
+        }
+    }
 }

@@ -203,3 +203,35 @@ fn a_silent_member_is_replaced_after_the_delay_and_a_wiped_one_at_once() {
     cluster.start(9, 2);
     assert_eq!(cluster.status_after(3).moving_ranges, 1);
 }
+
+#[test]
+fn a_lagging_voter_a_dead_voter_and_an_election_block_restarts() {
+    let mut cluster = TestCluster::new(3);
+    let check = |member: &mut TestMember, leader: Option<u64>, caught_up: &[u64]| {
+        let TestMember { placement, ctx, .. } = member;
+        let status = &mut ctx.replicas.entry(2).or_default().status;
+        status.leader = leader.map(MemberId);
+        status.caught_up = configuration(caught_up, &[]).voters;
+        status.configuration = configuration(&[0, 1, 2], &[]);
+        let members = placement.gossip.metadata.members.values();
+        status.configuration.addresses = members
+            .map(|it| (MemberId(it.id), it.member_address()))
+            .collect();
+        placement.on_replica_changed(2, ctx).unwrap();
+        let mut reasons = placement.status(ctx).required_members;
+        reasons.extend(
+            placement
+                .restart_blockers(ctx)
+                .into_iter()
+                .map(|it| it.code),
+        );
+        reasons.join(" ")
+    };
+    assert_eq!(check(cluster.member(0), Some(0), &[0, 1, 2]), "");
+    assert_eq!(check(cluster.member(0), Some(0), &[0, 2]), "m-0 m-2");
+    assert_eq!(check(cluster.member(0), None, &[]), "RangeElection");
+    cluster.members.remove(&2);
+    cluster.run(2);
+    assert_eq!(check(cluster.member(0), Some(0), &[0, 1, 2]), "m-0 m-1");
+    assert_eq!(check(cluster.member(0), Some(2), &[]), "RangeElection");
+}

@@ -270,3 +270,28 @@ fn small_ranges_on_different_members_merge_into_one() {
     );
     cluster.assert_balanced(3);
 }
+
+#[test]
+fn a_member_splits_one_full_range_at_a_time() {
+    let mut cluster = SimulatedCluster::new(3, 1, 6);
+    cluster.settle("start");
+    cluster.update_ranges(|range| range.usage.wants_split = true);
+    let SimulatedCluster {
+        mut scheduler,
+        directory,
+        members,
+        now,
+        ..
+    } = cluster;
+    scheduler.ids = 100..200;
+    for (split_bytes, orders) in [(32 << 20, 1), (32 << 20, 1), (4096, 4)] {
+        let config = Config {
+            split_bytes,
+            ..Config::default()
+        };
+        assert_eq!(
+            scheduler.plan(&directory, &members, &config, now).len(),
+            orders
+        );
+    }
+}
