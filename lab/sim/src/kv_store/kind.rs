@@ -96,7 +96,10 @@ impl Kind for KvStore {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(rng);
+        let mut parameters = Parameters::draw(rng);
+        if rng.u8(..5) == 0 {
+            parameters = parameters.eventual_only();
+        }
         let config = parameters.config_with_faults(rng);
         (Self::with(parameters), config)
     }
@@ -109,7 +112,9 @@ impl Kind for KvStore {
         if world.is_scripted() {
             return;
         }
-        world.draw_workloads();
+        if world.kind.parameters.has_strong_requests {
+            world.draw_workloads();
+        }
         (0..world.nodes.len()).for_each(|at| world.step_clock(at));
         (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));
         if world.kind.parameters.has_backups {

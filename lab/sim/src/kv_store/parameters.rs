@@ -25,6 +25,7 @@ pub(super) struct Parameters {
     /// Without failures there are only planned changes, and every request must succeed.
     pub has_failures: bool,
     pub has_backups: bool,
+    pub has_strong_requests: bool,
     /// The step of two-phase commit after which coordinators die.
     pub fatal_step: Option<&'static str>,
     pub max_skew: Time,
@@ -73,6 +74,7 @@ impl Parameters {
             max_think_time: ms(one_of(rng, [15, 60])),
             has_failures,
             has_backups: rng.bool(),
+            has_strong_requests: true,
             fatal_step: rng
                 .choice(COMMIT_STEPS)
                 .filter(|_| has_failures && rng.u8(..3) == 0),
@@ -108,6 +110,18 @@ impl Parameters {
                 merge_delay: millis(one_of(rng, [100, 400])),
                 move_timeout: millis(2000),
             },
+        }
+    }
+
+    /// Strong requests, backups and purges all fold pending writes, which would hide a failure of
+    /// anti-entropy or of a move's drain.
+    pub fn eventual_only(self) -> Self {
+        Self {
+            has_strong_requests: false,
+            has_backups: false,
+            tombstone_lifetime: NEVER,
+            fold_interval: Duration::from_millis(600),
+            ..self
         }
     }
 

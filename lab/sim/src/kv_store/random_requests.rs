@@ -13,7 +13,8 @@ const HALF_CYCLE: Time = ms(800);
 impl World {
     pub(super) fn random_request(&mut self, at: usize) -> Request {
         let n = self.kind.parameters.replication_factor as u32;
-        let class = if self.rng.u8(..3) == 0 {
+        let allows_strong = self.kind.parameters.has_strong_requests;
+        let class = if allows_strong && self.rng.u8(..3) == 0 {
             Class::Strong
         } else {
             Class::Mixed
@@ -21,7 +22,7 @@ impl World {
         let level = match self.rng.u8(..8) {
             0 => ReadLevel::Local,
             1 => ReadLevel::Leader,
-            2 | 3 => ReadLevel::Strong,
+            2 | 3 if allows_strong => ReadLevel::Strong,
             _ => ReadLevel::Eventual {
                 r: self.rng.u32(1..=n),
             },
@@ -43,7 +44,7 @@ impl World {
                 };
                 Request::Scan(scan, level)
             }
-            3 | 4 => {
+            3 | 4 if allows_strong => {
                 let mut operations: Vec<Operation> = Vec::new();
                 for &class in &[class, Class::Strong, Class::Mixed][..self.rng.usize(1..=3)] {
                     let (key, value, expires_at_ms) = self.random_write(at, class);
