@@ -58,10 +58,6 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let backups = Backups::new(&member, &settings.backup)?;
     let fds = FdBudget::new(&settings)?;
     // Bind first, so that a port conflict does not cause an election.
-    let client_port = member.bind_public("client", settings.client_port).await?;
-    let dynamodb_port = member
-        .bind_public("dynamodb", settings.dynamodb_port)
-        .await?;
     let peer_port = member.bind("peer", settings.raft.peer_port).await?;
     let bus_port = member.bind("bus", settings.bus_port).await?;
     let admin_port = member.bind("admin", settings.raft.admin_port).await?;
@@ -126,6 +122,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             settings.split_bytes,
         ));
     member.serve_admin(admin_port, routes);
+    // Bind after recovery. Until then clients are refused and try another member, instead of waiting.
+    let client_port = member.bind_public("client", settings.client_port).await?;
+    let dynamodb_port = member
+        .bind_public("dynamodb", settings.dynamodb_port)
+        .await?;
     let routes = http::routes(handle.clone(), http_config(&settings));
     member.serve_clients(ClientListener::new(
         client_port,
@@ -133,7 +134,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         routes,
         password,
     ));
-    let (routes, background) = dynamodb::routes(handle.clone(), access_keys);
+    let (routes, background) = dynamodb::routes(handle.clone(), access_keys, &settings);
     // The routes verify SigV4 themselves.
     member.serve_clients(ClientListener {
         name: "dynamodb",
