@@ -197,7 +197,8 @@ impl ClientConfig {
         let inherited = |names: [&str; 2]| names.iter().find_map(|name| std::env::var(name).ok());
         // AWS clients need a key and a region, even if the server checks neither.
         if credentials.is_some() || inherited(["AWS_ACCESS_KEY_ID", "AWS_PROFILE"]).is_none() {
-            self.set("AWS_ACCESS_KEY_ID", "default");
+            // An access key's ID is its key in the Secret.
+            self.set("AWS_ACCESS_KEY_ID", "password");
             self.set(
                 "AWS_SECRET_ACCESS_KEY",
                 credentials.map_or("unused", |it| &it.secret),
