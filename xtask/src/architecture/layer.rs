@@ -49,7 +49,7 @@ pub enum Layer {
     Core(String),
     /// `workloads/KIND/files`: the file transfers that its server and the CLI share
     Files(String),
-    /// `workloads/KIND/server`, and its Kubernetes backend if it has one
+    /// `workloads/KIND/server`, and its Kubernetes backend or DynamoDB front end if it has one
     Server(String),
     /// `lab/history`
     History,
@@ -115,7 +115,7 @@ impl Layer {
             ["workloads", "common", _] => return None,
             ["workloads", kind, "core"] => Core(kind.into()),
             ["workloads", kind, "files"] => Files(kind.into()),
-            ["workloads", kind, "server" | "kubernetes"] => Server(kind.into()),
+            ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
