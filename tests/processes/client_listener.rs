@@ -17,6 +17,9 @@ const SERVED: &str = "404";
 fn apply(host: &LocalHost, kind: &dyn AnyKind, fields: Value) -> Result<()> {
     let example = kind.example();
     let mut spec = example.sized(&vec![1; example.pools.len()]);
+    if kind.names().kind == "KvStore" {
+        spec["replicationFactor"] = json!(1);
+    }
     for (field, value) in fields.as_object().context("no fields")? {
         spec[field] = value.clone();
     }

@@ -16,6 +16,14 @@ impl Client {
         Ok(host.endpoints()?.into_iter().map(Self).collect())
     }
 
+    /// The admin port of the first member.
+    pub fn admin(host: &LocalHost) -> Result<Self> {
+        Ok(Self(format!(
+            "http://{}:7072",
+            host.up.members()?[0].address
+        )))
+    }
+
     /// Sends a request, which must end with this status.
     pub fn expect(
         &self,
@@ -72,8 +80,9 @@ pub fn fill(host: &LocalHost, client: &Client) -> Result<Vec<String>> {
     for key in &keys {
         client.put(key, &key.repeat(60))?;
     }
-    wait_status(host, "the ranges split", |status| {
-        status["ranges"].as_u64() >= Some(3)
+    let admin = Client::admin(host)?;
+    host.up.wait("the ranges split", DEADLINE, || {
+        Ok(admin.json(200, "GET /admin/ranges", &Value::Null)?["ranges"][2].is_object())
     })?;
     Ok(keys)
 }

@@ -110,7 +110,7 @@ fn eventual_writes(clients: &[Client]) -> Result<()> {
 }
 
 fn admin_routes(host: &LocalHost) -> Result<()> {
-    let admin = Client(format!("http://{}:7072", host.up.members()?[0].address));
+    let admin = Client::admin(host)?;
     host.up
         .wait("the ranges cover the keyspace", DEADLINE, || {
             let response = admin.json(200, "GET /admin/ranges", &Value::Null)?;
