@@ -13,9 +13,9 @@ spec:
   # The number of members. Ranges move to new members, and off those that leave.
   replicas: 3
 
-  # The table `default` always exists, and accepts strong and eventual writes. A `Strong` table refuses eventual ones.
-  tables:
-    - { name: locks, writes: Strong }
+  # The table `default` always exists, and accepts strong and eventual writes.
+  # `tables: [{name: locks, writes: Strong}]` adds a table that refuses eventual ones.
+  #tables: []
 
   # The number of members that store each range. It cannot change.
   #replicationFactor: 3

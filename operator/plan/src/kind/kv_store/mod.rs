@@ -49,7 +49,7 @@ impl Kind for KvStores {
     const NAMES: KindNames = NAMES;
     const BINARY: &'static str = "quorate-kv-store";
     const POOLS: &'static [PoolName] = &[POOL];
-    const VOLATILE: &'static [&'static str] = &["ranges", "leaderRanges"];
+    const VOLATILE: &'static [&'static str] = &["leaderRanges"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
