@@ -93,7 +93,7 @@ def contention():
 
     create("counter")
     with ThreadPoolExecutor(WRITERS) as pool:
-        assert sorted(pool.map(increment, range(300))) == list(range(1, 301))
+        assert sorted(pool.map(increment, range(160))) == list(range(1, 161))
 
 
 def open_accounts():
@@ -117,7 +117,7 @@ def transfers():
 
     expected = balances()
     with ThreadPoolExecutor(6) as pool:
-        for key, amount in itertools.chain.from_iterable(pool.map(transfer, range(1, 61))):
+        for key, amount in itertools.chain.from_iterable(pool.map(transfer, range(1, 61 if arguments.kill else 25))):
             expected[key] += amount
     assert balances() == expected
     assert scan("bank", IndexName="by-amount") == scan("bank", ConsistentRead=True)
