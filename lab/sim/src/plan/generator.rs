@@ -1,15 +1,17 @@
 //! Chooses the calls of a workload.
 
+mod geo_store;
+
 use std::collections::BTreeMap;
 
 use fastrand::Rng;
-use quorate_check::geo_store::{CounterAmounts, MAX_INCREMENTS};
 use quorate_history::{Operation, Outcome};
 use quorate_lab_plan::{Workload, WorkloadName};
 use serde_json::{Value, json};
 
 use super::target::Features;
 use crate::harness::{Action, Call, ListStep, Response};
+use geo_store::crdt;
 
 /// The oldest key retires after this many calls, which keeps sets and linearizability checks small.
 const CALLS_PER_KEY: u64 = 100;
@@ -102,22 +104,6 @@ impl Generator {
                 append: rng.bool().then_some(self.last_id * 10 + position),
             })
         }))
-    }
-
-    fn update_crdt(&mut self, key: u64, choice: u8, rng: &mut Rng) -> Action {
-        let updates = self.updates.entry(key).or_default();
-        let (count, earlier) = (updates.len() as u64, rng.choice(updates.iter().copied()));
-        updates.push(self.last_id);
-        match (crdt(key).1, earlier) {
-            (read, _) if count >= MAX_INCREMENTS => read,
-            (Action::ReadCounter, _) => Action::Increment {
-                by: CounterAmounts::Signed.amount(count),
-            },
-            (Action::ReadSet, _) if choice == 0 && rng.bool() => Action::Delete,
-            (Action::ReadSet, Some(element)) if choice == 1 => Action::Remove { element },
-            (Action::ReadSet, _) => Action::Add,
-            _ => Action::Write,
-        }
     }
 
     /// A call as a history records it. `limit` is the rate limit of its key.
@@ -235,14 +221,5 @@ impl Generator {
             }
             _ => {}
         }
-    }
-}
-
-/// The type of a key of the `crdt` workload, and its read.
-fn crdt(key: u64) -> (&'static str, Action) {
-    match key % 3 {
-        0 => ("counter", Action::ReadCounter),
-        1 => ("set", Action::ReadSet),
-        _ => ("register", Action::Read),
     }
 }

@@ -5,9 +5,15 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Storage;
-use crate::raft_cluster::TLS_IMMUTABLE;
 use crate::rules::{Rule, attach, attach_bounds, attach_constraints};
 use crate::spec::custom_resource;
+
+/// Members with TLS cannot connect to members without it.
+pub const TLS_IMMUTABLE: Rule = (
+    "has(self.tls) == has(oldSelf.tls)",
+    "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may \
+     change)",
+);
 
 /// The metadata group of two members would need both.
 pub const REPLICAS: Rule = (
