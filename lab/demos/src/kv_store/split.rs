@@ -57,7 +57,9 @@ async fn reshard(harness: &Harness, members: &[MemberClient], keys: usize) -> Re
     harness.say("scaling from 3 to 5 members");
     harness.scale(5).await?;
     let is_spread = |ranges: u64, replicas: &[u64]| {
-        replicas.len() == 5 && replicas.iter().all(|count| count * 3 >= ranges)
+        // A range has a fourth replica until its move ends.
+        let has_no_move = replicas.iter().sum::<u64>() == 3 * ranges;
+        has_no_move && replicas.len() == 5 && replicas.iter().all(|count| count * 3 >= ranges)
     };
     wait_for(harness, "replicas have moved", is_spread).await?;
     harness.wait_ready().await?;
