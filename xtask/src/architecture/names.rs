@@ -32,9 +32,7 @@ const REGISTRIES: [&str; 12] = [
 ];
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
-const KIND_SPECIFIC: [&str; 4] = [
-    // Cassandra has a setting named `commitlog_sync`.
-    "lab/bench/src/kv_store/cassandra.rs",
+const KIND_SPECIFIC: [&str; 3] = [
     // The Raft simulation runs the key-value store.
     "lab/sim/src/raft",
     // Only GeoStore has this workload, whose values its checker decodes.
@@ -106,6 +104,8 @@ fn named<'t>(
     let named = lines.filter(move |(_, line)| {
         let is_exempt = line.trim_start().starts_with("//")
             || line.contains("examples/")
+            // A setting of Cassandra, which a benchmark starts.
+            || line.contains("commitlog_sync")
             || declaration
                 .iter()
                 .any(|declaration| line.contains(declaration.as_str()));
