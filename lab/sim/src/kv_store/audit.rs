@@ -84,6 +84,31 @@ impl World {
         }
     }
 
+    pub(super) fn record_promotion(&mut self, at: usize, group: GroupId) {
+        if let Some(state) = self.range_state(at, group) {
+            let mut floors = self.kind.oracle.floors.clone();
+            floors.retain(|key, _| state.descriptor.contains(key));
+            self.kind.log.floors_at_promotion.insert(group, floors);
+        }
+    }
+
+    /// When a move removes a voter, the majority writes from before its promotion must be folded.
+    /// A read rarely shows a violation, because the removed voter soon hands its writes off.
+    pub(super) fn check_drain(&mut self, at: usize, group: GroupId) {
+        let floors = self.kind.log.floors_at_promotion.remove(&group);
+        let (Some(floors), Some(state)) = (floors, self.range_state(at, group)) else {
+            return;
+        };
+        let (records, majority) = (self.records(at, group), self.kind.parameters.majority());
+        for (key, floor) in floors.range(state.descriptor.start..state.descriptor.end) {
+            let stamp = records.get(key).map_or(state.stamp_floor, |it| it.stamp);
+            assert!(
+                stamp >= floor.stamps[majority],
+                "drain: g{group} loses a voter with {key:?} at {stamp:?}, after {floor:?}"
+            );
+        }
+    }
+
     /// After convergence, every replica has every acknowledged write or one that supersedes it.
     pub(super) fn check_final_state(&mut self) {
         // A lost member may take the only copy of a write with it.

@@ -167,7 +167,13 @@ impl World {
                 .any(|id| log.former_voters.contains(&(group, *id)));
             self.counters
                 .add_if("moves back to a former member", returns);
+            let previous = known.1.len();
             *known = (status.configuration_index, voters.clone());
+            if voters.len() < previous {
+                self.check_drain(at, group);
+            } else if voters.len() > previous.max(self.kind.parameters.replication_factor) {
+                self.record_promotion(at, group);
+            }
         }
     }
 }

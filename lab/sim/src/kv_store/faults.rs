@@ -27,6 +27,8 @@ impl Parameters {
     pub(super) fn config_with_faults(&self, rng: &mut Rng) -> Config<KvStore> {
         let [crashes, outages, partitions, pauses, disks, losses] =
             [(); 6].map(|()| self.has_failures && rng.bool());
+        // Only a partition leaves writes that no hint delivers.
+        let partitions = partitions || (self.has_failures && !self.has_strong_requests);
         let is_replicated = self.replication_factor > 1;
         let mut config = self.config();
         config.max_drift = 50_000;

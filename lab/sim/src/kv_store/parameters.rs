@@ -121,6 +121,7 @@ impl Parameters {
             has_backups: false,
             tombstone_lifetime: NEVER,
             fold_interval: Duration::from_millis(600),
+            hint_lifetime: Duration::from_millis(if self.has_failures { 100 } else { 2000 }),
             ..self
         }
     }

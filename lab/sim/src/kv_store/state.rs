@@ -150,5 +150,7 @@ pub(super) struct CommandLog {
     pub merged: BTreeSet<GroupId>,
     /// The latest applied voters of each range, and the index of that configuration.
     pub voters: BTreeMap<GroupId, (u64, BTreeSet<MemberId>)>,
+    /// For each moving range, the floors of its keys when the new voter was promoted.
+    pub floors_at_promotion: BTreeMap<GroupId, Floors>,
     pub former_voters: BTreeSet<(GroupId, MemberId)>,
 }

@@ -165,7 +165,12 @@ fn weaker_settings_are_invalid() {
             "{type: register, reads: stale}",
             Checker::Linearizable,
         ),
-        (KV, "{type: register, reads: stale}", Checker::Linearizable),
+        // With the default timeout, one write blocks a cut-off client for the whole partition.
+        (
+            KV,
+            "{type: register, reads: stale, keys: 2, timeout: 100ms}",
+            Checker::Linearizable,
+        ),
         (&CACHE.replace("Replica", "Primary"), "set", Checker::Set),
         (LOG, "{type: log, keys: 1, writes: one}", Checker::Log),
         (&LIMITER.replace("Deny", "Allow"), "rate", Checker::Rate),
