@@ -39,6 +39,7 @@ pub struct Load {
 /// The results of a run.
 pub struct Report {
     load: Load,
+    elapsed: Duration,
     clients: usize,
     latency_us: Histogram<u64>,
     failed: u64,
@@ -71,7 +72,7 @@ impl Load {
         tokio::time::sleep_until(start.into()).await;
         let cpu_before = usage::cpu(pids)?;
         tokio::time::sleep_until(end.into()).await;
-        let used = usage::cpu(pids)?.saturating_sub(cpu_before);
+        let mut used = usage::cpu(pids)?.saturating_sub(cpu_before);
         let mut latency_us = Histogram::new(3)?;
         let mut failed = 0;
         for task in tasks {
@@ -79,7 +80,14 @@ impl Load {
             latency_us.add(one)?;
             failed += bad;
         }
+        let mut elapsed = self.time;
+        // An overloaded system answers the scheduled requests long after the end.
+        if matches!(self.pace, Pace::Open { .. }) {
+            used = usage::cpu(pids)?.saturating_sub(cpu_before);
+            elapsed = start.elapsed();
+        }
         Ok(Report {
+            elapsed,
             load: self,
             clients: count,
             latency_us,
@@ -135,7 +143,7 @@ impl Worker {
 impl Report {
     /// Responses per second.
     pub fn per_second(&self) -> f64 {
-        self.latency_us.len() as f64 / self.load.time.as_secs_f64()
+        self.latency_us.len() as f64 / self.elapsed.as_secs_f64()
     }
 
     /// A quantile of the latency, in milliseconds.
