@@ -80,7 +80,7 @@ impl Cluster {
         }
     }
 
-    /// The current nodes, with the leader if the status names one.
+    /// The current nodes, with the leaders that the status names.
     pub async fn nodes(&self) -> Result<Nodes> {
         let mut nodes = Nodes::default();
         match self {
@@ -93,8 +93,15 @@ impl Cluster {
                         nodes.workers.push(member.name);
                     }
                 }
-                let leader = access.resource()["status"]["leader"].as_str();
-                nodes.leaders.extend(leader.map(str::to_owned));
+                let status = &access.resource()["status"];
+                let members = status["members"].as_array().into_iter().flatten();
+                let range_leaders = members.filter(|it| it["leaderRanges"].as_u64() > Some(0));
+                let leaders = range_leaders
+                    .map(|it| &it["name"])
+                    .chain([&status["leader"]]);
+                nodes
+                    .leaders
+                    .extend(leaders.filter_map(|it| Some(it.as_str()?.to_owned())));
             }
             Self::External(cluster) => nodes
                 .names
