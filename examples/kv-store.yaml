@@ -21,7 +21,7 @@ spec:
   #replicationFactor: 3
 
   #ranges:
-  #  splitBytes: 33554432
+  #  splitBytes: 8388608
   #  splitRequestsPerSecond: 2500
   #  mergeBytes: 1048576
   #  replaceAfterMs: 300000

@@ -600,7 +600,7 @@ spec:
                 default:
                   mergeBytes: 1048576
                   replaceAfterMs: 300000
-                  splitBytes: 33554432
+                  splitBytes: 8388608
                   splitRequestsPerSecond: 2500
                 description: When ranges split, merge and move.
                 properties:
@@ -627,14 +627,14 @@ spec:
                         for 300000 (5 minutes)
                       rule: self >= 1000 && self <= 86400000
                   splitBytes:
-                    default: 33554432
+                    default: 8388608
                     description: The size at which a range splits, in bytes.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
                     - message: >-
                         ranges.splitBytes must be 4096 (4 KiB) to 134217728 (128 MiB); leave it out for
-                        33554432 (32 MiB)
+                        8388608 (8 MiB)
                       rule: self >= 4096 && self <= 134217728
                   splitRequestsPerSecond:
                     default: 2500

@@ -27,10 +27,11 @@ pub const CONSTRAINTS: [Constraint; 1] = [Constraint {
     why: "the halves of a split range would merge again",
 }];
 
-/// The size at which a range splits. A split moves half of it in one batch.
+/// The size at which a range splits. A split moves half of it in one batch while writes wait. With
+/// the default CPU request, 32 MiB of small items can take longer than the request timeout.
 pub const SPLIT_BYTES: Limit = Limit {
     field: "ranges.splitBytes",
-    default: 32 * MIB,
+    default: 8 * MIB,
     min: 4 * KIB,
     max: 128 * MIB,
     unit: Unit::Bytes,
