@@ -38,7 +38,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     };
     let clients = Clients {
         // The clients share two cores with the cluster.
-        pause: Duration::from_millis(40),
+        pause: Duration::from_millis(150),
         nameserver: Some(NAMESERVER.into()),
     };
     KindFixture::start(demo, hooks, clients)

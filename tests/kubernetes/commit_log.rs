@@ -41,7 +41,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     };
     let numbers = Numbers {
         // The clients share two cores with the cluster.
-        pause: Duration::from_millis(100),
+        pause: Duration::from_millis(250),
         nameserver: Some(NAMESERVER.into()),
         poll_interval: Duration::from_secs(1),
     };

@@ -75,9 +75,14 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
             upgrade_operator(&cluster, "quorate.local/quorate:dev")
         })?;
     }
+    // The longest table runs before the other kinds compete for the CPU.
+    stage("kubectl quorate on a RaftCluster", || {
+        command_table::check_running(raft_cluster.cluster(), "raftcluster")?;
+        command_table::check_restricted_user(raft_cluster.cluster())
+    })?;
     let mut targets: Vec<Box<dyn FaultTarget>> = vec![Box::new(raft_cluster)];
     let fixtures = stage("the other kinds serve", || kinds::start_all(&cluster))?;
-    stage("kubectl quorate", || check_commands(&cluster, &fixtures))?;
+    stage("kubectl quorate", || check_commands(&fixtures))?;
     for fixture in fixtures {
         targets.push(Box::new(fixture));
     }
@@ -168,20 +173,14 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     })
 }
 
-fn check_commands(cluster: &RunningCluster, fixtures: &[KindFixture]) -> Result<()> {
-    let raft = cluster.within(raft_cluster::NAMESPACE);
-    let mut tables: Vec<Scenario<'_>> = vec![(
-        "raftcluster",
-        Box::new(|| {
-            command_table::check_running(&raft, "raftcluster")?;
-            command_table::check_restricted_user(&raft)
-        }),
-    )];
-    for KindFixture { resource, .. } in fixtures {
-        let check = || command_table::check_running(&resource.cluster, resource.kind);
-        tables.push((resource.kind, Box::new(check)));
-    }
-    in_parallel(tables)
+fn check_commands(fixtures: &[KindFixture]) -> Result<()> {
+    let tables = fixtures
+        .iter()
+        .map(|KindFixture { resource, .. }| -> Scenario<'_> {
+            let check = || command_table::check_running(&resource.cluster, resource.kind);
+            (resource.kind, Box::new(check))
+        });
+    in_parallel(tables.collect())
 }
 
 /// The scenarios that run before the operator is installed.

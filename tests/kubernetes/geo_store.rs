@@ -40,7 +40,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let workload = GeoWorkload {
         clients: 4,
         // The clients share two cores with the cluster.
-        pause: Duration::from_millis(40),
+        pause: Duration::from_millis(150),
         ..GeoWorkload::default()
     };
     KindFixture::start(demo, hooks, workload)

@@ -41,7 +41,7 @@ impl KindFixture {
             true => None,
             false => {
                 let endpoints = resource.endpoints()?;
-                Some(Load::start(resource.kind, endpoints, workload)?)
+                Some(Load::start_slow(resource.kind, endpoints, workload)?)
             }
         };
         Ok(Self {

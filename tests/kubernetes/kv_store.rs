@@ -54,7 +54,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let workload = KvWorkload {
         clients: 3,
         // The clients share two cores with the cluster.
-        pause: Duration::from_millis(80),
+        pause: Duration::from_millis(120),
         ..KvWorkload::default()
     };
     KindFixture::start(demo, hooks, workload)

@@ -59,7 +59,7 @@ impl RaftFixture {
             pause: Duration::from_millis(if is_soak() { 20 } else { 100 }),
             ..ClientOptions::default()
         };
-        Load::start(self.name, self.endpoints()?, options)
+        Load::start_slow(self.name, self.endpoints()?, options)
     }
 
     /// Waits until the status names a leader, and returns its pod.

@@ -9,6 +9,8 @@ use crate::{RunningWorkload, Workload};
 
 /// Writes that must be acknowledged before the first fault, and after each.
 const WRITES: usize = 250;
+/// The same for clients that send few requests.
+const SLOW_WRITES: usize = 50;
 /// The same in a soak run: about ten seconds of writes.
 const SOAK_WRITES: usize = 5_000;
 /// How long a fault lasts in a soak run.
@@ -38,6 +40,8 @@ pub fn is_soak() -> bool {
 /// Running clients, and the name that their figures are printed under.
 pub struct Load {
     name: String,
+    /// The acknowledged writes that show that the resource is serving.
+    writes: usize,
     clients: Box<dyn RunningWorkload>,
     runtime: Runtime,
 }
@@ -48,6 +52,23 @@ impl Load {
     /// # Errors
     /// The clients cannot start, or are not served.
     pub fn start(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
+        Self::start_with(name, endpoints, workload, WRITES)
+    }
+
+    /// [`Load::start`] for clients with long pauses. It waits for fewer writes, also after each fault.
+    ///
+    /// # Errors
+    /// As [`Load::start`].
+    pub fn start_slow(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
+        Self::start_with(name, endpoints, workload, SLOW_WRITES)
+    }
+
+    fn start_with(
+        name: &str,
+        endpoints: Vec<String>,
+        workload: impl Workload,
+        writes: usize,
+    ) -> Result<Self> {
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -55,6 +76,7 @@ impl Load {
         let clients = workload.start(endpoints, &runtime)?;
         let load = Self {
             name: name.to_owned(),
+            writes: if is_soak() { SOAK_WRITES } else { writes },
             clients,
             runtime,
         };
@@ -72,7 +94,7 @@ impl Load {
     /// # Errors
     /// No write is acknowledged for too long.
     pub fn wait_served(&self) -> Result<()> {
-        self.wait_acknowledged(if is_soak() { SOAK_WRITES } else { WRITES })
+        self.wait_acknowledged(self.writes)
     }
 
     /// Waits until clients are served during a fault. A soak run waits at least ten seconds.
