@@ -45,3 +45,4 @@ data:
   resource.customizations.health.quorate.dev_CommitLog: *health
   resource.customizations.health.quorate.dev_GeoStore: *health
   resource.customizations.health.quorate.dev_JobQueue: *health
+  resource.customizations.health.quorate.dev_KvStore: *health
