@@ -1,0 +1,1 @@
+//! Parses, checks and plans the SQL of a StreamProcessor.

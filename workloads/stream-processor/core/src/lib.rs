@@ -1,0 +1,1 @@
+//! The StreamProcessor without I/O: workers, checkpoints and the coordinator.

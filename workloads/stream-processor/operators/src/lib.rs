@@ -1,0 +1,1 @@
+//! Expressions, record formats and stateful operators of a StreamProcessor.

@@ -1,0 +1,1 @@
+//! The StreamProcessor server: sockets, state on disk and checkpoint storage.
