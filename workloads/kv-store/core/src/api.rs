@@ -13,10 +13,17 @@ use crate::keys::{self, Class};
 pub const MAX_KEY_BYTES: usize = 8 << 10;
 /// The largest value.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
-/// The largest number of keys in a batch or a multi-key read.
+/// The largest number of keys in a multi-key read or an HTTP batch.
 pub const MAX_BATCH_KEYS: usize = 5_000;
-/// The largest total of keys and values in a batch or a multi-key read.
+/// The largest total of keys and values in a multi-key read or in one command. A larger batch
+/// commits in two phases, even within one range.
 pub const MAX_BATCH_BYTES: usize = 8 << 20;
+/// The largest number of keys in a batch. A DynamoDB transaction can move 100 items in 25 indexes.
+pub const MAX_WRITE_KEYS: usize = 5_200;
+/// The largest total of keys and values in a batch: a DynamoDB transaction with 25 full indexes.
+pub const MAX_WRITE_BYTES: usize = 160 << 20;
+/// The largest total of a batch's keys, which its first command lists for recovery.
+const MAX_WRITE_KEY_BYTES: usize = 2 * MAX_BATCH_BYTES;
 /// The largest [`Scan::max_items`].
 pub const MAX_SCAN_ITEMS: u32 = 10_000;
 /// The largest [`Scan::max_bytes`].
@@ -319,11 +326,16 @@ impl Request {
     pub fn validate(&self) -> Result<(), Error> {
         match self {
             Self::Get { key, .. } | Self::GetForUpdate { key, .. } => validate_pair(key, None),
-            Self::GetMany(keys) | Self::Unlatch { keys, .. } => {
-                validate_pairs(keys.iter().map(|key| (key, None)))
-            }
+            Self::GetMany(keys) | Self::Unlatch { keys, .. } => validate_pairs(
+                keys.iter().map(|key| (key, None)),
+                MAX_BATCH_KEYS,
+                MAX_BATCH_BYTES,
+            ),
             Self::Batch(batch) => {
-                validate_pairs(batch.operations.iter().map(|op| (&op.key, op.value())))
+                let pairs = batch.operations.iter().map(|op| (&op.key, op.value()));
+                let key_bytes = pairs.clone().map(|(key, _)| key.len()).sum();
+                at_most("bytes of keys in a batch", key_bytes, MAX_WRITE_KEY_BYTES)?;
+                validate_pairs(pairs, MAX_WRITE_KEYS, MAX_WRITE_BYTES)
             }
             Self::EventualWrite(write) if !keys::is_mixed(&write.key) => Err(Error::Invalid(
                 "this table accepts only strong writes".into(),
@@ -371,12 +383,14 @@ fn validate_pair(key: &[u8], value: Option<&Bytes>) -> Result<(), Error> {
 
 fn validate_pairs<'a>(
     pairs: impl ExactSizeIterator<Item = (&'a Bytes, Option<&'a Bytes>)>,
+    max_keys: usize,
+    max_bytes: usize,
 ) -> Result<(), Error> {
     let count = pairs.len();
     if count == 0 {
         return Err(Error::Invalid("a batch needs at least one key".into()));
     }
-    at_most("keys in a batch", count, MAX_BATCH_KEYS)?;
+    at_most("keys in a batch", count, max_keys)?;
     let (mut seen, mut bytes) = (BTreeSet::new(), 0);
     for (index, (key, value)) in pairs.enumerate() {
         validate_pair(key, value)?;
@@ -387,7 +401,7 @@ fn validate_pairs<'a>(
         }
         bytes += key.len() + value.map_or(0, Bytes::len);
     }
-    at_most("bytes in a batch", bytes, MAX_BATCH_BYTES)
+    at_most("bytes in a batch", bytes, max_bytes)
 }
 
 pub(crate) fn at_most(what: &str, actual: usize, limit: usize) -> Result<(), Error> {

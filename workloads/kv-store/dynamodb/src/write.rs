@@ -174,20 +174,17 @@ impl Write {
             .new
             .as_ref()
             .and_then(|new| self.table.expires_at_ms(new, now_ms()));
-        operations.push(
-            Operation::write(
-                self.key.clone(),
-                images.new.as_ref().map(codec::encode),
-                expiry,
-            )
-            .when(version),
-        );
+        let value = images.new.as_ref().map(codec::encode);
+        operations.push(Operation::write(self.key.clone(), value.clone(), expiry).when(version));
         for change in self.entry_changes(
             images,
             expiry != stored.and_then(|stored| stored.expires_at_ms),
         ) {
             operations.push(if change.is_delete {
                 Operation::delete(change.key)
+            } else if images.new.as_ref() == Some(&change.entry) {
+                // Full projections share the item's buffer.
+                Operation::write(change.key, value.clone(), expiry)
             } else {
                 Operation::write(change.key, Some(codec::encode(&change.entry)), expiry)
             });

@@ -320,11 +320,11 @@ fn invalid_batches_are_refused_with_their_cause() {
             "bytes in a value",
         ),
         (
-            batch((0..8).map(|it| large(it, api::MAX_VALUE_BYTES))),
+            batch((0..160).map(|it| large(it, api::MAX_VALUE_BYTES))),
             "bytes in a batch",
         ),
         (
-            batch((0..=api::MAX_BATCH_KEYS).map(|it| large(it, 0))),
+            batch((0..=api::MAX_WRITE_KEYS).map(|it| large(it, 0))),
             "keys in a batch",
         ),
     ] {

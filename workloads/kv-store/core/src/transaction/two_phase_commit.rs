@@ -5,7 +5,7 @@ use prost::Message;
 use quorate_raft::Now;
 
 use super::resolver::{Resolution, same_range};
-use crate::api::{Batch, Error, Item, Operation, Response};
+use crate::api::{Batch, Error, Item, MAX_BATCH_BYTES, Operation, Response};
 use crate::node::Context;
 use crate::planted::planted;
 use crate::range::{Commit, Decide, Entry, Get, Op, Outcome, Prepare, TransactionId, Unlatch};
@@ -33,7 +33,7 @@ pub(super) struct Transaction {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
-    /// One range probably holds all keys, so no locks are needed.
+    /// One range probably holds all keys, and they fit one command, so no locks are needed.
     SingleRange,
     /// This round of a read without locks, counted from 1.
     Optimistic(u8),
@@ -57,7 +57,8 @@ impl Transaction {
         operations.sort_unstable_by(|a, b| a.1.key.cmp(&b.1.key));
         let positions: Vec<_>;
         (positions, batch.operations) = operations.into_iter().unzip();
-        let is_single_range = same_range(&batch.operations, |op| &op.key, ctx) == positions.len();
+        let is_single_range = same_range(&batch.operations, |op| &op.key, ctx) == positions.len()
+            && batch.encoded_len() <= MAX_BATCH_BYTES;
         Self {
             batch,
             positions,
