@@ -15,6 +15,7 @@ use crate::node_faults::FaultTarget;
 use crate::pods::process;
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
+use crate::service_load::fails_no_request;
 
 pub const NAMESPACE: &str = "kv-store";
 const PROGRAM: &str = "quorate-kv-store";
@@ -22,6 +23,15 @@ const ACCOUNT: &str = "account?consistency=strong";
 const THEME: &str = "theme?consistency=eventual&w=1";
 /// curl expands the brackets to one request per key.
 const FILLER_KEYS: &str = "filler/[01-20]";
+/// Strong and eventual writes on connections that outlast `preStop`, and reads on new connections.
+const SERVICE_CLIENTS: &[(&str, &[&str])] = &[
+    ("/kv/strong/[1-80]", &["-XPUT", "-d1"]),
+    (
+        "/kv/eventual/[1-80]?consistency=eventual&w=2",
+        &["-XPUT", "-d1"],
+    ),
+    ("/kv/filler/[01-20]", &["-HConnection: close"]),
+];
 
 /// Creates the example, uses both of its APIs until its range splits, and starts the clients.
 pub fn start(cluster: &Cluster) -> Result<KindFixture> {
@@ -67,8 +77,15 @@ fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
     let cluster = start_cluster()?;
     let fixture = start(&cluster)?;
     command_table::check_running(fixture.cluster(), "kvstore")?;
-    fixture.upgrade_after_missing_image()?;
-    fixture.scale_out_and_in()?;
+    fails_no_request(
+        fixture.cluster(),
+        "demo-kvs-client",
+        SERVICE_CLIENTS,
+        || {
+            fixture.upgrade_after_missing_image()?;
+            fixture.scale_out_and_in()
+        },
+    )?;
     run_own_faults(&fixture)?;
     Box::new(fixture).finish()
 }

@@ -50,6 +50,7 @@ mod rate_limiter;
 mod recovery;
 mod releases;
 mod resource;
+mod service_load;
 mod simulated;
 mod soak;
 mod stages;

@@ -1,0 +1,70 @@
+//! HTTP clients that use a resource's Service, as an application in the cluster does.
+
+use std::process::Command;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use anyhow::{Context, Result, ensure};
+
+use crate::cluster::{Cluster, skipped};
+
+/// Only the nodes have kube-proxy's rules.
+const NODE_NETWORK: &str = "--net=/run/netns/quorate-node1";
+
+/// Runs `change` while each client repeats its request to the Service's first port. Every request
+/// must succeed without a retry. A client is a path, with curl's globbing, and curl's options.
+pub fn fails_no_request(
+    cluster: &Cluster,
+    service: &str,
+    clients: &[(&str, &[&str])],
+    change: impl FnOnce() -> Result<()> + Send,
+) -> Result<()> {
+    if skipped("clients of a Service") {
+        return change();
+    }
+    let spec = cluster.get(&["service", service])?["spec"].take();
+    let address = spec["clusterIP"].as_str().context("no cluster IP")?;
+    let url = format!("http://{address}:{}", spec["ports"][0]["port"]);
+    let is_done = &AtomicBool::new(false);
+    std::thread::scope(|scope| {
+        let mut running = Vec::new();
+        for (path, options) in clients {
+            let url = format!("{url}{path}");
+            running.push(scope.spawn(move || repeat(&url, options, is_done)));
+        }
+        // On its own thread, so that a panic also stops the clients.
+        let changed = scope.spawn(change).join();
+        is_done.store(true, Ordering::Relaxed);
+        changed.expect("the change panicked")?;
+        running
+            .into_iter()
+            .try_for_each(|client| client.join().expect("a client panicked"))
+    })
+}
+
+fn repeat(url: &str, options: &[&str], is_done: &AtomicBool) -> Result<()> {
+    let (mut total, mut failed) = (0, 0);
+    while !is_done.load(Ordering::Relaxed) {
+        let output = Command::new("nsenter")
+            .args([NODE_NETWORK, "curl", "-s", "--noproxy", "*"])
+            .args(["--max-time", "30", "--rate", "10/s"])
+            .args(["--write-out", "%{errormsg} status %{http_code}\n"])
+            .args(options)
+            .arg(url)
+            .output()?;
+        let results = String::from_utf8_lossy(&output.stdout);
+        ensure!(!results.is_empty(), "curl did not run: {output:?}");
+        for result in results.lines() {
+            total += 1;
+            if !result.ends_with("status 200") && !result.ends_with("status 204") {
+                failed += 1;
+                println!("{url}: {result}");
+            }
+        }
+    }
+    println!("{url}: {failed} of {total} requests failed");
+    ensure!(
+        total > 0 && failed == 0,
+        "{url}: {failed} of {total} requests failed"
+    );
+    Ok(())
+}
