@@ -242,14 +242,18 @@ impl Bench {
     async fn memory(&self, binaries: &Path, folder: &Path, out: &mut Output) -> Result<()> {
         let records = &Records::new(self.items, 100);
         let cluster = Cluster::start(binaries, folder, json!({}), records).await?;
-        let (sessions, pids) = (
-            cluster.sessions(Level::Quorum, self.clients.into()).await?,
-            cluster.pids()?,
-        );
-        let report = self
-            .measure(sessions, &pids, Workload::A, Pace::Closed, records)
-            .await?;
-        out.line(&format!("{}\n{}", Report::header(), report.line()))?;
+        let pids = cluster.pids()?;
+        for is_settled in [false, true] {
+            if is_settled {
+                let waited = wait_until_idle(&pids).await?;
+                out.line(&format!("background work ended after {waited:.0?}"))?;
+            }
+            let sessions = cluster.sessions(Level::Quorum, self.clients.into()).await?;
+            let report = self
+                .measure(sessions, &pids, Workload::A, Pace::Closed, records)
+                .await?;
+            out.line(&format!("{}\n{}", Report::header(), report.line()))?;
+        }
         let peaks = pids
             .into_iter()
             .map(|pid| Ok(usage::rss_peak(pid)? / 1_000_000))
@@ -294,5 +298,19 @@ impl Bench {
             previous.iter().sum::<u64>(),
             usage::rss_max(&pids)? / 1_000_000
         ))
+    }
+}
+
+/// Waits until the splits and compactions that follow a bulk load have ended.
+async fn wait_until_idle(pids: &[u32]) -> Result<Duration> {
+    const INTERVAL: Duration = Duration::from_secs(5);
+    let started = Instant::now();
+    loop {
+        let before = usage::cpu(pids)?;
+        tokio::time::sleep(INTERVAL).await;
+        if usage::cpu(pids)? - before < INTERVAL / 10 {
+            return Ok(started.elapsed());
+        }
+        ensure!(started.elapsed() < DEADLINE, "the members stay busy");
     }
 }
