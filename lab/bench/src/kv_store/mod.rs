@@ -302,7 +302,7 @@ impl Bench {
 }
 
 /// Waits until the splits and compactions that follow a bulk load have ended.
-async fn wait_until_idle(pids: &[u32]) -> Result<Duration> {
+async fn wait_until_idle(pids: &[i32]) -> Result<Duration> {
     const INTERVAL: Duration = Duration::from_secs(5);
     let started = Instant::now();
     loop {
