@@ -42,6 +42,10 @@ pub fn cached(name: &str, fill: &str) -> Result<PathBuf> {
     let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
     let tools = PathBuf::from(cache).join("quorate/tools");
     let folder = tools.join(name);
+    std::fs::create_dir_all(&tools)?;
+    // Another test runner may need the same tool.
+    let lock = std::fs::File::create(tools.join(format!("{name}.lock")))?;
+    lock.lock()?;
     if !folder.is_dir() {
         let part = tools.join(format!("{name}.part"));
         std::fs::create_dir_all(&part)?;
