@@ -59,6 +59,6 @@ fn transactions_apply_once_while_members_are_killed() -> Result<()> {
 #[ignore = "waits for background jobs: make soak PART=ranges"]
 fn backfills_and_the_largest_requests_complete() -> Result<()> {
     let (host, clients) = start_with_auth(json!({ "ranges": { "splitBytes": 4 << 20 } }))?;
-    scenarios(&clients, "backfill largest_requests")?;
+    scenarios(&clients, "backfill largest_requests most_indexes")?;
     host.up.ensure_no_restarts()
 }

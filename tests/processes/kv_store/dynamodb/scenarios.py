@@ -45,8 +45,8 @@ def call(operation, **request):
 
 def create(table, **options):
     options.setdefault("AttributeDefinitions", definitions("id"))
-    key = [{"AttributeName": "id", "KeyType": "HASH"}]
-    call("create_table", TableName=table, BillingMode="PAY_PER_REQUEST", KeySchema=key, **options)
+    options.setdefault("KeySchema", [{"AttributeName": "id", "KeyType": "HASH"}])
+    call("create_table", TableName=table, BillingMode="PAY_PER_REQUEST", **options)
 
 
 def add(table, key, amount):
@@ -155,6 +155,24 @@ def largest_requests():
     response = call("batch_write_item", RequestItems={"blobs": [{"PutRequest": {"Item": item}} for item in items]})
     assert not response["UnprocessedItems"]
     assert scan("blobs")[:25] == items
+
+
+def most_indexes():
+    """Each 4 MB transaction moves all of its items in 25 indexes that project everything."""
+    by_id = {"AttributeName": "id", "KeyType": "HASH"}
+    local = BY_AMOUNT | {"KeySchema": [by_id, {"AttributeName": "amount", "KeyType": "RANGE"}]}
+    create(
+        "indexed",
+        KeySchema=[by_id, {"AttributeName": "part", "KeyType": "RANGE"}],
+        AttributeDefinitions=definitions("id", "part", "amount"),
+        GlobalSecondaryIndexes=[BY_AMOUNT | {"IndexName": f"global-{n}"} for n in range(20)],
+        LocalSecondaryIndexes=[local | {"IndexName": f"local-{n}"} for n in range(5)],
+    )
+    for amount in (1, 2):
+        items = [numbers(id=key, part=0, amount=amount) | {"data": {"B": random.randbytes(41_000)}} for key in range(100)]
+        call("transact_write_items", TransactItems=[{"Put": {"TableName": "indexed", "Item": item}} for item in items])
+        for index in ("global-0", "global-19", "local-4"):
+            assert scan("indexed", IndexName=index) == items
 
 
 parser = argparse.ArgumentParser(description=__doc__)

@@ -134,6 +134,13 @@ pub struct Batch {
     pub context: Option<Stamp>,
 }
 
+impl Batch {
+    /// How many further request timeouts the batch gets: one for each [`MAX_BATCH_BYTES`].
+    pub fn extra_timeouts(&self) -> u32 {
+        (prost::Message::encoded_len(self) / MAX_BATCH_BYTES) as u32
+    }
+}
+
 /// A condition on a key, a write to it, or both.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Operation {

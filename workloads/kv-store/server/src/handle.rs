@@ -54,7 +54,7 @@ struct Shared {
     events: mpsc::Sender<Event>,
     permits: Arc<Semaphore>,
     metrics: RequestMetrics,
-    stall_timeout: Duration,
+    request_timeout: Duration,
 }
 
 impl Handle {
@@ -64,14 +64,12 @@ impl Handle {
     ) -> (Self, mpsc::Receiver<Event>) {
         let (events, inbox) = mpsc::channel();
         let permits = Arc::new(Semaphore::new(MAX_PENDING_REQUESTS));
-        // The last step of a transaction can start just before the request timeout.
-        let stall_timeout = 3 * request_timeout;
         (
             Self(Arc::new(Shared {
                 events,
                 permits,
                 metrics,
-                stall_timeout,
+                request_timeout,
             })),
             inbox,
         )
@@ -127,12 +125,22 @@ impl Handle {
             .try_acquire_owned()
             .map_err(busy)?;
         let (result, receiver) = oneshot::channel();
-        if !self.send(event(Responder { result, _permit })) {
+        let event = event(Responder { result, _permit });
+        let extra_timeouts = match &event {
+            Event::Request {
+                request: Request::Batch(batch),
+                ..
+            } => batch.extra_timeouts(),
+            _ => 0,
+        };
+        // The last step of a transaction can start just before the request timeout.
+        let stall_timeout = self.0.request_timeout * (3 + extra_timeouts);
+        if !self.send(event) {
             return Err(Error::Unavailable(
                 "this member is stopping or damaged; use another one".into(),
             ));
         }
-        match tokio::time::timeout(self.0.stall_timeout, receiver).await {
+        match tokio::time::timeout(stall_timeout, receiver).await {
             Ok(Ok(result)) => result,
             _ => Err(Error::Unknown(
                 "this member has stopped, or its disk is stalled".into(),

@@ -127,6 +127,7 @@ fn prepare(nonce: u64) -> Op {
     Op::Prepare(Prepare {
         transaction,
         batch: batch([put("a", nonce)]),
+        extra_timeouts: 0,
         all_keys: vec![key("a")],
     })
 }

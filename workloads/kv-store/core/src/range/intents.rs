@@ -39,6 +39,7 @@ impl RangeWriter<'_, '_, '_> {
             let record = TransactionRecord {
                 id: prepare.transaction,
                 keys: prepare.all_keys,
+                extra_timeouts: prepare.extra_timeouts,
                 commit: None,
             };
             self.txn.put(&transaction_key(&record.id), encode(&record));

@@ -149,6 +149,9 @@ pub struct Prepare {
     /// Set in the first request, which creates the transaction record.
     #[prost(bytes = "bytes", repeated, tag = "3")]
     pub all_keys: Vec<Bytes>,
+    /// The whole batch's [`extra_timeouts`](crate::api::Batch::extra_timeouts). It only delays recovery.
+    #[prost(uint32, tag = "4")]
+    pub extra_timeouts: u32,
 }
 
 /// The decision of two-phase commit.

@@ -178,6 +178,9 @@ pub struct TransactionRecord {
     /// `None` while it is undecided.
     #[prost(message, optional, tag = "3")]
     pub commit: Option<Commit>,
+    /// The whole batch's [`extra_timeouts`](crate::api::Batch::extra_timeouts). It only delays recovery.
+    #[prost(uint32, tag = "4")]
+    pub extra_timeouts: u32,
 }
 
 /// A stored row in its encoded form.

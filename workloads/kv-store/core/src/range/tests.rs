@@ -214,6 +214,7 @@ fn expiry_spares_overwritten_and_locked_values() {
     ranges.call(Op::Prepare(Prepare {
         transaction: transaction.clone(),
         batch: batch([put("y", 3)]),
+        extra_timeouts: 0,
         all_keys: vec![key("y")],
     }));
     ranges.split("m");

@@ -104,10 +104,10 @@ impl<'a> RangeView<'a> {
         Ok(Some(Op::Merge(Box::new(Merge { state, rows })).into()))
     }
 
-    /// The transactions with a record here and all their keys, and the others with the keys that
-    /// they have locked here.
-    pub(crate) fn transactions(&self) -> Result<BTreeMap<TransactionId, Vec<Bytes>>> {
-        let mut found = BTreeMap::<_, Vec<_>>::new();
+    /// The transactions with a record here, and the others with only the keys that they have
+    /// locked here.
+    pub(crate) fn transactions(&self) -> Result<BTreeMap<TransactionId, TransactionRecord>> {
+        let mut found = BTreeMap::<_, TransactionRecord>::new();
         self.scan(
             &Space::Intent.start(),
             &Space::Intent.end(),
@@ -116,6 +116,7 @@ impl<'a> RangeView<'a> {
                 found
                     .entry(intent.transaction)
                     .or_default()
+                    .keys
                     .push(Bytes::copy_from_slice(key));
                 true
             },
@@ -125,7 +126,7 @@ impl<'a> RangeView<'a> {
             &Space::Transaction.end(),
             false,
             &mut |_, record: TransactionRecord| {
-                found.insert(record.id, record.keys);
+                found.insert(record.id.clone(), record);
                 true
             },
         )?;

@@ -100,6 +100,7 @@ impl Coordinator {
                 self.advance(client, Transaction::read(keys, deadline, ctx), ctx)
             }
             Request::Batch(batch) => {
+                let deadline = deadline + self.config.request_timeout * batch.extra_timeouts();
                 self.advance(client, Transaction::write(batch, deadline, ctx), ctx)
             }
             Request::EventualWrite(_) => {

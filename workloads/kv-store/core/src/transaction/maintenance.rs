@@ -149,10 +149,14 @@ impl LedRange {
         jobs: &mut Vec<Job>,
     ) -> Result<(), StateError> {
         let earlier = std::mem::take(&mut self.transactions);
-        for (id, keys) in view.transactions()? {
+        for (id, record) in view.transactions()? {
+            let keys = record.keys;
             let mut since = earlier.get(&id).copied().unwrap_or(now);
             let extension = config.transaction_timeout / 50 * keys.len() as u32;
-            if now - since >= config.transaction_timeout + extension.min(config.request_timeout) {
+            let timeout = config.transaction_timeout
+                + extension.min(config.request_timeout)
+                + config.request_timeout * record.extra_timeouts;
+            if now - since >= timeout {
                 since = now;
                 jobs.push(Job::Recover(
                     if view.state.descriptor.contains(&id.primary) {

@@ -325,3 +325,19 @@ fn reads_and_backups_see_whole_transfers_under_random_faults() {
         "{backups} {reads} {transfers}"
     );
 }
+
+#[test]
+fn a_batch_larger_than_a_command_commits_in_two_phases_and_gets_more_time() {
+    let mut fixture = Fixture::new();
+    let value = bytes::Bytes::from(vec![0; 1 << 20]);
+    let write = |n| Operation::write(key(&format!("e{n}")), Some(value.clone()), None);
+    fixture.request(1, Request::Batch(batch((0..9).map(write))));
+    fixture.deliver_many(1);
+    for _ in 0..6 {
+        fixture.advance(1_000);
+    }
+    assert_eq!(fixture.calls.len(), 1, "recovery has not started");
+    fixture.deliver_many(100);
+    assert!(fixture.replies[&1].is_ok());
+    fixture.assert_finished();
+}

@@ -129,6 +129,11 @@ impl Transaction {
                 operations: rest[..fitting.count().max(1)].to_vec(),
                 ..self.batch
             },
+            extra_timeouts: if self.locked == 0 {
+                self.batch.extra_timeouts()
+            } else {
+                0
+            },
             all_keys: if self.locked == 0 {
                 self.keys(0)
             } else {
