@@ -46,7 +46,7 @@ pub use eviction::Eviction;
 pub use hot_keys::HotKey;
 pub use keyspace::{DATABASES, DefragCursor, MemoryUsage, Statistics, Tier, TierLocation};
 pub use memory::Kind;
-pub use origin::{CircuitBreaker, Origin};
+pub use origin::Origin;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use push::{Outbox, Publication, Push};

@@ -1,18 +1,11 @@
-//! The origins of read-through and write-through keys, and their circuit breakers. The caller sends the requests.
+//! The origins of read-through and write-through keys. The caller sends the requests.
 //!
 //! A value's TTL is its fresh time plus its stale time, and it is stale once only the stale time is left. Freshness therefore
 //! needs no state of its own, and survives failover and slot migration.
 
-use std::time::Duration;
-
 use serde::{Deserialize, Serialize};
 
 use crate::Millis;
-
-/// The breaker opens after this many failures in a row.
-const FAILURE_THRESHOLD: u32 = 5;
-/// An open breaker lets one trial request through at this interval.
-const TRIAL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// An HTTP service that owns the keys with a prefix.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,57 +50,5 @@ impl Origin {
 
     pub(crate) fn is_stale(&self, expires: Option<Millis>, now: Millis) -> bool {
         expires.is_some_and(|at| self.fresh_until(at) <= now)
-    }
-}
-
-/// Stops requests to an origin that keeps failing.
-#[derive(Debug, Default)]
-pub struct CircuitBreaker {
-    failures: u32,
-    next_trial: Duration,
-}
-
-impl CircuitBreaker {
-    /// Whether requests are being refused.
-    pub fn is_open(&self) -> bool {
-        self.failures >= FAILURE_THRESHOLD
-    }
-
-    /// Whether a request may be sent now.
-    pub fn admit(&mut self, now: Duration) -> bool {
-        let is_admitted = !self.is_open() || now >= self.next_trial;
-        if is_admitted {
-            self.next_trial = now + TRIAL_INTERVAL;
-        }
-        is_admitted
-    }
-
-    /// Records the outcome of a request.
-    pub fn record(&mut self, succeeded: bool, now: Duration) {
-        self.failures = if succeeded {
-            0
-        } else {
-            self.failures.saturating_add(1)
-        };
-        self.next_trial = now + TRIAL_INTERVAL;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_breaker_opens_admits_one_trial_and_closes() {
-        let mut breaker = CircuitBreaker::default();
-        for _ in 0..FAILURE_THRESHOLD {
-            assert!(breaker.admit(Duration::ZERO));
-            breaker.record(false, Duration::ZERO);
-        }
-        assert!(!breaker.admit(TRIAL_INTERVAL / 2));
-        assert!(breaker.admit(TRIAL_INTERVAL));
-        assert!(!breaker.admit(TRIAL_INTERVAL));
-        breaker.record(true, TRIAL_INTERVAL);
-        assert!(breaker.admit(TRIAL_INTERVAL));
     }
 }

@@ -14,7 +14,8 @@ use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
-use quorate_cache_core::{CircuitBreaker, Origin};
+use quorate_breaker::{BreakerPolicy, CircuitBreaker};
+use quorate_cache_core::Origin;
 use quorate_server_base::metrics::{Registry, register};
 use quorate_server_base::public_tls;
 use tokio::sync::Semaphore;
@@ -26,6 +27,14 @@ use super::origin_url;
 const WRITE_LOCKS: usize = 1024;
 /// Shorter than the keep-alive time of common servers, so that no request meets a connection that is being closed.
 const IDLE_TIMEOUT: Duration = Duration::from_millis(1500);
+/// The breaker opens after five failures in a row, and then admits one probe every two seconds.
+const BREAKER: BreakerPolicy = BreakerPolicy {
+    failure_percent: 100,
+    min_requests: 5,
+    window: Duration::ZERO,
+    open_for: Duration::from_secs(2),
+    probes: 1,
+};
 
 /// Why a request to an origin has no result.
 #[derive(Debug)]
@@ -139,7 +148,7 @@ impl OriginClient {
                 .build(connector.https_or_http().enable_http1().build()),
             max_value_bytes,
             connections: Semaphore::new(Self::MAX_CONNECTIONS),
-            breaker: Mutex::default(),
+            breaker: Mutex::new(CircuitBreaker::new(BREAKER)),
             started: Instant::now(),
             write_locks: (0..WRITE_LOCKS).map(|_| Default::default()).collect(),
             hasher: RandomState::new(),
@@ -216,7 +225,12 @@ impl OriginClient {
         self.metrics.requests.with_label_values(&[result]).inc();
         let mut breaker = self.breaker();
         let was_open = breaker.is_open();
-        breaker.record(result != "failed", self.started.elapsed());
+        let has_failed = result == "failed";
+        breaker.record(
+            (!has_failed).into(),
+            has_failed.into(),
+            self.started.elapsed(),
+        );
         if breaker.is_open() != was_open {
             self.metrics.breaker_open.set((!was_open).into());
             tracing::warn!(
