@@ -112,3 +112,54 @@
   spec: { limits: { maxCounters: 10000000 }, resources: { limits: { memory: 512Mi } } }
   error: "spec.resources.limits.memory: must be at least 891Mi"
   by: Guard
+
+# --- backpressure and the policy API
+- case: a protected service with priorities, tenants, a query and a rule that scales with it
+  spec:
+    rules: [{ name: a, limit: 100, scaleWith: shop }]
+    backpressure:
+      services:
+        - name: shop
+          priorities: [{ name: high, when: [{ key: path, prefix: /pay }] }, { name: default }, { name: low, when: [{ key: method, value: GET }] }]
+          tenants: { key: x-tenant, weights: [{ when: [{ key: x-tenant, value: big }], weight: 3 }] }
+          prometheus: { url: "http://prometheus:9090", query: sum(lag), target: 1000 }
+- case: the policy API
+  spec: { mode: Cluster, auth: { secretName: clients }, policyApi: { secretName: admin } }
+- case: the policy API without volumes
+  spec: { policyApi: { secretName: admin } }
+  error: policyApi needs mode Cluster
+- case: the policy API with the clients' password
+  spec: { mode: Cluster, auth: { secretName: a }, policyApi: { secretName: a } }
+  error: policyApi.secretName must differ
+- case: the policy API with an invalid Secret name
+  spec: { mode: Cluster, policyApi: { secretName: Open Sesame } }
+  error: "spec.policyApi.secretName: must be the name of a Secret"
+  by: Guard
+- case: a rule that scales with an unknown service
+  spec: { rules: [{ name: a, limit: 1, scaleWith: shop }] }
+  error: "spec.rules[0].scaleWith: must be the name of one of backpressure.services"
+  by: Guard
+- case: two services of one name
+  spec: { backpressure: { services: [{ name: a }, { name: a }] } }
+  error: "spec.backpressure.services[1].name: must be unique"
+  by: Guard
+- case: a minimum above the maximum
+  spec: { backpressure: { services: [{ name: a, concurrency: { min: 9, max: 8 } }] } }
+  error: "spec.backpressure.services[0].concurrency.min: is 9"
+  by: Guard
+- case: two priorities for unmatched requests
+  spec: { backpressure: { services: [{ name: a, priorities: [{ name: b }, { name: c }] }] } }
+  error: "spec.backpressure.services[0].priorities[1].when: must be set"
+  by: Guard
+- case: a priority with the implicit name
+  spec: { backpressure: { services: [{ name: a, priorities: [{ name: default, when: [{ key: a, value: b }] }] }] } }
+  error: "spec.backpressure.services[0].priorities[0].name: is the name for unmatched"
+  by: Guard
+- case: a weight without a matcher
+  spec: { backpressure: { services: [{ name: a, tenants: { key: t, weights: [{ when: [{ key: t }], weight: 2 }] } }] } }
+  error: "spec.backpressure.services[0].tenants.weights[0].when[0]: must have either"
+  by: Guard
+- case: a password in the Prometheus URL
+  spec: { backpressure: { services: [{ name: a, prometheus: { url: "http://a:b@c", query: up, target: 1 } }] } }
+  error: "spec.backpressure.services[0].prometheus.url: must be"
+  by: Guard

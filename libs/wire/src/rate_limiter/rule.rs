@@ -56,6 +56,9 @@ pub struct Rule {
     /// The fallback while the counter's owner is unreachable.
     #[serde(default, skip_serializing_if = "OnPartition::is_local")]
     pub on_partition: OnPartition,
+    /// The protected service whose overload lowers the limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale_with: Option<String>,
 }
 
 /// Groups IP addresses by network prefix.
@@ -197,10 +200,7 @@ pub fn validate_rules(rules: &[Rule]) -> Vec<RuleError> {
             });
         };
         if !is_name(&rule.name) {
-            add(
-                "name",
-                "must be letters, digits and '-', as per-address: headers and metrics carry it",
-            );
+            add("name", NAME_FORMAT);
         }
         if !names.insert(rule.name.as_str()) {
             add(
@@ -224,7 +224,10 @@ pub fn validate_rules(rules: &[Rule]) -> Vec<RuleError> {
     errors
 }
 
-fn is_name(text: &str) -> bool {
+pub(super) const NAME_FORMAT: &str =
+    "must be letters, digits and '-', as per-address: headers and metrics carry it";
+
+pub(super) fn is_name(text: &str) -> bool {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
     !text.is_empty() && text.bytes().all(is_inner) && !text.starts_with('-') && !text.ends_with('-')
 }
@@ -307,7 +310,7 @@ impl Rule {
 }
 
 impl Condition {
-    fn validate(&self) -> Option<&'static str> {
+    pub(super) fn validate(&self) -> Option<&'static str> {
         match (&self.value, &self.prefix, &self.network) {
             (Some(_), None, None) | (None, Some(_), None) => None,
             (None, None, Some(network)) if is_network(network) => None,

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Rule, validate_rules};
+use super::{Backpressure, Rule, validate_rules};
 
 /// A versioned set of rules.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -12,6 +12,9 @@ pub struct RuleSet {
     pub version: u64,
     /// All of them.
     pub rules: Vec<Rule>,
+    /// Admission control. Omitted when empty: older members refuse unknown keys.
+    #[serde(default, skip_serializing_if = "Backpressure::is_empty")]
+    pub backpressure: Backpressure,
 }
 
 impl RuleSet {
@@ -23,6 +26,7 @@ impl RuleSet {
         let set: Self = serde_json::from_str(text).map_err(|error| error.to_string())?;
         let errors = validate_rules(&set.rules).into_iter();
         let errors: Vec<_> = errors
+            .chain(set.backpressure.validate(&set.rules))
             .map(|error| format!("{} {}", error.field, error.message))
             .collect();
         match errors.is_empty() {

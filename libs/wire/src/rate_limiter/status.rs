@@ -21,4 +21,40 @@ pub struct RateLimiterMemberStatus {
     pub allowed: u64,
     /// Requests refused since the process started.
     pub refused: u64,
+    /// The tenant overrides. Absent until the member has read some from the Raft group.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub overrides: Option<OverridesStatus>,
+}
+
+/// How many overrides a status lists.
+pub const MAX_LISTED_OVERRIDES: usize = 100;
+
+/// The overrides that have not expired.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct OverridesStatus {
+    /// Increases with every change.
+    pub version: u64,
+    /// Their number.
+    pub count: u64,
+    /// The first [`MAX_LISTED_OVERRIDES`], by rule and tenant.
+    pub items: Vec<OverrideStatus>,
+}
+
+/// One tenant's limit under one rule.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+pub struct OverrideStatus {
+    /// The rule's name.
+    pub rule: String,
+    /// The value of the rule's first `by` key.
+    pub tenant: String,
+    /// Requests allowed per period of the rule.
+    pub limit: u32,
+    /// Bucket capacity.
+    pub burst: Option<u32>,
+    /// The expiry time, in RFC 3339.
+    pub expires_at: Option<String>,
+    /// False if the rule was removed, or edited so that the override no longer fits it.
+    pub active: bool,
 }

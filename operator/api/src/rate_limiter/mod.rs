@@ -1,9 +1,11 @@
 //! The RateLimiter custom resource: a rate limit service for Envoy, HTTP and Redis clients.
 
+mod backpressure;
 mod rule;
 mod spec;
 mod status;
 
+pub use backpressure::*;
 pub use rule::*;
 pub use spec::*;
 pub use status::*;

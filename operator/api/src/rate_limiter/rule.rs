@@ -64,6 +64,10 @@ pub struct RateLimitRule {
     /// The fallback in mode `Cluster` while a counter's owner is unreachable, and for one window after its counters were lost.
     #[serde(default)]
     pub on_partition: RateLimitOnPartition,
+    /// The name of a service in `backpressure.services`. The rule's limit is scaled down while that service is overloaded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 63))]
+    pub scale_with: Option<String>,
 }
 
 /// Groups IP addresses by network prefix. A value that is not an address keeps its own counter.

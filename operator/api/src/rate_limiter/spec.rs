@@ -5,8 +5,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    RateLimitAlgorithm, RateLimitMode, RateLimitOnPartition, RateLimitRule, RateLimitSharing,
-    RateLimitUnit,
+    Backpressure, RateLimitAlgorithm, RateLimitMode, RateLimitOnPartition, RateLimitRule,
+    RateLimitSharing, RateLimitUnit,
 };
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
@@ -40,6 +40,18 @@ pub const TLS_IMMUTABLE: Rule = (
     "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)",
 );
 
+/// Overrides are stored in the Raft group.
+pub const POLICY_API_NEEDS_CLUSTER: Rule = (
+    "!has(self.policyApi) || self.mode == 'Cluster'",
+    "policyApi needs mode Cluster, which may have one replica: other modes have no volume on which to keep overrides",
+);
+
+/// A client must not be able to raise its own limit.
+pub const POLICY_API_HAS_OWN_SECRET: Rule = (
+    "!has(self.policyApi) || !has(self.auth) || self.policyApi.secretName != self.auth.secretName",
+    "policyApi.secretName must differ from auth.secretName: otherwise every client could raise its own limit",
+);
+
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name == 'check')",
@@ -65,6 +77,8 @@ custom_resource! {
     #[x_kube(
         validation = STANDALONE_HAS_ONE_REPLICA,
         validation = CLUSTER_NEEDS_QUORUM,
+        validation = POLICY_API_NEEDS_CLUSTER,
+        validation = POLICY_API_HAS_OWN_SECRET,
         validation = MODE_IMMUTABLE,
         validation = TLS_IMMUTABLE
     )]
@@ -98,12 +112,28 @@ custom_resource! {
         /// Without it, any client that can reach a member can consume and refund quota.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub auth: Option<Auth>,
+        /// Admission control: adaptive concurrency limits, priority queues and circuit breakers. Members reload changes without a
+        /// restart.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backpressure: Option<Backpressure>,
+        /// Turns on the policy API, which lists the rules and overrides a tenant's limit. It needs mode `Cluster`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub policy_api: Option<PolicyApi>,
     }
     slo_classes = SLO_CLASSES;
     describe {
         /// Resource requests and limits of each member. Memory is raised to what `limits.maxCounters` needs.
         resources,
     }
+}
+
+/// The administrator's credential for the policy API.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct PolicyApi {
+    /// A Secret with the key `password`, other than that of `auth`. Members reload it when it changes.
+    #[schemars(length(min = 1, max = 253))]
+    pub secret_name: String,
 }
 
 /// The scope of a limit.
@@ -160,6 +190,7 @@ fn default_rules() -> Vec<RateLimitRule> {
         replaces: vec![],
         sharing: RateLimitSharing::Owner,
         on_partition: RateLimitOnPartition::Local,
+        scale_with: None,
     }]
 }
 

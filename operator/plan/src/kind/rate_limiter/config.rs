@@ -26,6 +26,7 @@ pub(super) fn rules(valid: &ValidRateLimiter) -> LiveFile {
     let rules = RuleSet {
         version: valid.generation,
         rules: valid.rules.to_vec(),
+        backpressure: (*valid.backpressure).clone(),
     };
     LiveFile {
         name: "rules.json",

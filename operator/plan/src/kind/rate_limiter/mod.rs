@@ -9,6 +9,7 @@ mod validate;
 mod warnings;
 
 use jiff::Timestamp;
+use quorate_api::rate_limiter::RateLimitOverride;
 use quorate_api::{
     MemberSummary, RateLimiter, RateLimiterMember, RateLimiterMode, RateLimiterStatus, Status,
 };
@@ -18,7 +19,7 @@ use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
+use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, Secret, saturating};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass, Series};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
@@ -28,6 +29,8 @@ pub use validate::{ValidRateLimiter, validate};
 
 /// Startup is quick, because counters are not persisted.
 const STARTUP_TIMEOUT_SECONDS: i32 = 60;
+/// Where the Secret of `spec.policyApi` is mounted.
+const POLICY_FOLDER: &str = "/etc/quorate-policy";
 
 impl Kind for RateLimiters {
     type Resource = RateLimiter;
@@ -64,8 +67,24 @@ impl Kind for RateLimiters {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[],
         };
-        let program = with_password(program, valid.auth.as_ref());
-        vec![Pool::new(&valid.common, POOL, valid.replicas, program)]
+        let mut program = with_password(program, valid.auth.as_ref());
+        if let Some(name) = &valid.policy_secret {
+            let file = format!("{POLICY_FOLDER}/password");
+            program
+                .environment
+                .push(("QUORATE_POLICY_PASSWORD_FILE", file));
+            program.secrets.push(Secret {
+                volume: "quorate-policy",
+                name: name.clone(),
+                path: POLICY_FOLDER,
+            });
+        }
+        let services = valid.backpressure.services.iter();
+        let queries = services.filter_map(|service| service.prometheus.as_ref());
+        vec![Pool {
+            egress_urls: queries.map(|query| query.url.clone()).collect(),
+            ..Pool::new(&valid.common, POOL, valid.replicas, program)
+        }]
     }
 
     fn voters(valid: &ValidRateLimiter) -> Option<Voters> {
@@ -128,6 +147,7 @@ impl Kind for RateLimiters {
         };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
+        report_overrides(pools, status);
     }
 
     /// A check and an explain request, by curl.
@@ -149,6 +169,26 @@ impl KindStatus for RateLimiterStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
+}
+
+/// Copies the newest overrides that any member reports.
+fn report_overrides(pools: &[&ObservedMembers<'_>], status: &mut RateLimiterStatus) {
+    let members = pools.iter().flat_map(|pool| &pool.members);
+    let reports =
+        members.filter_map(|member| member.kind_status::<RateLimiterMemberStatus>()?.overrides);
+    let Some(newest) = reports.max_by_key(|report| report.version) else {
+        return;
+    };
+    status.override_count = Some(saturating(newest.count));
+    let items = newest.items.into_iter().map(|item| RateLimitOverride {
+        rule: item.rule,
+        tenant: item.tenant,
+        limit: item.limit.into(),
+        burst: item.burst.map(i64::from),
+        expires_at: item.expires_at,
+        active: item.active,
+    });
+    status.overrides = items.collect();
 }
 
 fn member_status(common: MemberSummary, member: &Member<'_>) -> RateLimiterMember {

@@ -1,11 +1,13 @@
 //! The operator's validation of a RateLimiter spec: the CRD's CEL rules, and the checks that they cannot express.
 
+use quorate_api::rate_limiter::Backpressure;
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{Auth, RateLimitRule, RateLimiter, RateLimiterLimits, RateLimiterMode};
 use quorate_wire::rate_limiter as wire;
 
 use super::constants::NAMES;
-use crate::common::check::{Checked, ValidationErrors};
+use crate::common::check::{Checked, ValidationErrors, is_dns_subdomain};
+use crate::common::endpoint::locate;
 use crate::common::memory::{MIB, with_memory};
 use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
@@ -21,6 +23,9 @@ pub struct ValidRateLimiter {
     /// The version of these rules, derived from the resource's generation.
     pub(super) generation: u64,
     pub(super) rules: Checked<Vec<wire::Rule>>,
+    pub(super) backpressure: Checked<wire::Backpressure>,
+    /// The Secret with the administrator's password.
+    pub(super) policy_secret: Option<String>,
     pub(super) response_headers: bool,
     pub(super) auth: Option<Auth>,
     pub(super) limits: Checked<RateLimiterLimits>,
@@ -38,13 +43,26 @@ const MEMORY_BREAKDOWN: &str = "80 bytes for each of limits.maxCounters, and 128
 pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
     let spec = &resource.spec;
     let errors = RULES.validate(resource);
-    let is_readable = !errors.iter().any(|it| it.field.starts_with("spec.rules"));
+    let [is_readable, has_readable_services] = ["spec.rules", "spec.backpressure"]
+        .map(|field| !errors.iter().any(|it| it.field.starts_with(field)));
     let mut errors = ValidationErrors::from(errors);
     // Rules that exceed the schema's bounds are already reported, and may not parse.
     let rules = match is_readable {
         true => rules(&spec.rules, &mut errors),
         false => Vec::new(),
     };
+    let backpressure = if has_readable_services {
+        backpressure(spec.backpressure.as_ref(), &rules, &mut errors)
+    } else {
+        wire::Backpressure::default()
+    };
+    let policy_secret = spec.policy_api.as_ref().map(|it| it.secret_name.clone());
+    if !policy_secret.as_deref().is_none_or(is_dns_subdomain) {
+        errors.add(
+            "spec.policyApi.secretName",
+            "must be the name of a Secret in the same namespace, with the key password",
+        );
+    }
     let counters = u128::try_from(spec.limits.max_counters).unwrap_or(0);
     let (needed, field) = (required_memory(counters), "limits.maxCounters");
     let resources = with_memory(
@@ -66,6 +84,8 @@ pub fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, V
         replicas: spec.replicas,
         generation: spec_version(&resource.metadata, status),
         rules: Checked::new(rules),
+        backpressure: Checked::new(backpressure),
+        policy_secret,
         response_headers: spec.response_headers,
         auth: spec.auth.clone(),
         limits: Checked::new(spec.limits.clone()),
@@ -88,6 +108,46 @@ fn rules(rules: &[RateLimitRule], errors: &mut ValidationErrors) -> Vec<wire::Ru
             Vec::new()
         }
     }
+}
+
+/// Like [`rules`], for the protected services.
+fn backpressure(
+    spec: Option<&Backpressure>,
+    rules: &[wire::Rule],
+    errors: &mut ValidationErrors,
+) -> wire::Backpressure {
+    let read =
+        serde_json::to_value(spec).and_then(serde_json::from_value::<Option<wire::Backpressure>>);
+    let backpressure = match read {
+        Ok(read) => read.unwrap_or_default(),
+        Err(error) => {
+            errors.add("spec.backpressure", error.to_string());
+            return wire::Backpressure::default();
+        }
+    };
+    for error in backpressure.validate(rules) {
+        errors.add(format!("spec.{}", error.field), error.message);
+    }
+    let is_base_url = |url: &str| {
+        matches!(url.split_once("://"), Some(("http" | "https", _)))
+            && url
+                .bytes()
+                .all(|byte| byte.is_ascii_graphic() && !b"?#".contains(&byte))
+            && locate(url).is_some()
+    };
+    for (at, service) in backpressure.services.iter().enumerate() {
+        if service
+            .prometheus
+            .as_ref()
+            .is_some_and(|it| !is_base_url(&it.url))
+        {
+            errors.add(
+                format!("spec.backpressure.services[{at}].prometheus.url"),
+                "must be http[s]://HOST[:PORT][/PATH], without credentials or a query",
+            );
+        }
+    }
+    backpressure
 }
 
 /// A member's peak memory: the counters, and 128 MiB for connections and the program.

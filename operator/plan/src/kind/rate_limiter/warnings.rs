@@ -1,6 +1,6 @@
 //! The operator's warning events for RateLimiter rules that are valid but probably do not mean what their author intended.
 
-use quorate_api::RateLimiter;
+use quorate_api::{RateLimitCondition, RateLimiter};
 
 use crate::Event;
 
@@ -12,13 +12,35 @@ pub(super) fn literal_wildcard(resource: &RateLimiter) -> Option<Event> {
         return None;
     }
     let mut fields = Vec::new();
-    for (index, rule) in resource.spec.rules.iter().enumerate() {
-        for (number, condition) in rule.when.iter().enumerate() {
+    let mut check = |path: String, when: &[RateLimitCondition]| {
+        for (number, condition) in when.iter().enumerate() {
             for (field, text) in [("value", &condition.value), ("prefix", &condition.prefix)] {
                 if text.as_ref().is_some_and(|text| text.contains('*')) {
-                    fields.push(format!("spec.rules[{index}].when[{number}].{field}"));
+                    fields.push(format!("{path}.when[{number}].{field}"));
                 }
             }
+        }
+    };
+    for (index, rule) in resource.spec.rules.iter().enumerate() {
+        check(format!("spec.rules[{index}]"), &rule.when);
+    }
+    let services = resource
+        .spec
+        .backpressure
+        .iter()
+        .flat_map(|it| &it.services);
+    for (index, service) in services.enumerate() {
+        let path = format!("spec.backpressure.services[{index}]");
+        for (index, priority) in service.priorities.iter().enumerate() {
+            check(format!("{path}.priorities[{index}]"), &priority.when);
+        }
+        for (index, weight) in service
+            .tenants
+            .iter()
+            .flat_map(|it| &it.weights)
+            .enumerate()
+        {
+            check(format!("{path}.tenants.weights[{index}]"), &weight.when);
         }
     }
     // Kubernetes limits an event's message to 1 KiB.
