@@ -1,6 +1,5 @@
 //! The schema formats of the registry. No parser reads a file or a URL.
 
-mod avro;
 mod json_schema;
 mod known_types;
 mod proto_printer;
@@ -11,9 +10,9 @@ mod tests;
 use std::collections::BTreeMap;
 
 use protox::prost_reflect::FileDescriptor;
+use quorate_avro::AvroSchema;
 use serde::{Deserialize, Serialize};
 
-use avro::AvroSchema;
 use json_schema::JsonSchema;
 use proto_printer::Layout;
 use utoipa::ToSchema;

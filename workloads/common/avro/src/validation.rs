@@ -11,6 +11,7 @@ use super::{AvroSchema, Field, Kind, MAX_STEPS, Type, TypeId};
 const MAX_DEPTH: usize = 256;
 
 impl AvroSchema {
+    /// Checks the rules that only a new schema must meet.
     pub fn validate(&self) -> Result<()> {
         let (own, mut steps) = (&self.types[self.first_own..], 0);
         let mut defined = BTreeSet::new();

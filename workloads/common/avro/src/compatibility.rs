@@ -10,6 +10,7 @@ use super::{AvroSchema, Field, Kind, MAX_STEPS, Type, TypeId, split_name};
 const MAX_DEPTH: usize = 40_000;
 
 impl AvroSchema {
+    /// Checks that this schema can read all data that was written with `writer`.
     pub fn can_read(&self, writer: &Self) -> anyhow::Result<()> {
         let mut comparison = Comparison {
             reader: &self.types,

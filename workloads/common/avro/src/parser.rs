@@ -6,8 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anyhow::{Context, Result, bail, ensure};
 use serde_json::{Map, Value};
 
-use super::super::Imports;
-use super::{AvroSchema, Field, Kind, Type, TypeId, split_name};
+use super::{AvroSchema, Field, Imports, Kind, Type, TypeId, split_name};
 
 const PRIMITIVES: [&str; 8] = [
     "null", "boolean", "int", "long", "float", "double", "bytes", "string",
@@ -29,6 +28,7 @@ const FIELD_KEYS: [&str; 4] = ["type", "name", "aliases", "default"];
 const MAX_NAME_BYTES: usize = 32 << 20;
 
 impl AvroSchema {
+    /// Parses a schema and its references.
     pub fn parse(text: &str, imports: &Imports) -> Result<Self> {
         let json = serde_json::from_str(text)?;
         let imports = imports.values().map(|text| serde_json::from_str(text));

@@ -1,5 +1,6 @@
 //! Avro schemas. Validity, equality and compatibility follow Java's Avro, which Confluent's
 //! registry and clients use. The `apache-avro` crate differs from it in all three.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod canonical;
 mod compatibility;
@@ -8,58 +9,79 @@ mod parser;
 mod tests;
 mod validation;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Map, Value};
 
 /// Limit on the work of one validation or comparison.
 const MAX_STEPS: usize = 5_000_000;
 
+/// The texts of the referenced schemas, by name.
+pub type Imports = BTreeMap<String, String>;
+
 /// An index into [`AvroSchema::types`]. All uses of a named type have the same one.
-type TypeId = usize;
+pub type TypeId = usize;
 
 /// A schema and its references, as a graph of types.
 pub struct AvroSchema {
+    /// The schema as it was written.
     pub json: Value,
-    types: Vec<Type>,
-    root: TypeId,
+    /// All types, including those of the references.
+    pub types: Vec<Type>,
+    /// The type of a whole value.
+    pub root: TypeId,
     /// The types from here on are defined by the schema itself, not by its references.
     first_own: TypeId,
 }
 
+/// A node of the type graph.
 #[derive(Clone, Default)]
-struct Type {
-    kind: Kind,
+pub struct Type {
+    /// Its structure.
+    pub kind: Kind,
     /// The full name of a named type. Otherwise `int`, `array`, `union` and so on.
-    name: String,
+    pub name: String,
     /// Full names.
     aliases: BTreeSet<String>,
     /// What does not affect compatibility: `doc`, the logical type and custom properties.
-    attributes: Map<String, Value>,
+    pub attributes: Map<String, Value>,
 }
 
+/// The structure of a type.
 #[derive(Clone, Default)]
-enum Kind {
+pub enum Kind {
     /// A name whose definition has not been parsed yet.
     #[default]
     Undefined,
+    /// The primitive that [`Type::name`] names.
     Primitive,
+    /// An array with items of this type.
     Array(TypeId),
+    /// A map with values of this type.
     Map(TypeId),
+    /// A union of these branches.
     Union(Vec<TypeId>),
+    /// A record or an error.
     Record(Vec<Field>),
+    /// An enum.
     Enum {
+        /// The symbols, in the order of their indexes.
         symbols: Vec<String>,
+        /// What a reader uses for a symbol that it does not know.
         default: Option<String>,
     },
+    /// This number of bytes.
     Fixed(u64),
 }
 
+/// A field of a record.
 #[derive(Clone)]
-struct Field {
-    name: String,
+pub struct Field {
+    /// Its name.
+    pub name: String,
     aliases: BTreeSet<String>,
-    type_id: TypeId,
+    /// Its type.
+    pub type_id: TypeId,
     default: Option<Value>,
     /// `doc`, `order` and custom properties.
     attributes: Map<String, Value>,

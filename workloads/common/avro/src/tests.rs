@@ -1,6 +1,5 @@
 //! Known verdicts on Avro schemas. `make soak PART=clients` compares generated ones with Java's.
 
-use super::super::Imports;
 use super::*;
 
 /// A record, with single quotes for double ones. Each field is a name, a type and more attributes.
