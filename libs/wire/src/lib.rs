@@ -24,6 +24,7 @@ pub mod quantity;
 pub mod raft_cluster;
 pub mod rate_limiter;
 mod request;
+pub mod stream_processor;
 mod summary;
 #[cfg(test)]
 mod tests;
