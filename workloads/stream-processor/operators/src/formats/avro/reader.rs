@@ -1,0 +1,257 @@
+//! Resolves a writer's schema against a table's fields once, and decodes records with the result.
+//! Fields match by name. A field that the writer lacks is `NULL`.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use quorate_avro::{AvroSchema, Kind, Type, TypeId};
+use quorate_stream_sql::{DataType, Field, MAX_DECIMAL_PRECISION, Value};
+
+use super::input::Input;
+use crate::formats::{integer, map, nested_row, parse_scalar, utf8};
+
+/// Unions of recursive records multiply the steps at every level of a table's type.
+const MAX_STEPS: usize = 100_000;
+
+/// Decodes the records of one schema.
+pub struct Reader {
+    schema: Arc<AvroSchema>,
+    root: Step,
+}
+
+/// How to read one value. An `Option<usize>` is the size of a `fixed`.
+enum Step {
+    Null,
+    Boolean,
+    Integer {
+        multiplier: i64,
+        divisor: i64,
+        to: DataType,
+    },
+    Float,
+    Double,
+    String,
+    Bytes(Option<usize>),
+    Unscaled(Option<usize>),
+    Cast(Box<Step>, DataType, DataType),
+    Enum(TypeId),
+    Union(Vec<Step>),
+    Array(Box<Step>),
+    Map(DataType, Box<Step>),
+    Record(Arc<[Field]>, Vec<FieldStep>),
+    /// Fails only when it is reached: it may be an unused branch of a union.
+    Mismatch(String),
+}
+
+enum FieldStep {
+    Read(usize, Step),
+    Skip(TypeId),
+}
+
+impl Reader {
+    pub fn new(schema: Arc<AvroSchema>, fields: &[Field]) -> Self {
+        let root = resolve(&schema, schema.root, &DataType::Row(fields.into()), &mut 0);
+        Self { schema, root }
+    }
+
+    /// Fills the slot of each field that the record has.
+    pub fn read(&self, bytes: &[u8], slots: &mut [Option<Value>]) -> Result<(), String> {
+        let (mut input, mut step) = (Input::new(bytes), &self.root);
+        if let Step::Union(branches) = step {
+            step = input.select(branches)?;
+        }
+        let Step::Record(fields, steps) = step else {
+            return Err("the Avro value is not a record".into());
+        };
+        self.record(fields, steps, &mut input, slots)?;
+        if !input.is_empty() {
+            return Err("the record is longer than its schema".into());
+        }
+        Ok(())
+    }
+
+    fn record(
+        &self,
+        fields: &[Field],
+        steps: &[FieldStep],
+        input: &mut Input<'_>,
+        slots: &mut [Option<Value>],
+    ) -> Result<(), String> {
+        for step in steps {
+            match step {
+                FieldStep::Skip(id) => input.skip(&self.schema, *id, 0)?,
+                FieldStep::Read(index, step) => {
+                    let value = self.value(step, input);
+                    slots[*index] =
+                        Some(value.map_err(|why| format!("{}: {why}", fields[*index].name))?);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn value(&self, step: &Step, input: &mut Input<'_>) -> Result<Value, String> {
+        input.count_value()?;
+        let out_of_range = |to: &DataType| format!("the value does not fit {to}");
+        Ok(match step {
+            Step::Null => Value::Null,
+            Step::Boolean => Value::Bool(input.array()? != [0]),
+            Step::Integer {
+                multiplier,
+                divisor,
+                to,
+            } => {
+                let number = input.long()?.div_euclid(*divisor).checked_mul(*multiplier);
+                number
+                    .and_then(|it| integer(it, to))
+                    .ok_or_else(|| out_of_range(to))?
+            }
+            Step::Float => Value::Double(f32::from_le_bytes(input.array()?).into()),
+            Step::Double => Value::Double(f64::from_le_bytes(input.array()?)),
+            Step::String => utf8(input.bytes(None)?)?.into(),
+            Step::Bytes(fixed) => Value::Bytes(input.bytes(*fixed)?.into()),
+            Step::Unscaled(fixed) => Value::Decimal(
+                unscaled(input.bytes(*fixed)?).ok_or("the decimal has too many digits")?,
+            ),
+            Step::Cast(step, from, to) => {
+                let value = crate::cast(&self.value(step, input)?, from, to).ok();
+                value
+                    .filter(|it| !it.is_null())
+                    .ok_or_else(|| out_of_range(to))?
+            }
+            Step::Enum(id) => match &self.schema.types[*id].kind {
+                Kind::Enum { symbols, .. } => input.select(symbols)?.as_str().into(),
+                _ => unreachable!("the step was resolved from an enum"),
+            },
+            Step::Union(branches) => self.value(input.select(branches)?, input)?,
+            Step::Array(item) => {
+                let mut items = Vec::new();
+                input
+                    .blocks(&mut |input| self.value(item, input).map(|value| items.push(value)))?;
+                Value::List(items.into())
+            }
+            Step::Map(key_type, value) => {
+                let mut entries = BTreeMap::new();
+                input.blocks(&mut |input| {
+                    let key = parse_scalar(utf8(input.bytes(None)?)?, key_type);
+                    entries.insert(
+                        key.ok_or_else(|| out_of_range(key_type))?,
+                        self.value(value, input)?,
+                    );
+                    Ok(())
+                })?;
+                map(entries)
+            }
+            Step::Record(fields, steps) => {
+                let mut slots = vec![None; fields.len()];
+                self.record(fields, steps, input, &mut slots)?;
+                nested_row(fields, slots)?
+            }
+            Step::Mismatch(why) => return Err(why.clone()),
+        })
+    }
+}
+
+/// A big-endian number in two's complement.
+fn unscaled(bytes: &[u8]) -> Option<i128> {
+    let sign = -i128::from(bytes.first().is_some_and(|byte| *byte >= 0x80));
+    let number = bytes.iter().try_fold(sign, |number, byte| {
+        Some(number.checked_mul(256)? | i128::from(*byte))
+    })?;
+    (number.unsigned_abs() < 10_u128.pow(MAX_DECIMAL_PRECISION.into())).then_some(number)
+}
+
+fn resolve(schema: &AvroSchema, id: TypeId, to: &DataType, steps: &mut usize) -> Step {
+    *steps += 1;
+    if *steps > MAX_STEPS {
+        return Step::Mismatch("the Avro schema is too complex".into());
+    }
+    let from = &schema.types[id];
+    match (&from.kind, to) {
+        (Kind::Union(branches), _) => Step::Union(
+            branches
+                .iter()
+                .map(|id| resolve(schema, *id, to, steps))
+                .collect(),
+        ),
+        (Kind::Array(id), DataType::Array(to)) => {
+            Step::Array(resolve(schema, *id, to, steps).into())
+        }
+        (Kind::Map(id), DataType::Map(key, to)) => {
+            Step::Map(DataType::clone(key), resolve(schema, *id, to, steps).into())
+        }
+        (Kind::Enum { .. }, DataType::String) => Step::Enum(id),
+        (Kind::Record(written), DataType::Row(fields)) => {
+            *steps += written.len();
+            let field_steps = written.iter().map(|field| {
+                match fields.iter().position(|it| it.name == field.name) {
+                    Some(index) => FieldStep::Read(
+                        index,
+                        resolve(schema, field.type_id, &fields[index].data_type, steps),
+                    ),
+                    None => FieldStep::Skip(field.type_id),
+                }
+            });
+            Step::Record(Arc::clone(fields), field_steps.collect())
+        }
+        _ => resolve_scalar(from, to).unwrap_or_else(|| {
+            Step::Mismatch(format!(
+                "the Avro type {} cannot be read as {to}",
+                from.name
+            ))
+        }),
+    }
+}
+
+fn resolve_scalar(from: &Type, to: &DataType) -> Option<Step> {
+    let (name, fixed) = match from.kind {
+        Kind::Primitive => (from.name.as_str(), None),
+        Kind::Fixed(size) => ("bytes", Some(size as usize)),
+        _ => return None,
+    };
+    let logical = from
+        .attributes
+        .get("logicalType")
+        .and_then(|it| it.as_str());
+    let scaled = |multiplier, divisor| Step::Integer {
+        multiplier,
+        divisor,
+        to: to.clone(),
+    };
+    Some(match (name, to) {
+        ("null", _) => Step::Null,
+        ("boolean", DataType::Boolean) => Step::Boolean,
+        ("int" | "long", _) if to.is_integer() => scaled(1, 1),
+        ("int" | "long", _) if to.is_numeric() => {
+            Step::Cast(scaled(1, 1).into(), DataType::BigInt, to.clone())
+        }
+        ("int", DataType::Date | DataType::IntervalMonths) => scaled(1, 1),
+        ("int" | "long", DataType::Time(_))
+        | ("long", DataType::Timestamp(_) | DataType::TimestampLtz(_) | DataType::Interval) => {
+            match logical.and_then(|it| it.rsplit('-').next()) {
+                Some("micros") => scaled(1, 1),
+                Some("nanos") => scaled(1, 1000),
+                _ => scaled(1000, 1),
+            }
+        }
+        ("float", DataType::Float | DataType::Double) => Step::Float,
+        ("double", DataType::Double) => Step::Double,
+        ("string" | "bytes", DataType::String) if fixed.is_none() => Step::String,
+        ("string" | "bytes", DataType::Bytes) => Step::Bytes(fixed),
+        ("bytes", DataType::Decimal(..)) if logical == Some("decimal") => {
+            let scale = from
+                .attributes
+                .get("scale")
+                .map_or(Some(0), |it| it.as_u64())?;
+            let scale = u8::try_from(scale)
+                .ok()
+                .filter(|it| *it <= MAX_DECIMAL_PRECISION)?;
+            Step::Cast(
+                Step::Unscaled(fixed).into(),
+                DataType::Decimal(MAX_DECIMAL_PRECISION, scale),
+                to.clone(),
+            )
+        }
+        _ => return None,
+    })
+}

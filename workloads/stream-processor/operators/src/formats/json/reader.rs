@@ -1,0 +1,248 @@
+//! Decodes JSON straight into values. Fields that the script does not use are skipped without
+//! allocation. Scalars are parsed from their text, so decimals keep all digits.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use base64::prelude::{BASE64_STANDARD, Engine};
+use quorate_stream_sql::{DataType, Field, JsonOptions, Value, time};
+use serde::de::{
+    Deserialize, DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor,
+};
+use serde_json::value::RawValue;
+
+use crate::formats::{integer, map, nested_row, utf8};
+
+/// Fills the slot of each field that the record has. Errors quote no text, because they reach the
+/// resource's status.
+pub fn read_row(
+    bytes: &[u8],
+    fields: &[Field],
+    options: &JsonOptions,
+    slots: &mut [Option<Value>],
+) -> Result<(), String> {
+    if !bytes.trim_ascii_start().starts_with(b"{") {
+        return Err("the record is not a JSON object".into());
+    }
+    let mut json = serde_json::Deserializer::from_str(utf8(bytes)?);
+    let read = json.deserialize_map(Object {
+        fields,
+        options,
+        slots,
+    });
+    read.and_then(|()| json.end())
+        .map_err(|error| error.to_string())
+}
+
+/// Parses the text of a JSON scalar, without its quotes.
+pub fn parse_scalar(text: &str, data_type: &DataType) -> Option<Value> {
+    let trimmed = text.trim_ascii();
+    match data_type {
+        DataType::String => Some(text.into()),
+        DataType::Boolean if trimmed.eq_ignore_ascii_case("true") => Some(Value::Bool(true)),
+        DataType::Boolean => trimmed
+            .eq_ignore_ascii_case("false")
+            .then_some(Value::Bool(false)),
+        DataType::TinyInt
+        | DataType::SmallInt
+        | DataType::Int
+        | DataType::BigInt
+        | DataType::IntervalMonths => integer(trimmed.parse().ok()?, data_type),
+        DataType::Interval => trimmed.parse().ok().map(Value::from_millis),
+        DataType::Float => Some(Value::Double(trimmed.parse::<f32>().ok()?.into())),
+        DataType::Double => trimmed.parse().ok().map(Value::Double),
+        DataType::Decimal(..) => crate::cast(&trimmed.into(), &DataType::String, data_type)
+            .ok()
+            .filter(|value| !value.is_null()),
+        DataType::Bytes => Some(Value::Bytes(BASE64_STANDARD.decode(trimmed).ok()?.into())),
+        DataType::Date => integer(time::parse_date(trimmed)?, data_type),
+        DataType::Time(_) => integer(time::parse_time(trimmed)?, data_type),
+        DataType::Timestamp(_) | DataType::TimestampLtz(_) => {
+            integer(time::parse_timestamp(trimmed)?, data_type)
+        }
+        DataType::Null | DataType::Array(_) | DataType::Map(..) | DataType::Row(_) => None,
+    }
+}
+
+/// Converts a valid JSON value.
+fn scalar(json: &str, data_type: &DataType) -> Option<Value> {
+    match json.as_bytes()[0] {
+        b'n' => Some(Value::Null),
+        b'"' if json.as_bytes().contains(&b'\\') => {
+            parse_scalar(&serde_json::from_str::<String>(json).ok()?, data_type)
+        }
+        b'"' => parse_scalar(&json[1..json.len() - 1], data_type),
+        _ if data_type.is_integer() => parse_scalar(json, data_type).or_else(|| {
+            // Flink truncates a fraction.
+            let number = json
+                .parse::<f64>()
+                .ok()
+                .filter(|it| it.abs() < i64::MAX as f64)?;
+            integer(number as i64, data_type)
+        }),
+        _ if data_type.is_timestamp()
+            || matches!(
+                data_type,
+                DataType::Bytes | DataType::Date | DataType::Time(_)
+            ) =>
+        {
+            None
+        }
+        _ => parse_scalar(json, data_type),
+    }
+}
+
+struct Object<'a> {
+    fields: &'a [Field],
+    options: &'a JsonOptions,
+    slots: &'a mut [Option<Value>],
+}
+
+impl<'de> Visitor<'de> for Object<'_> {
+    type Value = ();
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("an object")
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<(), A::Error> {
+        let Self {
+            fields,
+            options,
+            slots,
+        } = self;
+        let mut next = 0;
+        while let Some(found) = entries.next_key_seed(FieldName { fields, next })? {
+            let Some(index) = found else {
+                entries.next_value::<IgnoredAny>()?;
+                continue;
+            };
+            let Field {
+                name, data_type, ..
+            } = &fields[index];
+            slots[index] = Some(entries.next_value_seed(Typed {
+                name,
+                data_type,
+                options,
+            })?);
+            next = index + 1;
+        }
+        if options.fail_on_missing_field
+            && let Some(index) = slots.iter().position(Option::is_none)
+        {
+            return Err(Error::custom(format_args!(
+                "{} is missing",
+                fields[index].name
+            )));
+        }
+        Ok(())
+    }
+}
+
+/// Finds a field's index. The search starts at `next`, because records mostly follow the table.
+struct FieldName<'a> {
+    fields: &'a [Field],
+    next: usize,
+}
+
+impl<'de> DeserializeSeed<'de> for FieldName<'_> {
+    type Value = Option<usize>;
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Self::Value, D::Error> {
+        json.deserialize_str(self)
+    }
+}
+
+impl Visitor<'_> for FieldName<'_> {
+    type Value = Option<usize>;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a field name")
+    }
+
+    fn visit_str<E: Error>(self, name: &str) -> Result<Self::Value, E> {
+        Ok((self.next..self.fields.len())
+            .chain(0..self.next)
+            .find(|index| self.fields[*index].name == name))
+    }
+}
+
+/// Reads one value of a known type.
+#[derive(Clone, Copy)]
+struct Typed<'a> {
+    name: &'a str,
+    data_type: &'a DataType,
+    options: &'a JsonOptions,
+}
+
+impl Typed<'_> {
+    fn mismatch<E: Error>(self) -> E {
+        E::custom(format_args!(
+            "{} is not a valid {}",
+            self.name, self.data_type
+        ))
+    }
+}
+
+impl<'de> DeserializeSeed<'de> for Typed<'_> {
+    type Value = Value;
+
+    fn deserialize<D: Deserializer<'de>>(self, json: D) -> Result<Value, D::Error> {
+        if self.data_type.is_nested() {
+            return json.deserialize_any(self);
+        }
+        scalar(<&RawValue>::deserialize(json)?.get(), self.data_type).ok_or_else(|| self.mismatch())
+    }
+}
+
+impl<'de> Visitor<'de> for Typed<'_> {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} for {}", self.data_type, self.name)
+    }
+
+    fn visit_unit<E: Error>(self) -> Result<Value, E> {
+        Ok(Value::Null)
+    }
+
+    fn visit_str<E: Error>(self, _: &str) -> Result<Value, E> {
+        Err(self.mismatch())
+    }
+
+    fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Value, A::Error> {
+        let DataType::Array(data_type) = self.data_type else {
+            return Err(self.mismatch());
+        };
+        let mut values = Vec::new();
+        while let Some(value) = items.next_element_seed(Self { data_type, ..self })? {
+            values.push(value);
+        }
+        Ok(Value::List(values.into()))
+    }
+
+    fn visit_map<A: MapAccess<'de>>(self, mut entries: A) -> Result<Value, A::Error> {
+        match self.data_type {
+            DataType::Row(fields) => {
+                let mut slots = vec![None; fields.len()];
+                Object {
+                    fields,
+                    options: self.options,
+                    slots: &mut slots,
+                }
+                .visit_map(entries)?;
+                nested_row(fields, slots).map_err(Error::custom)
+            }
+            DataType::Map(key_type, data_type) => {
+                let mut values = BTreeMap::new();
+                while let Some(key) = entries.next_key::<String>()? {
+                    let key =
+                        parse_scalar(&key, key_type).ok_or_else(|| self.mismatch::<A::Error>())?;
+                    values.insert(key, entries.next_value_seed(Self { data_type, ..self })?);
+                }
+                Ok(map(values))
+            }
+            _ => Err(self.mismatch()),
+        }
+    }
+}

@@ -1,0 +1,231 @@
+//! Record formats: `json`, `avro-confluent` and `raw`, with Flink's type mappings.
+
+mod avro;
+mod json;
+mod schemas;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+
+use quorate_stream_sql::{DataType, Encoding, Field, Format, Value};
+
+pub use json::{parse_scalar, write_json_row};
+pub use schemas::{Resolved, SchemaRequest, SchemaResponse, Schemas};
+
+/// The first byte of Confluent's framing. A big-endian schema ID follows.
+const MAGIC: u8 = 0;
+
+/// Why a record was not decoded or encoded.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum FormatError {
+    /// The record does not fit the table.
+    Invalid(String),
+    /// The call can be repeated once [`Schemas`] has the response to this request.
+    Pending(SchemaRequest),
+}
+
+impl From<String> for FormatError {
+    fn from(message: String) -> Self {
+        Self::Invalid(message)
+    }
+}
+
+/// Decodes the keys or the values of one table.
+pub struct Decoder {
+    encoding: Encoding,
+    registry: String,
+    /// By the ID of the writer's schema.
+    readers: BTreeMap<u32, avro::Reader>,
+    /// One per field; reused between records.
+    slots: Vec<Option<Value>>,
+}
+
+impl Decoder {
+    /// `default_registry` serves an Avro table that names no registry.
+    pub fn new(encoding: &Encoding, default_registry: Option<&str>) -> Self {
+        Self {
+            encoding: encoding.clone(),
+            registry: registry(encoding, default_registry),
+            readers: BTreeMap::new(),
+            slots: vec![None; encoding.fields.len()],
+        }
+    }
+
+    /// Sets the encoding's columns of `row`.
+    pub fn decode(
+        &mut self,
+        bytes: &[u8],
+        row: &mut [Value],
+        schemas: &Schemas,
+    ) -> Result<(), FormatError> {
+        self.slots.fill(None);
+        match &self.encoding.format {
+            Format::Json(options) => {
+                json::read_row(bytes, &self.encoding.fields, options, &mut self.slots)?
+            }
+            Format::Avro(_) => self.decode_avro(bytes, schemas)?,
+            Format::Raw => {
+                if let Some(field) = self.encoding.fields.first() {
+                    self.slots[0] = Some(match field.data_type {
+                        DataType::String => utf8(bytes)?.into(),
+                        _ => Value::Bytes(bytes.into()),
+                    });
+                }
+            }
+        }
+        for ((slot, field), column) in self
+            .slots
+            .iter_mut()
+            .zip(&self.encoding.fields)
+            .zip(&self.encoding.columns)
+        {
+            row[*column] = slot.take().unwrap_or(Value::Null);
+            check_null(field, &row[*column])?;
+        }
+        Ok(())
+    }
+
+    fn decode_avro(&mut self, bytes: &[u8], schemas: &Schemas) -> Result<(), FormatError> {
+        let Some(([MAGIC, id @ ..], body)) = bytes.split_first_chunk::<5>() else {
+            return Err(FormatError::Invalid(
+                "the record does not start with a zero byte and a schema ID".into(),
+            ));
+        };
+        let id = u32::from_be_bytes(*id);
+        if !self.readers.contains_key(&id) {
+            let reader =
+                avro::Reader::new(schemas.schema(&self.registry, id)?, &self.encoding.fields);
+            if self.readers.len() >= schemas::MAX_SCHEMAS {
+                self.readers.clear();
+            }
+            self.readers.insert(id, reader);
+        }
+        Ok(self.readers[&id].read(body, &mut self.slots)?)
+    }
+}
+
+/// Encodes the keys or the values of one table.
+pub struct Encoder {
+    encoding: Encoding,
+    /// Present for Avro.
+    registration: Option<SchemaRequest>,
+}
+
+impl Encoder {
+    /// `default_registry` serves an Avro table that names no registry.
+    pub fn new(encoding: &Encoding, default_registry: Option<&str>) -> Self {
+        let registration = match &encoding.format {
+            Format::Avro(options) => Some(SchemaRequest::Register {
+                registry: registry(encoding, default_registry),
+                subject: options.subject.clone(),
+                schema: avro::schema_of(&encoding.fields),
+            }),
+            Format::Json(_) | Format::Raw => None,
+        };
+        Self {
+            encoding: encoding.clone(),
+            registration,
+        }
+    }
+
+    /// The request that must be answered before a row can be encoded.
+    pub fn pending(&self, schemas: &Schemas) -> Option<SchemaRequest> {
+        self.registration
+            .as_ref()
+            .filter(|request| schemas.id(request).is_none())
+            .cloned()
+    }
+
+    /// Appends the encoding's columns of `row` to `out`. An error leaves `out` unchanged.
+    pub fn encode(
+        &self,
+        row: &[Value],
+        out: &mut Vec<u8>,
+        schemas: &Schemas,
+    ) -> Result<(), FormatError> {
+        let Encoding {
+            format,
+            fields,
+            columns,
+        } = &self.encoding;
+        let mut values = fields
+            .iter()
+            .zip(columns.iter().map(|column| &row[*column]));
+        values
+            .clone()
+            .try_for_each(|(field, value)| check_null(field, value))?;
+        match format {
+            Format::Json(options) => json::write_object(values, options, out),
+            Format::Avro(_) => {
+                let request = self.registration.as_ref().expect("Avro has a registration");
+                let id = schemas
+                    .id(request)
+                    .ok_or_else(|| FormatError::Pending(request.clone()))?;
+                let start = out.len();
+                out.push(MAGIC);
+                out.extend_from_slice(&id.to_be_bytes());
+                values
+                    .try_for_each(|(field, value)| avro::write_field(field, value, out))
+                    .inspect_err(|_| out.truncate(start))?;
+            }
+            Format::Raw => match values.next() {
+                Some((_, Value::String(text))) => out.extend_from_slice(text.as_bytes()),
+                Some((_, Value::Bytes(bytes))) => out.extend_from_slice(bytes),
+                _ => {}
+            },
+        }
+        Ok(())
+    }
+}
+
+/// Empty if there is none. The response to a request then says so.
+fn registry(encoding: &Encoding, default: Option<&str>) -> String {
+    match &encoding.format {
+        Format::Avro(options) => options.url.as_deref().or(default).unwrap_or("").into(),
+        Format::Json(_) | Format::Raw => String::new(),
+    }
+}
+
+fn check_null(field: &Field, value: &Value) -> Result<(), String> {
+    if value.is_null() && !field.nullable {
+        return Err(format!("{} is NOT NULL, but has no value", field.name));
+    }
+    Ok(())
+}
+
+fn utf8(bytes: &[u8]) -> Result<&str, String> {
+    std::str::from_utf8(bytes).map_err(|error| error.to_string())
+}
+
+/// An integer or a time as a value of `data_type`, if it is in range. As in Flink, a time keeps its
+/// milliseconds whatever the declared precision.
+fn integer(number: i64, data_type: &DataType) -> Option<Value> {
+    let fits = match data_type {
+        DataType::TinyInt => i8::try_from(number).is_ok(),
+        DataType::SmallInt => i16::try_from(number).is_ok(),
+        DataType::Int | DataType::Date => i32::try_from(number).is_ok(),
+        DataType::Time(..=3) | DataType::Timestamp(..=3) | DataType::TimestampLtz(..=3) => {
+            return number.checked_sub(number.rem_euclid(1000)).map(Value::Int);
+        }
+        _ => true,
+    };
+    fits.then_some(Value::Int(number))
+}
+
+fn nested_row(fields: &[Field], slots: Vec<Option<Value>>) -> Result<Value, String> {
+    let values: std::sync::Arc<[Value]> = slots
+        .into_iter()
+        .map(|slot| slot.unwrap_or(Value::Null))
+        .collect();
+    fields
+        .iter()
+        .zip(&*values)
+        .try_for_each(|(field, value)| check_null(field, value))?;
+    Ok(Value::List(values))
+}
+
+/// A map in key order, so that equal maps are equal values.
+fn map(entries: BTreeMap<Value, Value>) -> Value {
+    Value::List(entries.into_iter().flat_map(<[Value; 2]>::from).collect())
+}

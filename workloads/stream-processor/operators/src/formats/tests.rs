@@ -1,0 +1,230 @@
+//! Known encodings, round trips and malformed records. A process test compares Avro with fastavro.
+
+use quorate_stream_sql::{AvroOptions, DataType as T, JsonOptions};
+
+use super::*;
+
+const ALL_TYPES: &str = r#"{"a":true,"b":-128,"c":9223372036854775807,"d":0.1,"e":"-Infinity","f":-12345678901234567890123456789012345.670,"g":"é\"\n","h":"AP8=","i":"1969-12-31","j":"01:02:03.04","k":"1969-12-31 23:59:59.999","l":"2024-02-29 00:00:00.000001Z","m":[1.28,null,-0.01],"n":{"x":[],"y":null},"o":{"a":1}}"#;
+
+fn fields(types: &[T]) -> Vec<Field> {
+    ('a'..)
+        .zip(types)
+        .map(|(name, it)| Field::new(&name.to_string(), it.clone()))
+        .collect()
+}
+
+fn all_types() -> Vec<Field> {
+    let array = T::Array(T::Decimal(4, 2).into());
+    fields(&[
+        T::Boolean,
+        T::TinyInt,
+        T::BigInt,
+        T::Float,
+        T::Double,
+        T::Decimal(38, 3),
+        T::String,
+        T::Bytes,
+        T::Date,
+        T::Time(3),
+        T::Timestamp(3),
+        T::TimestampLtz(6),
+        array.clone(),
+        T::Map(T::String.into(), array.into()),
+        T::Row(fields(&[T::Int]).into()),
+    ])
+}
+
+fn encoding(format: Format, fields: Vec<Field>) -> Encoding {
+    Encoding {
+        format,
+        columns: (0..fields.len()).collect(),
+        fields,
+    }
+}
+
+fn json(fields: Vec<Field>) -> Encoding {
+    encoding(Format::Json(JsonOptions::default()), fields)
+}
+
+fn avro(fields: Vec<Field>) -> Encoding {
+    encoding(
+        Format::Avro(AvroOptions {
+            url: None,
+            subject: "s".into(),
+        }),
+        fields,
+    )
+}
+
+/// A cache in which `schema` has the ID 7.
+fn schemas(schema: &str) -> Schemas {
+    let mut schemas = Schemas::default();
+    let request = SchemaRequest::Fetch {
+        registry: "r".into(),
+        id: 7,
+    };
+    let result = Ok(Resolved::Schema(schema.into(), BTreeMap::new()));
+    schemas.insert(SchemaResponse { request, result }).unwrap();
+    schemas
+}
+
+/// The decoded row as JSON, or the error.
+fn decode(encoding: &Encoding, bytes: &[u8], schemas: &Schemas) -> String {
+    let (mut row, mut out) = (vec![Value::Null; encoding.fields.len()], Vec::new());
+    if let Err(error) = Decoder::new(encoding, Some("r")).decode(bytes, &mut row, schemas) {
+        return format!("{error:?}");
+    }
+    write_json_row(&encoding.fields, &row, &mut out);
+    String::from_utf8(out).unwrap()
+}
+
+fn all_types_in_avro() -> (Vec<u8>, Schemas) {
+    let mut schemas = schemas(&avro::schema_of(&all_types()));
+    let (mut row, mut out) = (vec![Value::Null; all_types().len()], Vec::new());
+    Decoder::new(&json(all_types()), None)
+        .decode(ALL_TYPES.as_bytes(), &mut row, &schemas)
+        .unwrap();
+    let encoder = Encoder::new(&avro(all_types()), Some("r"));
+    let request = encoder.pending(&schemas).unwrap();
+    schemas
+        .insert(SchemaResponse {
+            request,
+            result: Ok(Resolved::Id(7)),
+        })
+        .unwrap();
+    encoder.encode(&row, &mut out, &schemas).unwrap();
+    (out, schemas)
+}
+
+#[test]
+fn every_type_survives_json_and_avro() {
+    let (record, schemas) = all_types_in_avro();
+    assert_eq!(decode(&avro(all_types()), &record, &schemas), ALL_TYPES);
+    let last = avro(all_types().split_off(14));
+    assert_eq!(decode(&last, &record, &schemas), r#"{"o":{"a":1}}"#);
+    assert!(decode(&last, &record, &Schemas::default()).starts_with("Pending(Fetch"));
+}
+
+#[test]
+fn json_values_are_converted_or_refused() {
+    for (data_type, record, expected) in [
+        (T::Int, r#" {"x":[{}], "\u0061": " 7"} "#, r#"{"a":7}"#),
+        (T::Int, r#"{"a":-2.7}"#, ":-2}"),
+        (T::Int, "{}", ":null}"),
+        (T::String, r#"{"a":[1]}"#, r#":"[1]"}"#),
+        (T::Decimal(4, 2), r#"{"a":1.005e0}"#, ":1.01}"),
+        (
+            T::Timestamp(3),
+            r#"{"a":"2024-01-01T00:00:00.1239"}"#,
+            " 00:00:00.123\"",
+        ),
+        (T::Int, r#"{"a":2147483648}"#, "a is not a valid INT"),
+        (T::BigInt, r#"{"a":-9223372036854775809}"#, "not a valid"),
+        (T::Decimal(4, 2), r#"{"a":100}"#, "not a valid"),
+        (T::Decimal(4, 2), r#"{"a":1e999999999}"#, "not a valid"),
+        (T::Timestamp(3), r#"{"a":2024}"#, "not a valid"),
+        (T::Int, "{}{}", "trailing characters"),
+        (T::Int, "", "not a JSON object"),
+        (T::Int, &r#"{"x":"#.repeat(100_000), "EOF"),
+    ] {
+        let result = decode(
+            &json(fields(&[data_type])),
+            record.as_bytes(),
+            &Schemas::default(),
+        );
+        assert!(result.contains(expected), "{expected}: {result}");
+    }
+}
+
+#[test]
+fn json_options_and_not_null_apply() {
+    let options = JsonOptions {
+        iso_8601: true,
+        fail_on_missing_field: true,
+        ignore_null_fields: true,
+        ..JsonOptions::default()
+    };
+    let mut table = encoding(Format::Json(options), fields(&[T::Timestamp(3), T::Int]));
+    table.fields[0].nullable = false;
+    let (schemas, mut out) = (Schemas::default(), Vec::new());
+    let encoder = Encoder::new(&table, None);
+    assert!(
+        encoder
+            .encode(&[Value::Null, Value::Null], &mut out, &schemas)
+            .is_err()
+    );
+    encoder
+        .encode(&[Value::Int(0), Value::Null], &mut out, &schemas)
+        .unwrap();
+    assert_eq!(out, br#"{"a":"1970-01-01T00:00:00"}"#);
+    assert!(decode(&table, &out, &schemas).contains("b is missing"));
+    assert!(decode(&table, br#"{"a":null,"b":1}"#, &schemas).contains("a is NOT NULL"));
+}
+
+#[test]
+fn avro_values_are_resolved_or_refused() {
+    let cases: [(&str, T, &[u8], &str); 8] = [
+        (r#""int""#, T::Double, &[3], ":-2.0}"),
+        (
+            r#"{"type":"array","items":"int"}"#,
+            T::Array(T::Int.into()),
+            &[1, 2, 4, 2, 6, 0],
+            ":[2,3]}",
+        ),
+        (r#"["string","int"]"#, T::Int, &[2, 2], ":1}"),
+        (
+            r#"["string","int"]"#,
+            T::Int,
+            &[0, 0],
+            "a: the Avro type string cannot be read as INT",
+        ),
+        (r#""int""#, T::TinyInt, &[0x80, 2], "does not fit TINYINT"),
+        (r#""int""#, T::Int, &[0, 0], "longer than its schema"),
+        (
+            r#"{"type":"array","items":"null"}"#,
+            T::Array(T::Int.into()),
+            &[0xfe, 0xff, 0xff, 0xff, 0x7f],
+            "too many empty values",
+        ),
+        (r#""r""#, T::Row([].into()), &[], "levels deep"),
+    ];
+    for (written, data_type, body, expected) in cases {
+        let schema =
+            format!(r#"{{"type":"record","name":"r","fields":[{{"name":"a","type":{written}}}]}}"#);
+        let result = decode(
+            &avro(fields(&[data_type])),
+            &[&[0, 0, 0, 0, 7], body].concat(),
+            &schemas(&schema),
+        );
+        assert!(result.contains(expected), "{expected}: {result}");
+    }
+}
+
+#[test]
+fn a_mutated_record_is_refused_or_gives_valid_json() {
+    let (record, schemas) = all_types_in_avro();
+    let mut random = fastrand::Rng::with_seed(1);
+    for (table, record) in [
+        (avro(all_types()), record),
+        (json(all_types()), ALL_TYPES.into()),
+    ] {
+        for length in 0..record.len() {
+            assert!(decode(&table, &record[..length], &schemas).starts_with("Invalid"));
+        }
+        for _ in 0..3000 {
+            let (mut mutated, at) = (record.clone(), random.usize(5..record.len()));
+            let byte = if random.bool() {
+                random.u8(..)
+            } else {
+                record[random.usize(..record.len())]
+            };
+            mutated.splice(at..at + random.usize(..2), vec![byte; random.usize(..10)]);
+            let result = decode(&table, &mutated, &schemas);
+            assert!(
+                result.starts_with("Invalid")
+                    || serde_json::from_str::<serde_json::Value>(&result).is_ok(),
+                "{result}"
+            );
+        }
+    }
+}
