@@ -18,7 +18,7 @@
 use bytes::{Buf, BufMut};
 
 use crate::reader::DecodeError;
-use crate::records::{DeltaBase, Record, records};
+use crate::records::{DeltaBase, Record, records, take_record};
 
 /// The producer id of a non-idempotent producer.
 pub const NO_PRODUCER: i64 = -1;
@@ -153,6 +153,15 @@ impl BatchHeader {
     #[must_use]
     pub fn append_time(&self) -> Option<i64> {
         (self.attributes & APPEND_TIME != 0).then_some(self.max_timestamp)
+    }
+
+    /// Decodes the next record of [`Batch::decompressed`].
+    ///
+    /// # Errors
+    /// The record is malformed.
+    #[inline]
+    pub fn take_record<'a>(&self, rest: &mut &'a [u8]) -> Result<Record<'a>, DecodeError> {
+        take_record(rest, self.origin())
     }
 
     pub(crate) fn origin(&self) -> DeltaBase {

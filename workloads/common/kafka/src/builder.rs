@@ -46,17 +46,41 @@ pub fn build_transactional_batch(records: &[NewRecord<'_>], stamp: ProducerStamp
     build(records, stamp, TRANSACTIONAL)
 }
 
+/// Encodes a batch of records, each with the result of [`crate::encode_headers`] or an empty slice.
+#[must_use]
+pub fn build_batch_with_headers(
+    records: &[(NewRecord<'_>, &[u8])],
+    stamp: ProducerStamp,
+    is_transactional: bool,
+) -> Vec<u8> {
+    let attributes = if is_transactional { TRANSACTIONAL } else { 0 };
+    encode(records.iter().copied(), stamp, attributes)
+}
+
 pub(crate) fn build(records: &[NewRecord<'_>], stamp: ProducerStamp, attributes: i16) -> Vec<u8> {
-    let mut bytes = vec![0; BatchHeader::BYTES];
-    let base_timestamp = records.first().map_or(0, |record| record.timestamp);
-    for (delta, record) in (0..).zip(records) {
-        let mut own = vec![0];
+    encode(
+        records.iter().map(|record| (*record, &[][..])),
+        stamp,
+        attributes,
+    )
+}
+
+fn encode<'a>(
+    records: impl ExactSizeIterator<Item = (NewRecord<'a>, &'a [u8])> + Clone,
+    stamp: ProducerStamp,
+    attributes: i16,
+) -> Vec<u8> {
+    let (mut bytes, mut own) = (vec![0; BatchHeader::BYTES], vec![0]);
+    let timestamps = records.clone().map(|(record, _)| record.timestamp);
+    let base_timestamp = timestamps.clone().next().unwrap_or(0);
+    for (delta, (record, headers)) in (0..).zip(records.clone()) {
+        // The first byte holds the record attributes, which are unused.
+        own.truncate(1);
         put_varint(&mut own, record.timestamp - base_timestamp);
         put_varint(&mut own, delta);
         put_bytes(&mut own, record.key);
         put_bytes(&mut own, record.value);
-        // No headers.
-        put_varint(&mut own, 0);
+        own.extend_from_slice(if headers.is_empty() { &[0] } else { headers });
         put_bytes(&mut bytes, Some(&own));
     }
     let count = records.len() as i32;
@@ -67,11 +91,7 @@ pub(crate) fn build(records: &[NewRecord<'_>], stamp: ProducerStamp, attributes:
         attributes,
         last_offset_delta: (count - 1).max(0),
         base_timestamp,
-        max_timestamp: records
-            .iter()
-            .map(|record| record.timestamp)
-            .max()
-            .unwrap_or(0),
+        max_timestamp: timestamps.max().unwrap_or(0),
         producer_id: stamp.producer,
         producer_epoch: stamp.epoch,
         base_sequence: stamp.sequence,

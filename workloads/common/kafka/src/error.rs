@@ -57,6 +57,8 @@ codes! {
     INVALID_TOPIC = 17;
     /// The ISR is smaller than `min.insync.replicas`.
     NOT_ENOUGH_REPLICAS = 19;
+    /// The batch was appended, but the ISR has shrunk below `min.insync.replicas` since.
+    NOT_ENOUGH_REPLICAS_AFTER_APPEND = 20;
     /// `acks` is none of -1, 0 and 1.
     INVALID_REQUIRED_ACKS = 21;
     /// The generation id is not the current one.
@@ -97,6 +99,8 @@ codes! {
     INVALID_REPLICA_ASSIGNMENT = 39;
     /// A config name or value is invalid.
     INVALID_CONFIG = 40;
+    /// The request must go to the controller.
+    NOT_CONTROLLER = 41;
     /// The request is invalid.
     INVALID_REQUEST = 42;
     /// The operation is not allowed on this resource.
@@ -137,6 +141,8 @@ codes! {
     FENCED_LEADER_EPOCH = 74;
     /// The client's leader epoch is newer than the broker's.
     UNKNOWN_LEADER_EPOCH = 75;
+    /// A new leader's high watermark has not caught up yet.
+    OFFSET_NOT_AVAILABLE = 78;
     /// The member must rejoin with the member id in the response.
     MEMBER_ID_REQUIRED = 79;
     /// The preferred replica is fenced or not in the ISR.

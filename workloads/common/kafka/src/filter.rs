@@ -67,6 +67,16 @@ impl BatchHeader {
 }
 
 impl Batch<'_> {
+    /// The encoded records. `None` if they cannot be decompressed within the limit.
+    #[must_use]
+    pub fn decompressed(&self, max_bytes: usize) -> Option<Cow<'_, [u8]>> {
+        let records = &self.bytes[BatchHeader::BYTES..];
+        match self.header.attributes & COMPRESSION {
+            0 => Some(Cow::Borrowed(records)),
+            codec => decompress(codec, records, max_bytes).map(Cow::Owned),
+        }
+    }
+
     /// Visits each record and its encoded bytes, decompressing if needed. Returns false if the records are malformed or
     /// decompress to more than the limit.
     pub fn for_each_record(
@@ -74,12 +84,7 @@ impl Batch<'_> {
         max_bytes: usize,
         mut visit: impl FnMut(&Record<'_>, &[u8]),
     ) -> bool {
-        let records = &self.bytes[BatchHeader::BYTES..];
-        let unpacked = match self.header.attributes & COMPRESSION {
-            0 => Some(Cow::Borrowed(records)),
-            codec => decompress(codec, records, max_bytes).map(Cow::Owned),
-        };
-        let Some(records) = unpacked else {
+        let Some(records) = self.decompressed(max_bytes) else {
             return false;
         };
         let (mut rest, origin) = (&records[..], self.header.origin());

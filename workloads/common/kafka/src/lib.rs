@@ -16,6 +16,7 @@ mod decompress;
 mod error;
 mod filter;
 mod frame;
+mod headers;
 mod message;
 mod partitioner;
 mod reader;
@@ -29,7 +30,9 @@ mod version;
 mod writer;
 
 pub use batch::{Batch, BatchError, BatchHeader, NO_PRODUCER};
-pub use builder::{NewRecord, ProducerStamp, build_batch, build_transactional_batch};
+pub use builder::{
+    NewRecord, ProducerStamp, build_batch, build_batch_with_headers, build_transactional_batch,
+};
 pub use consumer::{
     CONSUMER_PROTOCOL_TYPE, assigned_partitions, encode_assignment, encode_subscription,
     subscribed_topics,
@@ -39,6 +42,7 @@ pub use filter::Filtered;
 pub use frame::{
     Request, RequestHeader, encode_request, encode_response, read_request, read_response,
 };
+pub use headers::{Header, encode_headers, record_headers};
 pub use partitioner::partition_for;
 pub use reader::{DecodeError, Reader};
 pub use records::Record;

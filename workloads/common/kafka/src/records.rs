@@ -79,7 +79,7 @@ pub(crate) fn put_rebased(
 }
 
 #[inline(always)]
-fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
+pub(crate) fn take_bytes<'a>(rest: &mut &'a [u8]) -> Result<Option<&'a [u8]>, DecodeError> {
     let length = take_varint(rest)?;
     if length == -1 {
         return Ok(None);
@@ -99,7 +99,7 @@ pub(crate) fn put_bytes(bytes: &mut Vec<u8>, part: Option<&[u8]>) {
 
 /// Reads a zigzag varint.
 #[inline(always)]
-fn take_varint(rest: &mut &[u8]) -> Result<i64, DecodeError> {
+pub(crate) fn take_varint(rest: &mut &[u8]) -> Result<i64, DecodeError> {
     let mut value = 0u64;
     for shift in (0..u64::BITS).step_by(7) {
         let byte = take_byte(rest)?;

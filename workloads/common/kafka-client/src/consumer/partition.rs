@@ -1,0 +1,190 @@
+//! A consumer's position in one partition, and the records that it has fetched ahead.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use bytes::{Buf, Bytes};
+use quorate_kafka::{BatchHeader, Record};
+
+use crate::fetch::{Fetched, FetchedBatch};
+
+const MAX_DECOMPRESSED_BYTES: usize = 128 << 20;
+
+/// The offsets that remain to be read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Position {
+    /// The next offset.
+    pub next: i64,
+    /// The offset before which reading ends, or `i64::MAX`.
+    pub stop: i64,
+}
+
+/// What a consumer finds at its position.
+pub enum Consumed<'a> {
+    /// A record, and its encoding, from which the headers can be read.
+    Record(Record<'a>, &'a [u8]),
+    /// Offsets that cannot be read.
+    Unreadable {
+        /// The first of them.
+        offset: i64,
+        /// The cause, and where they end.
+        reason: &'a str,
+    },
+}
+
+enum Buffered {
+    Batch(FetchedBatch),
+    /// The remaining records of a decompressed batch.
+    Records(BatchHeader, Bytes),
+    Unreadable {
+        next: i64,
+        reason: String,
+    },
+}
+
+impl Buffered {
+    fn malformed(header: &BatchHeader) -> Self {
+        let last = header.last_offset();
+        let reason = format!("the batch that ends at offset {last} is malformed or too large");
+        Self::Unreadable {
+            next: last + 1,
+            reason,
+        }
+    }
+
+    fn decompressed(fetched: &FetchedBatch) -> Self {
+        match fetched.batch().decompressed(MAX_DECOMPRESSED_BYTES) {
+            Some(Cow::Borrowed(records)) => {
+                Self::Records(fetched.header, fetched.bytes.slice_ref(records))
+            }
+            Some(Cow::Owned(records)) => Self::Records(fetched.header, records.into()),
+            None => Self::malformed(&fetched.header),
+        }
+    }
+}
+
+/// One assigned partition.
+pub struct PartitionReader {
+    position: Position,
+    pub(super) fetch_offset: i64,
+    buffer: VecDeque<Buffered>,
+    buffered_bytes: usize,
+    /// The end of the log in the last response.
+    end: Option<i64>,
+    /// The period in which fetches have shown that there is nothing to read.
+    pub(super) quiet: Option<(i64, i64)>,
+}
+
+impl PartitionReader {
+    pub(super) fn new(position: Position) -> Self {
+        Self {
+            position,
+            fetch_offset: position.next,
+            buffer: VecDeque::new(),
+            buffered_bytes: 0,
+            end: None,
+            quiet: None,
+        }
+    }
+
+    /// The position after what has been consumed.
+    pub fn position(&self) -> Position {
+        self.position
+    }
+
+    /// Whether the position has reached its stop.
+    pub fn is_finished(&self) -> bool {
+        self.position.next >= self.position.stop
+    }
+
+    /// Whether [`Self::consume`] can advance.
+    pub fn is_readable(&self) -> bool {
+        !self.buffer.is_empty() && !self.is_finished()
+    }
+
+    /// The number of offsets known to remain.
+    pub fn lag(&self) -> u64 {
+        self.end.map_or(0, |end| {
+            (end.min(self.position.stop) - self.position.next).max(0) as u64
+        })
+    }
+
+    /// How long the leader has confirmed that there is nothing to read. Time with a backlog, an
+    /// open transaction or an unreachable leader does not count.
+    pub fn quiet_ms(&self) -> Option<i64> {
+        self.quiet.map(|(since, until)| until - since)
+    }
+
+    pub(super) fn has_room(&self, max_bytes: usize) -> bool {
+        self.buffered_bytes < max_bytes && self.fetch_offset < self.position.stop
+    }
+
+    pub(super) fn has_fetched_all(&self) -> bool {
+        self.end.is_some_and(|end| self.fetch_offset >= end)
+    }
+
+    pub(super) fn append(&mut self, fetched: Fetched, requested_at: i64, now: i64) {
+        self.end = Some(fetched.end);
+        for batch in fetched.batches {
+            self.fetch_offset = self.fetch_offset.max(batch.next_offset());
+            self.buffered_bytes += batch.bytes.len();
+            self.buffer.push_back(Buffered::Batch(batch));
+        }
+        let is_quiet = self.buffer.is_empty() && self.fetch_offset >= fetched.high_watermark;
+        // The response may have waited in a queue, so it proves nothing about the present.
+        self.quiet = is_quiet.then(|| (self.quiet.map_or(now, |(since, _)| since), requested_at));
+    }
+
+    pub(super) fn append_gap(&mut self, next: i64) {
+        let reason = format!("the records before offset {next} were deleted before they were read");
+        self.buffer.push_back(Buffered::Unreadable { next, reason });
+        (self.fetch_offset, self.quiet) = (next, None);
+    }
+
+    /// Visits what has been fetched until `accept` returns false. That item is visited again.
+    pub fn consume(&mut self, mut accept: impl FnMut(Consumed<'_>) -> bool) {
+        let position = &mut self.position;
+        while position.next < position.stop
+            && let Some(front) = self.buffer.front_mut()
+        {
+            let next = match front {
+                Buffered::Batch(batch) => {
+                    self.buffered_bytes -= batch.bytes.len();
+                    *front = Buffered::decompressed(batch);
+                    continue;
+                }
+                Buffered::Records(header, records) if records.is_empty() => {
+                    header.last_offset() + 1
+                }
+                Buffered::Records(header, records) => {
+                    let mut rest = &records[..];
+                    let record = header.take_record(&mut rest).ok();
+                    let Some(record) = record.filter(|it| it.offset <= header.last_offset()) else {
+                        *front = Buffered::malformed(header);
+                        continue;
+                    };
+                    let length = records.len() - rest.len();
+                    if (position.next..position.stop).contains(&record.offset)
+                        && !accept(Consumed::Record(record, &records[..length]))
+                    {
+                        return;
+                    }
+                    position.next = position.next.max(record.offset + 1).min(position.stop);
+                    records.advance(length);
+                    continue;
+                }
+                Buffered::Unreadable { next, reason } => {
+                    if !accept(Consumed::Unreadable {
+                        offset: position.next,
+                        reason,
+                    }) {
+                        return;
+                    }
+                    *next
+                }
+            };
+            position.next = position.next.max(next).min(position.stop);
+            self.buffer.pop_front();
+        }
+    }
+}
