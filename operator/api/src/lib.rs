@@ -18,6 +18,7 @@ pub mod raft_cluster;
 pub mod rate_limiter;
 pub mod rules;
 pub mod spec;
+pub mod stream_processor;
 
 pub use cache::{
     Acknowledge, Cache, CacheAcl, CacheLimits, CacheMember, CacheMode, CacheOrigin, CacheSpec,
@@ -45,6 +46,7 @@ pub use rate_limiter::{
     RateLimitRule, RateLimitSharing, RateLimitUnit, RateLimiter, RateLimiterLimits,
     RateLimiterMember, RateLimiterMode, RateLimiterSpec, RateLimiterStatus,
 };
+pub use stream_processor::{StreamProcessor, StreamProcessorSpec, StreamProcessorStatus};
 
 /// The API group of every kind.
 pub const GROUP: &str = "quorate.dev";

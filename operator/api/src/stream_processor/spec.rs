@@ -1,0 +1,235 @@
+//! The spec of the StreamProcessor custom resource, and its CEL validation rules.
+
+use quorate_wire::stream_processor as limits;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::{CommitLogReference, KafkaCluster, SchemaRegistry};
+use crate::rules::{Rule, attach, attach_bounds};
+use crate::spec::custom_resource;
+use crate::{S3Location, Storage, VolumeLocation};
+
+/// Members with TLS cannot connect to members without it.
+const TLS_IMMUTABLE: Rule = (
+    "has(self.tls) == has(oldSelf.tls)",
+    "tls cannot be switched on or off on an existing processor: restore a backup into a new one (tls.secretName may change)",
+);
+
+/// The metadata group of two members would need both.
+const REPLICAS: Rule = (
+    "self == 1 || self >= 3 && self <= 64",
+    "replicas must be 1, or 3 to 64: two members have no quorum while either is down",
+);
+
+const ENOUGH_MEMBERS: Rule = (
+    "self.standbyCopies == 0 || self.standbyCopies < self.replicas",
+    "standbyCopies must be less than replicas: each copy needs another member",
+);
+
+const ONE_LOCATION: Rule = (
+    "!has(self.s3) || !has(self.volume)",
+    "checkpoints can have s3 or volume, but not both",
+);
+
+/// A checkpoint refers to the files of earlier ones.
+const LOCATION_IMMUTABLE: Rule = (
+    "has(self.s3) == has(oldSelf.s3) && has(self.volume) == has(oldSelf.volume) && \
+     (!has(self.volume) || self.volume == oldSelf.volume) && \
+     (!has(self.s3) || self.s3.bucket == oldSelf.s3.bucket && \
+     (has(self.s3.prefix) ? self.s3.prefix : '') == (has(oldSelf.s3.prefix) ? oldSelf.s3.prefix : ''))",
+    "checkpoints cannot move to another bucket, volume or prefix: restore a backup into a new processor",
+);
+
+const DEAD_LETTER_TOPIC: Rule = (
+    "self.topic.matches('^[-._a-zA-Z0-9]+$')",
+    "deadLetter.topic must be a topic name of letters, digits, '.', '_' and '-'",
+);
+
+/// The freshness threshold is a setting of the members, and exceeds the range of `withinMs`.
+const SLO_CLASSES: Rule = (
+    "!has(self.classes) || self.classes.all(name, name == 'lookup' || \
+     name == 'freshness' && !has(self.classes[name].availability) && !has(self.classes[name].withinMs))",
+    "slo.classes must be lookup, or freshness with only latency: its threshold is freshnessObjectiveMs",
+);
+
+custom_resource! {
+    /// A SQL job over Kafka topics.
+    #[kube(
+        kind = "StreamProcessor",
+        doc = "A stateful SQL job over Kafka topics, with exactly-once output and rescaling without a restart.",
+        status = "crate::StreamProcessorStatus",
+        shortname = "stp",
+        scale(
+            spec_replicas_path = ".spec.replicas",
+            status_replicas_path = ".status.replicas",
+            label_selector_path = ".status.selector"
+        ),
+        printcolumn(name = "Replicas", type_ = "integer", json_path = ".spec.replicas"),
+        printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
+        printcolumn(name = "Job", type_ = "string", json_path = ".status.job.phase"),
+        printcolumn(name = "Lag", type_ = "integer", json_path = ".status.job.lagRecords")
+    )]
+    #[x_kube(validation = ENOUGH_MEMBERS, validation = TLS_IMMUTABLE)]
+    #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
+    pub struct StreamProcessorSpec {
+        /// The script, in a subset of Flink SQL. An edit restarts no member and keeps compatible
+        /// state. An incompatible edit needs `reset`. Without a script, the members stay idle.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        #[schemars(length(max = 131_072))]
+        pub sql: String,
+        /// Number of members. Scaling moves key groups while the job runs.
+        #[serde(default = "default_replicas")]
+        #[x_kube(validation = REPLICAS)]
+        pub replicas: i32,
+        /// The brokers and the schema registry of tables that name none. The operator supplies
+        /// their addresses, CA and login.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub commit_log: Option<CommitLogReference>,
+        /// TLS and SASL for the brokers that tables name. Other brokers get no credentials.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 16))]
+        pub kafka: Vec<KafkaCluster>,
+        /// TLS and logins for the schema registries that tables name.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 16))]
+        pub schema_registries: Vec<SchemaRegistry>,
+        /// `ExactlyOnce` publishes output in a transaction after each checkpoint. `AtLeastOnce`
+        /// publishes it at once, and may repeat it after a failure.
+        #[serde(default)]
+        pub guarantee: DeliveryGuarantee,
+        /// The interval and the location of checkpoints. Without `s3` or `volume`, the members
+        /// replicate them on their own volumes.
+        #[serde(default)]
+        pub checkpoints: Checkpoints,
+        /// Number of other members that keep each key group's state loaded, for a quicker failover.
+        #[serde(default)]
+        #[schemars(range(min = 0, max = 2))]
+        pub standby_copies: i32,
+        /// How long state that no watermark bounds is kept after its last update. The default is
+        /// forever.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(range(min = 1, max = 1_000_000_000))]
+        pub state_ttl_seconds: Option<i64>,
+        /// Where late and undecodable records go. Without it, an undecodable record pauses the job.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub dead_letter: Option<DeadLetter>,
+        /// Any new value, such as a date, discards all state and source offsets once. Published
+        /// output stays. Removing the field discards nothing.
+        #[serde(default, skip_serializing_if = "String::is_empty")]
+        #[schemars(length(max = 63))]
+        pub reset: String,
+        /// How far output may trail its input before that counts against the freshness SLO. It
+        /// must exceed `checkpoints.intervalMs`.
+        #[serde(default = "default_freshness_objective_ms")]
+        #[schemars(range(min = 1000, max = 86_400_000))]
+        pub freshness_objective_ms: i64,
+        /// The volume of each member, for state and checkpoints.
+        #[serde(default)]
+        pub storage: Storage,
+        /// Scheduled and on-demand savepoints.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The savepoint to start from. It can be set only at creation, and removed once the
+        /// resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
+        /// Per-member limits.
+        #[serde(default)]
+        pub limits: StreamProcessorLimits,
+        /// The password that HTTP clients must send as `Authorization: Bearer`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub auth: Option<crate::Auth>,
+    }
+    slo_classes = SLO_CLASSES;
+    wide_column(name = "Checkpoint", type_ = "date", json_path = ".status.job.lastCheckpoint.time");
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
+}
+
+/// The delivery guarantee of the sinks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum DeliveryGuarantee {
+    /// Consumers with `read_committed` see each row once.
+    #[default]
+    ExactlyOnce,
+    /// Rows may repeat after a failure.
+    AtLeastOnce,
+}
+
+/// The interval and the location of checkpoints.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[schemars(transform = checkpoint_rules)]
+pub struct Checkpoints {
+    /// The time between two checkpoints, in milliseconds.
+    pub interval_ms: i64,
+    /// An S3-compatible store.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub s3: Option<S3Location>,
+    /// A shared volume.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub volume: Option<VolumeLocation>,
+}
+
+/// Where late and undecodable records go.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[schemars(transform = dead_letter_rules)]
+pub struct DeadLetter {
+    /// The topic.
+    #[schemars(length(max = 249))]
+    pub topic: String,
+}
+
+/// Per-member limits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+#[schemars(transform = limit_rules)]
+pub struct StreamProcessorLimits {
+    /// Maximum number of HTTP connections.
+    pub max_connections: i64,
+    /// The size of RocksDB's block cache, in bytes.
+    pub state_cache_bytes: i64,
+    /// The bytes of state changes and output that start a checkpoint before its interval ends.
+    pub state_buffer_bytes: i64,
+}
+
+fn default_replicas() -> i32 {
+    3
+}
+
+fn default_freshness_objective_ms() -> i64 {
+    60_000
+}
+
+impl Default for Checkpoints {
+    fn default() -> Self {
+        Self {
+            interval_ms: limits::CHECKPOINT_INTERVAL_MS.default,
+            s3: None,
+            volume: None,
+        }
+    }
+}
+
+impl Default for StreamProcessorLimits {
+    fn default() -> Self {
+        Self {
+            max_connections: limits::MAX_CONNECTIONS.default,
+            state_cache_bytes: limits::STATE_CACHE_BYTES.default,
+            state_buffer_bytes: limits::STATE_BUFFER_BYTES.default,
+        }
+    }
+}
+
+fn checkpoint_rules(schema: &mut schemars::Schema) {
+    attach_bounds(schema, "checkpoints", &[limits::CHECKPOINT_INTERVAL_MS]);
+    attach(schema, &[ONE_LOCATION, LOCATION_IMMUTABLE]);
+}
+
+fn dead_letter_rules(schema: &mut schemars::Schema) {
+    attach(schema, &[DEAD_LETTER_TOPIC]);
+}
+
+fn limit_rules(schema: &mut schemars::Schema) {
+    attach_bounds(schema, "limits", &limits::LIMITS);
+}
