@@ -15,6 +15,7 @@ pub mod gossip;
 pub mod lease;
 mod local_fallback;
 mod overdraft;
+pub mod overrides;
 mod planted;
 mod quota;
 mod reservation;

@@ -16,6 +16,7 @@ use crate::grpc;
 use crate::http::Api;
 use crate::limiter::Limiter;
 use crate::peers::CLUSTER_FDS;
+use crate::policy;
 use crate::redis::Redis;
 use crate::settings::{MemberSettings, Mode};
 
@@ -24,6 +25,8 @@ pub struct ClientListeners {
     /// The state of the gRPC health service.
     pub health: HealthReporter,
     authenticator: Option<Authenticator>,
+    /// Checks the password of the policy API.
+    administrator: Option<Authenticator>,
     /// The limit per listener.
     max_connections: usize,
 }
@@ -39,6 +42,7 @@ impl ClientListeners {
         Ok(Self {
             health: HealthReporter::new(),
             authenticator: Authenticator::password(settings.password_file.as_deref())?,
+            administrator: Authenticator::password(settings.policy_password_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })
     }
@@ -53,8 +57,10 @@ impl ClientListeners {
         let listener = member.bind_public("redis", settings.redis_port).await?;
         let routes = routes(settings, &limiter);
         let client = member.bind_public("client", settings.client_port).await?;
+        // The policy API checks its own password.
+        let policy = policy::http::routes(limiter.policy_api().zip(self.administrator));
         member.serve_clients(ClientListener {
-            public_routes: Some(grpc::tool_routes(&self.health)?),
+            public_routes: Some(grpc::tool_routes(&self.health)?.merge(policy)),
             is_host_check_opt_in: true,
             ..ClientListener::new(
                 client,

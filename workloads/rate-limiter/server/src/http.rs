@@ -129,10 +129,13 @@ fn is_zero(number: &u64) -> bool {
 
 /// The routes of the HTTP API.
 pub fn table() -> RouteTable<Arc<Api>> {
-    let api = OpenApiRouter::default()
+    let mut api = OpenApiRouter::default()
         .routes(routes!(check))
         .routes(routes!(batch))
         .routes(routes!(explain));
+    // The policy routes are served apart, because they take another password.
+    api.get_openapi_mut()
+        .merge(crate::policy::http::table().into_openapi());
     openapi::publish("RateLimiter", Security::OptionalBearer, api)
 }
 

@@ -12,6 +12,7 @@ use tokio::time::interval;
 use crate::counter_store::CounterStore;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
+use crate::policy::http::PolicyApi;
 use crate::rule_store::RuleStore;
 use crate::verdict::Verdict;
 
@@ -86,9 +87,18 @@ impl Limiter {
         self.peers.as_ref()?.owner(op.shard_key)
     }
 
-    /// Sweeps expired counters and updates the counter gauge.
+    /// The policy API's state. `None` in standalone mode.
+    pub fn policy_api(&self) -> Option<PolicyApi> {
+        Some(PolicyApi {
+            rules: Arc::clone(&self.rule_store),
+            peers: self.peers.clone()?,
+        })
+    }
+
+    /// Sweeps expired counters and overrides, and updates the counter gauge.
     pub fn tick(&self) {
         self.store.sweep();
+        self.rule_store.expire_overrides();
         self.metrics.counters.set(self.store.len() as i64);
     }
 
@@ -102,6 +112,7 @@ impl Limiter {
             max_counters: self.max_counters as u64,
             allowed: self.allowed.load(Ordering::Relaxed),
             refused: self.refused.load(Ordering::Relaxed),
+            overrides: snapshot.overrides.status(),
         }
     }
 

@@ -4,14 +4,17 @@
 use std::path::Path;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::time::Duration;
 
 use anyhow::Context;
+use quorate_rate_limiter_core::overrides::OverrideSet;
 use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL};
 use quorate_rate_limiter_core::{Rules, Sharing};
 use quorate_server_base::watched_file::WatchedFile;
-use quorate_wire::rate_limiter::RuleSet;
+use quorate_wire::rate_limiter::{Backpressure, RuleSet};
 
 use crate::metrics::{Metrics, RuleMetrics};
+use crate::policy::{self, OverrideSnapshot, OverrideWriter};
 use crate::rules_record::RulesRecord;
 
 /// Holds the current [`RuleSnapshot`] and the rules from the file.
@@ -25,6 +28,10 @@ pub struct RuleStore {
     /// Whether the snapshot came from the group. Until then it is the file's, which lacks the original limits.
     is_from_group: AtomicBool,
     problem: Mutex<Option<String>>,
+    /// Held while the next snapshot is derived from the current one.
+    updating: Mutex<()>,
+    /// The overrides that this member has yet to store.
+    pub writer: OverrideWriter,
 }
 
 /// One compiled version of the rules.
@@ -37,8 +44,14 @@ pub struct RuleSnapshot {
     pub has_gossip: bool,
     /// The decision counters of each rule.
     pub metrics: RuleMetrics,
+    /// The protected services.
+    pub backpressure: Backpressure,
+    /// For each rule, the service that its limit scales with.
+    pub scale_with: Vec<Option<String>>,
+    /// The tenant overrides, which `rules` includes.
+    pub overrides: OverrideSnapshot,
     /// What it was compiled from.
-    record: RulesRecord,
+    pub record: RulesRecord,
 }
 
 /// Reads the rules file at startup. Without a file there are no rules.
@@ -74,7 +87,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl RuleStore {
     /// Creates a store with the initial rules.
     pub fn new(set: RuleSet, secret: (u64, u64), metrics: Metrics) -> Self {
-        let snapshot = compile_snapshot(set.clone().into(), secret, &metrics);
+        let snapshot = compile_snapshot(set.clone().into(), (0, Arc::default()), secret, &metrics);
         Self {
             secret,
             metrics,
@@ -82,6 +95,8 @@ impl RuleStore {
             from_file: Mutex::new(set),
             is_from_group: AtomicBool::new(false),
             problem: Mutex::default(),
+            updating: Mutex::default(),
+            writer: OverrideWriter::default(),
         }
     }
 
@@ -101,11 +116,16 @@ impl RuleStore {
     }
 
     fn install(&self, record: RulesRecord) {
+        let _updating = lock(&self.updating);
         let before = self.snapshot();
         if record == before.record {
             return;
         }
-        let next = compile_snapshot(record, self.secret, &self.metrics);
+        let overrides = (
+            before.overrides.version,
+            Arc::clone(&before.overrides.stored),
+        );
+        let next = compile_snapshot(record, overrides, self.secret, &self.metrics);
         let is_gone = |name: &&str| next.rules.names().all(|other| other != *name);
         self.metrics.forget(before.rules.names().filter(is_gone));
         tracing::info!(
@@ -114,6 +134,56 @@ impl RuleStore {
             "rules updated"
         );
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+    }
+
+    /// Recompiles the rules with `changed` overrides, or else with the current ones.
+    fn install_overrides(&self, changed: Option<(u64, Arc<OverrideSet>)>) {
+        let _updating = lock(&self.updating);
+        let before = self.snapshot();
+        let current = || {
+            (
+                before.overrides.version,
+                Arc::clone(&before.overrides.stored),
+            )
+        };
+        let overrides = changed.unwrap_or_else(current);
+        let next = compile_snapshot(before.record.clone(), overrides, self.secret, &self.metrics);
+        tracing::info!(
+            version = next.overrides.version,
+            overrides = next.overrides.items.len(),
+            "overrides updated"
+        );
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = Arc::new(next);
+    }
+
+    /// Ends the overrides that have expired. It needs no quorum.
+    pub fn expire_overrides(&self) {
+        let expiry = self.snapshot().overrides.next_expiry;
+        if expiry.is_some_and(|expiry| expiry <= policy::now()) {
+            self.install_overrides(None);
+        }
+    }
+
+    /// Installs the group's overrides. Returns the command for this member's pending changes.
+    pub fn sync_overrides(
+        &self,
+        agreed: Option<(u64, &[u8])>,
+        level: u32,
+        read_started: Duration,
+    ) -> Option<Command> {
+        if let Some((version, text)) = agreed
+            && version != self.snapshot().overrides.version
+        {
+            match serde_json::from_slice(text) {
+                Ok(set) => self.install_overrides(Some((version, Arc::new(set)))),
+                Err(error) => {
+                    self.set_problem(&format!("the cluster's stored overrides: {error}"));
+                    return None;
+                }
+            }
+        }
+        self.writer
+            .on_read(&self.snapshot().overrides, level, read_started)
     }
 
     /// Cluster mode: stores the file's rules, to be proposed to the Raft group.
@@ -143,12 +213,14 @@ impl RuleStore {
         }
         let current = &self.snapshot().record;
         // `level` may lag behind the stored record.
-        if level >= RULES_V2_LEVEL || agreed.is_some() && current.is_v2() {
-            return Some(current.edited(given.clone()).command());
-        }
-        // Older members may still run. They derive keys from the current limit, and cannot record an overdraft.
-        let record = RulesRecord::from(given.clone());
-        (!record.is_v2()).then(|| record.command())
+        let level = level.max(if agreed.is_some() { current.level() } else { 1 });
+        let record = if level >= RULES_V2_LEVEL {
+            current.edited(given.clone())
+        } else {
+            // Older members may still run. They derive keys from the current limit, and cannot record an overdraft.
+            RulesRecord::from(given.clone())
+        };
+        (record.level() <= level).then(|| record.command())
     }
 
     /// Why the latest rules could not be loaded, if so.
@@ -171,13 +243,28 @@ impl RuleStore {
     }
 }
 
-fn compile_snapshot(record: RulesRecord, secret: (u64, u64), metrics: &Metrics) -> RuleSnapshot {
+fn compile_snapshot(
+    record: RulesRecord,
+    (version, overrides): (u64, Arc<OverrideSet>),
+    secret: (u64, u64),
+    metrics: &Metrics,
+) -> RuleSnapshot {
     let rules = record.compile();
+    let has_gossip = rules.iter().any(|rule| rule.sharing == Sharing::Gossip);
+    let metrics = metrics.for_rules(&rules);
+    let mut rules = Rules::new(rules, secret);
     RuleSnapshot {
         version: record.version,
-        has_gossip: rules.iter().any(|rule| rule.sharing == Sharing::Gossip),
-        metrics: metrics.for_rules(&rules),
-        rules: Rules::new(rules, secret),
+        has_gossip,
+        metrics,
+        backpressure: record.backpressure.clone(),
+        scale_with: record
+            .rules
+            .iter()
+            .map(|rule| rule.scale_with.clone())
+            .collect(),
+        overrides: OverrideSnapshot::new(version, overrides, &record.rules, &mut rules),
+        rules,
         record,
     }
 }

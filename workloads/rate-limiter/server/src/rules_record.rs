@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_rate_limiter_core::ring::Command;
+use quorate_rate_limiter_core::ring::{Command, RULES_V2_LEVEL, RULES_V3_LEVEL};
 use quorate_rate_limiter_core::{self as core, OriginalLimit};
-use quorate_wire::rate_limiter::{Rule, RuleSet, validate_rules};
+use quorate_wire::rate_limiter::{Backpressure, Rule, RuleSet, validate_rules};
 use serde::{Deserialize, Serialize};
 
 use crate::rules::compiled;
@@ -18,6 +18,9 @@ pub struct RulesRecord {
     pub version: u64,
     /// All rules.
     pub rules: Vec<Rule>,
+    /// The protected services.
+    #[serde(default, skip_serializing_if = "Backpressure::is_empty")]
+    pub backpressure: Backpressure,
     /// By rule name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     original_limits: BTreeMap<String, OriginalLimit>,
@@ -28,6 +31,7 @@ impl From<RuleSet> for RulesRecord {
         Self {
             version: set.version,
             rules: set.rules,
+            backpressure: set.backpressure,
             original_limits: BTreeMap::new(),
         }
     }
@@ -43,7 +47,9 @@ impl RulesRecord {
     /// Decodes and validates what the group stores.
     pub fn decode(version: u64, text: &[u8]) -> Result<Self, String> {
         let record: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
-        match validate_rules(&record.rules).first() {
+        let mut errors = validate_rules(&record.rules);
+        errors.extend(record.backpressure.validate(&record.rules));
+        match errors.first() {
             Some(error) => Err(format!("{} {}", error.field, error.message)),
             None => Ok(Self { version, ..record }),
         }
@@ -66,9 +72,15 @@ impl RulesRecord {
         }
     }
 
-    /// Whether members of feature level 1 cannot read it.
-    pub fn is_v2(&self) -> bool {
-        !self.original_limits.is_empty() || self.rules.iter().any(|rule| rule.overdraft)
+    /// The lowest feature level whose members can read it.
+    pub fn level(&self) -> u32 {
+        if !self.backpressure.is_empty() {
+            RULES_V3_LEVEL
+        } else if !self.original_limits.is_empty() || self.rules.iter().any(|rule| rule.overdraft) {
+            RULES_V2_LEVEL
+        } else {
+            1
+        }
     }
 
     /// The command that stores it in the group.
@@ -77,9 +89,10 @@ impl RulesRecord {
             self.version,
             serde_json::to_string(self).unwrap_or_default(),
         );
-        match self.is_v2() {
-            true => Command::RulesV2 { version, text },
-            false => Command::Rules { version, text },
+        match self.level() {
+            RULES_V3_LEVEL => Command::RulesV3 { version, text },
+            RULES_V2_LEVEL => Command::RulesV2 { version, text },
+            _ => Command::Rules { version, text },
         }
     }
 

@@ -34,6 +34,9 @@ pub struct MemberSettings {
     /// File with the password that clients must send; reloaded when it changes
     #[arg(long)]
     pub password_file: Option<PathBuf>,
+    /// File with the administrator's password, which turns on the policy API; reloaded when it changes
+    #[arg(long)]
+    pub policy_password_file: Option<PathBuf>,
 
     /// Whether the member enforces limits alone or as part of a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]
@@ -88,6 +91,11 @@ impl Settings for MemberSettings {
             if self.data_dir.is_none() {
                 errors.add("data_dir", "is required in a cluster");
             }
+        } else if self.policy_password_file.is_some() {
+            errors.add(
+                "policy_password_file",
+                "needs --mode=Cluster, which stores the overrides",
+            );
         }
         check_limits(self, &limits::LIMITS, &[], errors);
     }
@@ -120,6 +128,7 @@ mod tests {
             ("--max-counters=1", "must be 1000 to"),
             ("--response-headers=perhaps", "--response-headers"),
             ("--mode=Cluster", "--data-dir"),
+            ("--policy-password-file=a", "needs --mode=Cluster"),
         ] {
             let error = load(&[more]).unwrap_err();
             assert!(error.contains(expected_error), "{more}: {error}");

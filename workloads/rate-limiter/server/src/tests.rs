@@ -476,6 +476,10 @@ fn a_group_at_level_1_stores_only_rules_that_older_members_can_read() {
     let overdraft = || rules(2, r#"[{"name": "a", "limit": 1, "overdraft": true}]"#);
     assert_eq!(propose(overdraft(), 1), None);
     assert_eq!(propose(overdraft(), 2).map(|it| it.level()), Some(2));
+    let protected = r#"{"version": 2, "rules": [], "backpressure": {"services": [{"name": "a"}]}}"#;
+    let protected = RuleSet::read(protected).unwrap();
+    assert_eq!(propose(protected.clone(), 2), None);
+    assert_eq!(propose(protected, 3).map(|it| it.level()), Some(3));
 }
 
 #[tokio::test]

@@ -173,7 +173,7 @@ impl KindStatus for RateLimiterStatus {
 
 /// Copies the newest overrides that any member reports.
 fn report_overrides(pools: &[&ObservedMembers<'_>], status: &mut RateLimiterStatus) {
-    let members = pools.iter().flat_map(|pool| &pool.members);
+    let members = pools.iter().flat_map(|pool| pool.members.values());
     let reports =
         members.filter_map(|member| member.kind_status::<RateLimiterMemberStatus>()?.overrides);
     let Some(newest) = reports.max_by_key(|report| report.version) else {

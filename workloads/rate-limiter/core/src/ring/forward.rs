@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Command, ProcessId, Ring};
@@ -18,6 +19,9 @@ pub struct ForwardedRequest<C = Command> {
     pub(super) from: ProcessId,
     /// The version of the group's rules that the sender has.
     pub(super) rules: Option<u64>,
+    /// The same for the overrides.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) overrides: Option<u64>,
     #[serde(rename = "wishes")]
     pub(super) commands: Vec<C>,
 }
@@ -34,6 +38,7 @@ impl ForwardedRequest {
         Ok(Self {
             from: raw.from,
             rules: raw.rules,
+            overrides: raw.overrides,
             commands: commands
                 .filter_map(|command| serde_json::from_value(command).ok())
                 .collect(),
@@ -47,11 +52,31 @@ pub struct ForwardedResponse {
     pub(super) ring: Ring,
     /// Present only if their version differs from the sender's.
     pub(super) rules: Option<(u64, String)>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) overrides: Option<(u64, String)>,
     #[serde(rename = "leads")]
     pub(super) is_leader: bool,
     /// The cluster's feature level (like Kafka's `metadata.version`). Voters of level 1 do not send it.
     #[serde(default)]
     pub(super) level: u32,
+}
+
+/// A versioned text for a response, unless the non-voter has that version.
+pub(super) fn if_changed(
+    stored: Option<&(u64, Bytes)>,
+    known: Option<u64>,
+) -> Option<(u64, String)> {
+    let (version, text) = stored.filter(|(version, _)| Some(*version) != known)?;
+    Some((*version, String::from_utf8_lossy(text).into()))
+}
+
+/// The inverse of [`if_changed`], on the non-voter.
+pub(super) fn or_known(
+    sent: Option<(u64, String)>,
+    known: Option<&(u64, Bytes)>,
+) -> Option<(u64, Bytes)> {
+    let sent = sent.map(|(version, text)| (version, text.into()));
+    sent.or_else(|| known.cloned())
 }
 
 /// Splits a pod name into its StatefulSet name and ordinal.

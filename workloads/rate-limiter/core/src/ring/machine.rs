@@ -1,4 +1,4 @@
-//! The RateLimiter's Raft state machine. It stores the hash ring (the member list) and the rules.
+//! The RateLimiter's Raft state machine. It stores the hash ring (the member list), the rules and the tenant overrides.
 
 use bytes::{Buf, Bytes};
 use quorate_multi_raft_core::metadata::{self, Get};
@@ -6,10 +6,13 @@ use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::{Command, Ring};
+use crate::overrides::OverrideSet;
 
 const RING: &[u8] = b"ring";
 /// The value is an 8-byte version followed by the rules' text.
 const RULES: &[u8] = b"rules";
+/// The value is an 8-byte version followed by an [`OverrideSet`] as JSON.
+const OVERRIDES: &[u8] = b"overrides";
 
 /// The state of the Raft group.
 #[derive(Clone, Debug, Default)]
@@ -18,6 +21,8 @@ pub struct Metadata {
     pub ring: Ring,
     /// The version and text of the rules. `None` until some are stored.
     pub rules: Option<(u64, Bytes)>,
+    /// The version and JSON of the tenant overrides. `None` until the first change.
+    pub overrides: Option<(u64, Bytes)>,
 }
 
 /// Applies ring and rule commands. Responses are empty: the proposer reads the state instead.
@@ -35,11 +40,25 @@ impl Machine {
 impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         match decode(&command)? {
-            Command::Rules { version, text } | Command::RulesV2 { version, text } => {
-                let known = rules_in(txn.get(RULES)?)?;
+            Command::Rules { version, text }
+            | Command::RulesV2 { version, text }
+            | Command::RulesV3 { version, text } => {
+                let known = versioned_text(txn.get(RULES)?)?;
                 if known.is_none_or(|(known, _)| known < version) {
                     let stored = [&version.to_be_bytes()[..], text.as_bytes()].concat();
                     txn.put(RULES, stored.into());
+                }
+            }
+            Command::Overrides { base, changes, now } => {
+                let known = versioned_text(txn.get(OVERRIDES)?)?;
+                let (version, text) = known.unwrap_or((0, Bytes::from_static(b"[]")));
+                if version == base {
+                    let mut set: OverrideSet = serde_json::from_slice(&text)
+                        .map_err(|reason| undecodable("the stored overrides", reason))?;
+                    set.apply(changes, now);
+                    let mut stored = (version + 1).to_be_bytes().to_vec();
+                    serde_json::to_writer(&mut stored, &set).expect("overrides are JSON");
+                    txn.put(OVERRIDES, stored.into());
                 }
             }
             command => {
@@ -63,8 +82,13 @@ impl metadata::Machine for Machine {
     type State = Metadata;
 
     fn read(get: Get<'_>) -> Result<Metadata, StateError> {
-        let (ring, rules) = (ring_in(get(RING)?)?, rules_in(get(RULES)?)?);
-        Ok(Metadata { ring, rules })
+        let (ring, rules) = (ring_in(get(RING)?)?, versioned_text(get(RULES)?)?);
+        let overrides = versioned_text(get(OVERRIDES)?)?;
+        Ok(Metadata {
+            ring,
+            rules,
+            overrides,
+        })
     }
 }
 
@@ -79,7 +103,7 @@ fn ring_in(bytes: Option<Bytes>) -> Result<Ring, StateError> {
     serde_json::from_slice(&bytes).map_err(|reason| undecodable("the stored ring", reason))
 }
 
-fn rules_in(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
+fn versioned_text(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateError> {
     let Some(mut text) = bytes else {
         return Ok(None);
     };
@@ -133,5 +157,12 @@ mod tests {
         let command = Bytes::from(r#"{"RulesV2":{"version":1,"text":""}}"#);
         assert!(check_command(&Machine, &command, FIRST_LEVEL).is_err());
         assert_eq!(check_command(&Machine, &command, 2), Ok(2));
+        for command in [
+            r#"{"RulesV3":{"version":1,"text":""}}"#,
+            r#"{"Overrides":{"base":0,"changes":[],"now":0}}"#,
+        ] {
+            assert!(check_command(&Machine, &command.into(), 2).is_err());
+            assert_eq!(check_command(&Machine, &command.into(), 3), Ok(3));
+        }
     }
 }

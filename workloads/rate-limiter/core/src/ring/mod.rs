@@ -41,6 +41,7 @@ use siphasher::sip::SipHasher13;
 use siphasher::sip128::Hasher128;
 
 pub use crate::codec::Malformed;
+use crate::overrides::Change;
 pub use change::{RingChange, is_gossip_key, is_replicated_key};
 pub use forward::{FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, is_voter};
 pub use loss_tracker::{HandoverComplete, LossTracker};
@@ -107,10 +108,28 @@ pub enum Command {
         /// All rules.
         text: String,
     },
+    /// Like `Rules`, for text that members of feature level 2 cannot read: `backpressure`.
+    RulesV3 {
+        /// Rises with every change of the rules.
+        version: u64,
+        /// All rules.
+        text: String,
+    },
+    /// Changes the tenant overrides, and increments their version.
+    Overrides {
+        /// The expected version. At any other, the command has no effect.
+        base: u64,
+        /// Applied in order.
+        changes: Vec<Change>,
+        /// The proposer's clock in Unix seconds, by which expired overrides are removed.
+        now: i64,
+    },
 }
 
 /// The feature level of [`Command::RulesV2`].
 pub const RULES_V2_LEVEL: u32 = 2;
+/// The feature level of [`Command::RulesV3`] and [`Command::Overrides`].
+pub const RULES_V3_LEVEL: u32 = 3;
 
 impl Command {
     /// The feature level that the group must have reached before it accepts this. A new variant, field or meaning takes the
@@ -120,6 +139,7 @@ impl Command {
         match self {
             Self::Join { .. } | Self::Leave(_) | Self::Rules { .. } => 1,
             Self::RulesV2 { .. } => RULES_V2_LEVEL,
+            Self::RulesV3 { .. } | Self::Overrides { .. } => RULES_V3_LEVEL,
         }
     }
 
@@ -216,7 +236,10 @@ impl Ring {
                 }
                 leaves
             }
-            Command::Rules { .. } | Command::RulesV2 { .. } => false,
+            Command::Rules { .. }
+            | Command::RulesV2 { .. }
+            | Command::RulesV3 { .. }
+            | Command::Overrides { .. } => false,
         };
         self.version += u64::from(changed);
         changed

@@ -14,6 +14,7 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use siphasher::sip128::{Hasher128, SipHasher13};
 
+use crate::overrides::Override;
 use crate::{Action, CounterOp, Micros, OnPartition, Quota, Sharing};
 
 use index::Index;
@@ -142,6 +143,8 @@ pub struct Rules {
 struct Compiled {
     rule: Rule,
     replaces: Vec<usize>,
+    /// The limit and burst of single tenants, by the value of the first `by` key.
+    overrides: Map<String, (u32, u32)>,
     /// The prefix of the counter keys: name, `by`, algorithm, window and [`OriginalLimit`].
     hasher: SipHasher13,
 }
@@ -179,6 +182,7 @@ impl Rules {
             Compiled {
                 rule,
                 replaces,
+                overrides: Map::default(),
                 hasher,
             }
         });
@@ -192,6 +196,15 @@ impl Rules {
             override_hasher: own,
             shard_hasher: blank,
         }
+    }
+
+    /// Gives one tenant its own limit under the rule with this index. Its counters keep their keys,
+    /// and so their usage.
+    pub fn set_override(&mut self, number: usize, item: &Override) {
+        let limits = (item.limit, item.burst.unwrap_or(item.limit));
+        self.rules[number]
+            .overrides
+            .insert(item.tenant.clone(), limits);
     }
 
     /// The number of rules.
@@ -264,12 +277,22 @@ impl Rules {
         }
         let matching = self.matching(descriptor.domain, descriptor.entries);
         ops.extend(matching.into_iter().filter_map(|number| {
-            let Compiled { rule, hasher, .. } = &self.rules[number];
-            let (quota, is_shadow) = match rule.effect {
+            let Compiled {
+                rule,
+                hasher,
+                overrides,
+                ..
+            } = &self.rules[number];
+            let (mut quota, is_shadow) = match rule.effect {
                 Effect::Limit(quota) => (quota, false),
                 Effect::Shadow(quota) => (quota, true),
                 Effect::Unlimited => return None,
             };
+            if !overrides.is_empty()
+                && let Some(limits) = overrides.get(value(descriptor.entries, rule.by.first()?)?)
+            {
+                (quota.limit, quota.burst) = *limits;
+            }
             let mut hasher = *hasher;
             for key in &rule.by {
                 rule.hash_value(key, value(descriptor.entries, key)?, &mut hasher);

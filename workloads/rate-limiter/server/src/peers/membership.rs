@@ -39,11 +39,15 @@ pub fn start_controller(
                 let rules = metadata.rules.as_ref();
                 let rules = rules.map(|(version, text)| (*version, &text[..]));
                 let rules = block_in_place(|| rule_store.sync_with_group(rules, level));
+                let overrides = metadata.overrides.as_ref();
+                let overrides = overrides.map(|(version, text)| (*version, &text[..]));
+                let overrides =
+                    block_in_place(|| rule_store.sync_overrides(overrides, level, read_started));
                 peers.on_ring(metadata.ring.clone(), Some(read_started));
                 return Some(peers.update(|membership, now| {
                     let own = membership.next_command(&metadata.ring, now);
                     Event::Synced {
-                        commands: own.into_iter().chain(rules).collect(),
+                        commands: own.into_iter().chain(rules).chain(overrides).collect(),
                         stable_version: membership.stable_version(now),
                     }
                 }));

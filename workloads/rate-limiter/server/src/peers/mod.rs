@@ -135,7 +135,7 @@ impl Peers {
     }
 
     /// Triggers an early read of the ring.
-    fn read_now(&self) {
+    pub fn read_now(&self) {
         let _ = self.controller.try_send(Event::ReadNow);
     }
 

@@ -12,7 +12,9 @@ use std::time::Duration;
 use quorate_multi_raft_core::FIRST_LEVEL;
 use quorate_multi_raft_core::metadata::{self, Effect, Input};
 
-use super::forward::{ForwardedRequest, ForwardedResponse, is_voter, split_ordinal};
+use super::forward::{
+    ForwardedRequest, ForwardedResponse, if_changed, is_voter, or_known, split_ordinal,
+};
 use super::machine::{Machine, Metadata};
 use super::membership::{RENEW_INTERVAL, RETRY_INTERVAL};
 use super::{Command, ProcessId, Ring};
@@ -248,6 +250,7 @@ impl<R> Controller<R> {
         let request = ForwardedRequest {
             from: self.id.clone(),
             rules: self.metadata.rules.as_ref().map(|(version, _)| *version),
+            overrides: self.metadata.overrides.as_ref().map(|it| it.0),
             commands: std::mem::take(&mut self.forwarder.commands),
         };
         self.forwarder.sent = now;
@@ -301,14 +304,13 @@ impl<R> Controller<R> {
             out.push(Effect::Output(Output::Ring(ring.clone(), job.sent)));
             self.last_contact.insert(request.from, now);
             self.last_contact.retain(|id, _| ring.has(id));
-            let rules = metadata.rules.as_ref();
-            let rules = rules.filter(|(version, _)| Some(*version) != request.rules);
-            let rules =
-                rules.map(|(version, text)| (*version, String::from_utf8_lossy(text).into()));
+            let rules = if_changed(metadata.rules.as_ref(), request.rules);
+            let overrides = if_changed(metadata.overrides.as_ref(), request.overrides);
             self.metadata = metadata;
             ForwardedResponse {
                 ring,
                 rules,
+                overrides,
                 is_leader: self.is_leader,
                 level: self.level,
             }
@@ -346,16 +348,14 @@ impl<R> Controller<R> {
         let forwarder = &mut self.forwarder;
         forwarder.has_leader = response.as_ref().is_some_and(|it| it.is_leader);
         forwarder.voter = (forwarder.voter + usize::from(!forwarder.has_leader)) % self.voters;
-        let read = response.map(
-            |ForwardedResponse {
-                 ring, rules, level, ..
-             }| {
-                self.level = level;
-                let rules = rules.map(|(version, text)| (version, text.into()));
-                let rules = rules.or_else(|| self.metadata.rules.clone());
-                Arc::new(Metadata { ring, rules })
-            },
-        );
+        let read = response.map(|response| {
+            self.level = response.level;
+            Arc::new(Metadata {
+                ring: response.ring,
+                rules: or_known(response.rules, self.metadata.rules.as_ref()),
+                overrides: or_known(response.overrides, self.metadata.overrides.as_ref()),
+            })
+        });
         self.on_own_read(read, self.forwarder.sent, now, out);
     }
 

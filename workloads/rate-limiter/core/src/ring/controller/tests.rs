@@ -36,7 +36,11 @@ impl Fixture {
         );
         Self {
             controller,
-            metadata: Arc::new(Metadata { ring, rules }),
+            metadata: Arc::new(Metadata {
+                ring,
+                rules,
+                overrides: None,
+            }),
             now: Duration::ZERO,
         }
     }
@@ -81,6 +85,7 @@ fn request(commands: Vec<Command>, stable_version: Option<u64>) -> Input<Metadat
     let request = ForwardedRequest {
         from: id("a-5"),
         rules: None,
+        overrides: None,
         commands,
     };
     Input::Event(Event::Request {
