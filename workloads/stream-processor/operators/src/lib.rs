@@ -1,1 +1,24 @@
 //! Expressions, record formats and stateful operators of a StreamProcessor.
+//!
+//! An [`Operator`] runs one node of a plan. It keeps all state and timers in a [`State`], so it
+//! takes no part in checkpoints or moves.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod change;
+pub mod codec;
+pub mod formats;
+mod keyed;
+mod operator;
+mod scalar;
+mod state;
+mod stateless;
+mod store;
+mod timers;
+mod windows;
+
+pub use change::{Change, ChangeKind, Output, Rejected, Rejection};
+pub use operator::{Operator, key_group_of};
+pub use scalar::{EvalError, cast, eval};
+pub use state::{Entry, MemoryState, State, StateError};
+pub use store::Context;
+pub use timers::Timers;

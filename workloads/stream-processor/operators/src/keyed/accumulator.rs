@@ -1,0 +1,340 @@
+//! Aggregate functions and their partial results.
+
+use quorate_stream_sql::AggregateFunction::{
+    Avg, Count, FirstValue, LastValue, ListAgg, Max, Min, Sum,
+};
+use quorate_stream_sql::{AggregateCall, DataType, Node, Row, Value};
+
+use super::ranking::{Ranking, RankingConfig};
+use crate::change::Change;
+use crate::codec::{
+    decode_int, decode_value, decode_values, encode_int, encode_sort_key, encode_value, with_ints,
+};
+use crate::scalar::{decimal, narrow};
+use crate::store::{Result, Space, Store};
+
+/// Prefixes of a call's details.
+const OCCURRENCES: i64 = 0;
+const RANKING: i64 = 1;
+
+/// The aggregate calls of a node.
+pub(super) struct Aggregates {
+    calls: Vec<Call>,
+    key_columns: usize,
+    retractable: bool,
+}
+
+pub(super) static NO_AGGREGATES: Aggregates = Aggregates {
+    calls: Vec::new(),
+    key_columns: 0,
+    retractable: true,
+};
+
+struct Call {
+    plan: AggregateCall,
+    argument_scale: i32,
+    result_type: DataType,
+    /// Whether details count the occurrences of each value, so that only the first is aggregated.
+    deduplicates: bool,
+    /// Whether all values are kept, because the result cannot be computed back on a retraction.
+    ranks: bool,
+}
+
+/// The partial results of one group.
+#[derive(Default)]
+pub(super) struct Accumulator {
+    /// Rows added minus rows retracted.
+    pub rows: i64,
+    partials: Vec<Partial>,
+}
+
+#[derive(Default)]
+struct Partial {
+    /// The number of aggregated values.
+    count: i64,
+    value: Value,
+    ranking: Option<Box<Ranking>>,
+}
+
+impl Accumulator {
+    pub fn has_values(&self) -> bool {
+        self.partials
+            .iter()
+            .any(|partial| partial.count != 0 || !partial.value.is_null())
+    }
+
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        encode_int(self.rows, out);
+        for partial in &self.partials {
+            encode_int(partial.count, out);
+            encode_value(&partial.value, out);
+            if let Some(ranking) = &partial.ranking {
+                ranking.encode(out);
+            }
+        }
+    }
+}
+
+impl Aggregates {
+    pub fn new(calls: &[AggregateCall], key_columns: usize, input: &Node, node: &Node) -> Self {
+        let calls = calls
+            .iter()
+            .zip(&node.columns[key_columns..])
+            .map(|(call, result)| Call {
+                plan: call.clone(),
+                argument_scale: call.argument.map_or(0, |column| {
+                    decimal::scale_of(&input.columns[column].data_type)
+                }),
+                result_type: result.data_type.clone(),
+                deduplicates: if matches!(call.function, Min | Max) {
+                    input.updating
+                } else {
+                    call.distinct
+                },
+                ranks: input.updating && !matches!(call.function, Count | Sum | Avg),
+            });
+        Self {
+            calls: calls.collect(),
+            key_columns,
+            retractable: input.updating,
+        }
+    }
+
+    pub fn has_details(&self) -> bool {
+        self.calls
+            .iter()
+            .any(|call| call.deduplicates || call.ranks)
+    }
+
+    /// Whether [`Self::merge`] is possible: no call has details or depends on arrival order.
+    pub fn is_mergeable(&self) -> bool {
+        let commutes = |call: &Call| matches!(call.plan.function, Count | Sum | Avg | Min | Max);
+        !self.has_details() && self.calls.iter().all(commutes)
+    }
+
+    pub fn empty(&self) -> Accumulator {
+        let partial = |call: &Call| Partial {
+            ranking: call.ranks.then(Box::default),
+            ..Partial::default()
+        };
+        Accumulator {
+            rows: 0,
+            partials: self.calls.iter().map(partial).collect(),
+        }
+    }
+
+    pub fn decode(&self, mut stored: &[u8]) -> Result<Accumulator> {
+        let (input, mut accumulator) = (&mut stored, self.empty());
+        accumulator.rows = decode_int(input)?;
+        for partial in &mut accumulator.partials {
+            partial.count = decode_int(input)?;
+            partial.value = decode_value(input)?;
+            if let Some(ranking) = &mut partial.ranking {
+                **ranking = Ranking::decode(input)?;
+            }
+        }
+        Ok(accumulator)
+    }
+
+    /// Adds or retracts a row. `owner` is the prefix of the accumulator's details.
+    pub fn apply(
+        &self,
+        accumulator: &mut Accumulator,
+        change: &Change,
+        owner: &[u8],
+        store: &mut Store<'_>,
+    ) -> Result {
+        let weight = change.kind.weight();
+        assert!(
+            weight > 0 || self.retractable,
+            "a retraction in an insert-only stream"
+        );
+        accumulator.rows += weight;
+        for ((index, call), partial) in (0..).zip(&self.calls).zip(&mut accumulator.partials) {
+            let value = call
+                .plan
+                .argument
+                .map_or(&Value::Bool(true), |column| &change.row[column]);
+            if value.is_null()
+                || call
+                    .plan
+                    .filter
+                    .is_some_and(|column| change.row[column] != Value::Bool(true))
+            {
+                continue;
+            }
+            if call.deduplicates
+                && !self.count_occurrence(
+                    with_ints(owner, &[index, OCCURRENCES]),
+                    value,
+                    weight,
+                    store,
+                )?
+            {
+                continue;
+            }
+            if let Some(ranking) = &mut partial.ranking {
+                partial.value = call.rank(
+                    ranking,
+                    value,
+                    weight,
+                    &with_ints(owner, &[index, RANKING]),
+                    store,
+                )?;
+            } else if weight > 0 {
+                call.combine(partial, value, 1);
+            } else {
+                call.combine(partial, &negate(value), -1);
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns whether the value entered or left the set of distinct values.
+    fn count_occurrence(
+        &self,
+        mut id: Vec<u8>,
+        value: &Value,
+        weight: i64,
+        store: &mut Store<'_>,
+    ) -> Result<bool> {
+        encode_value(value, &mut id);
+        let before = store.get_int(Space::Details, &id)?.unwrap_or(0);
+        let after = before + weight;
+        if after <= 0 {
+            store.delete(Space::Details, &id);
+        } else if before == 0 || self.retractable {
+            store.put_int(Space::Details, &id, after);
+        }
+        Ok((before > 0) != (after > 0))
+    }
+
+    pub fn merge(&self, into: &mut Accumulator, other: &Accumulator) {
+        into.rows += other.rows;
+        for ((call, into), other) in self
+            .calls
+            .iter()
+            .zip(&mut into.partials)
+            .zip(&other.partials)
+        {
+            if other.count != 0 {
+                call.combine(into, &other.value, other.count);
+            }
+        }
+    }
+
+    /// The key at the start of `id`, then the result of each call.
+    pub fn result(&self, mut id: &[u8], accumulator: &Accumulator) -> Result<Row> {
+        let mut row = Vec::with_capacity(self.key_columns + self.calls.len() + 3);
+        for _ in 0..self.key_columns {
+            row.push(decode_value(&mut id)?);
+        }
+        let calls = self.calls.iter().zip(&accumulator.partials);
+        row.extend(calls.map(|(call, partial)| call.result(partial)));
+        Ok(row)
+    }
+
+    pub fn delete_details(&self, owner: &[u8], store: &mut Store<'_>) -> Result {
+        if self.has_details() {
+            store.delete_details(owner)?;
+        }
+        Ok(())
+    }
+}
+
+impl Call {
+    /// Adds the aggregate of `count` further values.
+    fn combine(&self, partial: &mut Partial, value: &Value, count: i64) {
+        let was_empty = partial.count == 0;
+        partial.count += count;
+        partial.value = match (&self.plan.function, &partial.value, value) {
+            (Count, ..) => return,
+            _ if partial.count == 0 => Value::Null,
+            _ if was_empty => value.clone(),
+            (Sum | Avg, Value::Int(a), Value::Int(b)) => Value::Int(a.wrapping_add(*b)),
+            (Sum | Avg, Value::Double(a), Value::Double(b)) => Value::Double(a + b),
+            (Sum | Avg, Value::Decimal(a), Value::Decimal(b)) => {
+                a.checked_add(*b).map_or(Value::Null, Value::Decimal)
+            }
+            // A decimal sum has overflowed.
+            (Sum | Avg, ..) => Value::Null,
+            (Min, old, new) if new < old => new.clone(),
+            (Max, old, new) if new > old => new.clone(),
+            (LastValue, _, new) => new.clone(),
+            (ListAgg(separator), Value::String(a), Value::String(b)) => {
+                format!("{a}{separator}{b}").as_str().into()
+            }
+            _ => return,
+        };
+    }
+
+    /// Updates the kept values, and returns the call's result.
+    fn rank(
+        &self,
+        ranking: &mut Ranking,
+        value: &Value,
+        weight: i64,
+        owner: &[u8],
+        store: &mut Store<'_>,
+    ) -> Result<Value> {
+        let function = &self.plan.function;
+        let config = RankingConfig {
+            owner,
+            limit: if matches!(function, ListAgg(_)) {
+                u64::MAX
+            } else {
+                1
+            },
+            retractable: true,
+            newest_first: *function == LastValue,
+        };
+        let (mut item, mut sort_key) = (Vec::new(), Vec::new());
+        encode_value(value, &mut item);
+        if matches!(function, Min | Max) {
+            encode_sort_key(value, *function == Max, true, &mut sort_key);
+        }
+        if weight > 0 {
+            ranking.insert(sort_key, &item, config, store)?;
+        } else {
+            ranking.remove(&item, config, store)?;
+        }
+        let top = ranking.top()?;
+        let mut values = decode_values(&mut &top.concat()[..], top.len())?;
+        Ok(match function {
+            ListAgg(separator) if !values.is_empty() => {
+                let texts: Vec<_> = values.iter().filter_map(Value::as_str).collect();
+                texts.join(separator).as_str().into()
+            }
+            _ => values.pop().unwrap_or(Value::Null),
+        })
+    }
+
+    fn result(&self, partial: &Partial) -> Value {
+        let divisor = match self.plan.function {
+            Count => return Value::Int(partial.count),
+            Sum => 1,
+            Avg => partial.count,
+            Min | Max | FirstValue | LastValue | ListAgg(_) => return partial.value.clone(),
+        };
+        match partial.value {
+            Value::Int(sum) => narrow(Value::Int(sum.wrapping_div(divisor)), &self.result_type),
+            Value::Double(sum) => narrow(Value::Double(sum / divisor as f64), &self.result_type),
+            Value::Decimal(sum) => decimal::divide(
+                (sum, self.argument_scale),
+                (divisor.into(), 0),
+                &self.result_type,
+            ),
+            _ => Value::Null,
+        }
+    }
+}
+
+fn negate(value: &Value) -> Value {
+    match value {
+        Value::Int(value) => Value::Int(value.wrapping_neg()),
+        Value::Double(value) => Value::Double(-value),
+        Value::Decimal(value) => Value::Decimal(-value),
+        // The argument of a `COUNT`, which is not used.
+        _ => Value::Null,
+    }
+}

@@ -1,0 +1,74 @@
+//! The interval join. A row is kept until the watermark passes its last possible match.
+
+use quorate_stream_sql::{Row, Time};
+
+use super::matcher::{BufferedRow, LEFT, Matcher, RIGHT};
+use crate::change::Change;
+use crate::codec::with_ints;
+use crate::keyed::KeyedOperator;
+use crate::store::{Result, Space, Store};
+
+/// Joins rows with `lower <= left time - right time <= upper`.
+pub(super) struct IntervalJoin {
+    pub matcher: Matcher,
+    pub times: [Time; 2],
+    pub lower: i64,
+    pub upper: i64,
+}
+
+impl KeyedOperator for IntervalJoin {
+    fn process(&self, input: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        let Some(time) = store.time_of(input, &change.row, self.times[input]) else {
+            return Ok(());
+        };
+        let (matcher, mut row) = (&self.matcher, BufferedRow::new(input, change));
+        if self.lower > self.upper || matcher.has_null_key(input, &row.change.row) {
+            return row.finish(matcher, store);
+        }
+        let (first, last) = if input == LEFT {
+            (time - self.upper, time - self.lower)
+        } else {
+            (time + self.lower, time + self.upper)
+        };
+        let [from, to] = [first, last].map(|time| with_ints(key, &[1 - input as i64, time]));
+        store.for_each(Space::Buffer, &from, &to, |store, id, stored| {
+            let mut other = BufferedRow::decode(stored)?;
+            if matcher.join(input, &row.change, &other.change.row, 1, store) {
+                row.matched = true;
+                if !other.matched && matcher.is_outer(other.input) {
+                    other.matched = true;
+                    other.save(id, store);
+                }
+            }
+            Ok(())
+        })?;
+        // A watermark without a delay is followed by rows of the same time, which must still match.
+        if last >= store.progress() {
+            let id = with_ints(key, &[input as i64, time, store.next_sequence()]);
+            row.save(&id, store);
+            store.set_timer(last + 1, &id);
+            Ok(())
+        } else if time < store.progress() && !row.matched && !matcher.is_outer(input) {
+            store.reject_late(input, row.change.row)
+        } else {
+            row.finish(matcher, store)
+        }
+    }
+
+    fn fire(&self, _: i64, id: &[u8], store: &mut Store<'_>) -> Result {
+        if self.matcher.is_outer(LEFT) || self.matcher.is_outer(RIGHT) {
+            return BufferedRow::decode(&store.take(Space::Buffer, id)?)?
+                .finish(&self.matcher, store);
+        }
+        store.delete(Space::Buffer, id);
+        Ok(())
+    }
+
+    fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        self.matcher.buffered_rows(key, limit, store)
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        self.times[LEFT] == Time::Processing
+    }
+}

@@ -1,0 +1,105 @@
+//! The regular join: a symmetric hash join that keeps both inputs until their TTL.
+//!
+//! Each distinct row is a record whose ID is the key and the row. It holds the number of copies, and
+//! for an outer input the number of matches.
+
+use quorate_stream_sql::Row;
+
+use super::matcher::{LEFT, Matcher, RIGHT};
+use crate::change::{Change, ChangeKind};
+use crate::codec::{decode_int, decode_row, encode_int, row_bytes, with_ints};
+use crate::keyed::KeyedOperator;
+use crate::store::{Result, Space, Store};
+
+pub(super) struct RegularJoin(pub Matcher);
+
+impl RegularJoin {
+    /// Joins a change with the other input's rows, and returns the number of matches.
+    fn probe(
+        &self,
+        input: usize,
+        key: &[u8],
+        change: &Change,
+        store: &mut Store<'_>,
+    ) -> Result<i64> {
+        let (matcher, other, mut found) = (&self.0, 1 - input, 0);
+        store.for_each(Space::records(other), key, key, |store, id, mut stored| {
+            let written = decode_int(&mut stored)?;
+            if store.is_expired(other, written) {
+                return Ok(());
+            }
+            let (copies, before) = decode_counts(stored)?;
+            let row = decode_row(&mut &id[key.len()..])?;
+            let start = store.output.changes.len();
+            if !matcher.join(input, change, &row, copies, store) {
+                return Ok(());
+            }
+            found += copies;
+            if !matcher.is_outer(other) {
+                return Ok(());
+            }
+            let after = (before + change.kind.weight()).max(0);
+            store.put(
+                Space::records(other),
+                id,
+                &with_ints(&[], &[written, copies, after]),
+            );
+            if (before > 0) != (after > 0) {
+                for _ in 0..copies {
+                    matcher.emit_single(other, ChangeKind::Delete, &row, before > 0, store);
+                    matcher.emit_single(other, ChangeKind::Insert, &row, after > 0, store);
+                }
+                // Retractions go first, or an upsert sink would delete the row's replacement.
+                store.output.changes[start..].sort_by_key(|change| change.kind.weight());
+            }
+            Ok(())
+        })?;
+        Ok(found)
+    }
+}
+
+impl KeyedOperator for RegularJoin {
+    fn process(&self, input: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        let mut matches = 0;
+        if !self.0.has_null_key(input, &change.row) {
+            let id = [key, &row_bytes(&change.row)].concat();
+            let (copies, _) = store
+                .record(input, &id)?
+                .map_or(Ok((0, 0)), |stored| decode_counts(&stored))?;
+            let copies = copies + change.kind.weight();
+            if copies < 0 {
+                return Ok(());
+            }
+            matches = self.probe(input, key, &change, store)?;
+            if copies == 0 {
+                store.delete(Space::records(input), &id);
+            } else {
+                store.put_record(input, &id, |out| {
+                    encode_int(copies, out);
+                    encode_int(matches, out);
+                });
+            }
+        }
+        self.0
+            .emit_single(input, change.kind, &change.row, matches > 0, store);
+        Ok(())
+    }
+
+    fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        let mut rows = Vec::new();
+        for input in [LEFT, RIGHT] {
+            for (id, stored) in store.scan(Space::records(input), key, key, limit)? {
+                let mut stored = &stored[..];
+                decode_int(&mut stored)?;
+                let copies = (decode_counts(stored)?.0 as usize).min(limit - rows.len());
+                let row = self.0.pad(input, &decode_row(&mut &id[key.len()..])?);
+                rows.extend(std::iter::repeat_n(row, copies));
+            }
+        }
+        Ok(rows)
+    }
+}
+
+fn decode_counts(mut stored: &[u8]) -> Result<(i64, i64)> {
+    Ok((decode_int(&mut stored)?, decode_int(&mut stored)?))
+}

@@ -1,0 +1,84 @@
+//! The event-time temporal join. Rows of both inputs wait for the watermark and are then applied in
+//! time order, so a key's record is always the version that the next left row needs.
+
+use quorate_stream_sql::{Row, Time};
+
+use super::matcher::{BufferedRow, LEFT, Matcher, RIGHT};
+use crate::change::{Change, ChangeKind};
+use crate::codec::{decode_stored_row, decode_values, encode_row, with_ints};
+use crate::keyed::KeyedOperator;
+use crate::store::{Result, Space, Store};
+
+pub(super) struct TemporalJoin {
+    pub matcher: Matcher,
+    /// The time column of each input.
+    pub columns: [usize; 2],
+    pub key_columns: usize,
+}
+
+impl TemporalJoin {
+    fn apply(&self, key: &[u8], time: i64, mut row: BufferedRow, store: &mut Store<'_>) -> Result {
+        let version = decode_stored_row(store.record(RIGHT, key)?)?;
+        if version
+            .as_ref()
+            .is_some_and(|version| version[self.columns[RIGHT]].as_millis() > Some(time))
+        {
+            // The version at the row's time has been replaced.
+            if self.matcher.is_outer(row.input) {
+                return row.finish(&self.matcher, store);
+            }
+            return store.reject_late(row.input, row.change.row);
+        }
+        if row.input == RIGHT {
+            if row.change.kind.is_retraction() {
+                store.delete(Space::RightRecords, key);
+            } else {
+                store.put_record(RIGHT, key, |out| encode_row(&row.change.row, out));
+            }
+        } else if let Some(version) = version {
+            row.matched = self.matcher.join(LEFT, &row.change, &version, 1, store);
+            // A version that is in use does not expire.
+            if store.has_ttl(RIGHT) {
+                store.put_record(RIGHT, key, |out| encode_row(&version, out));
+            }
+        }
+        row.finish(&self.matcher, store)
+    }
+}
+
+impl KeyedOperator for TemporalJoin {
+    fn process(&self, input: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        if input == RIGHT && change.kind == ChangeKind::UpdateBefore {
+            return Ok(());
+        }
+        let Some(time) = store.time_of(input, &change.row, Time::Event(self.columns[input])) else {
+            return Ok(());
+        };
+        let row = BufferedRow::new(input, change);
+        if self.matcher.has_null_key(input, &row.change.row) {
+            return row.finish(&self.matcher, store);
+        }
+        if time <= store.progress() {
+            return self.apply(key, time, row, store);
+        }
+        // A version sorts before the left rows of the same time.
+        let id = with_ints(key, &[i64::from(input == LEFT), store.next_sequence()]);
+        row.save(&id, store);
+        store.set_timer(time, &id);
+        Ok(())
+    }
+
+    fn fire(&self, time: i64, id: &[u8], store: &mut Store<'_>) -> Result {
+        let row = BufferedRow::decode(&store.take(Space::Buffer, id)?)?;
+        let mut suffix = id;
+        decode_values(&mut suffix, self.key_columns)?;
+        self.apply(&id[..id.len() - suffix.len()], time, row, store)
+    }
+
+    fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        let version = decode_stored_row(store.record(RIGHT, key)?)?;
+        let mut rows = Vec::from_iter(version.map(|version| self.matcher.pad(RIGHT, &version)));
+        rows.extend(self.matcher.buffered_rows(key, limit, store)?);
+        Ok(rows)
+    }
+}

@@ -1,0 +1,88 @@
+//! Conversions between upsert streams and retract streams.
+
+use quorate_stream_sql::Row;
+
+use super::KeyedOperator;
+use super::ranking::{Ranking, RankingConfig, TopChange};
+use crate::change::{Change, ChangeKind};
+use crate::codec::{decode_row, decode_stored_row, encode_row, row_bytes};
+use crate::store::{Result, Space, Store};
+
+/// Keeps the current row of each key, to retract it when the next one arrives.
+pub(super) struct Normalize;
+
+impl KeyedOperator for Normalize {
+    fn process(&self, _: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        let old = decode_stored_row(store.record(0, key)?)?;
+        if change.kind.is_retraction() {
+            store.delete(Space::Records, key);
+            store.emit_update(old, None);
+        } else {
+            store.put_record(0, key, |out| encode_row(&change.row, out));
+            store.emit_update(old, Some(change.row));
+        }
+        Ok(())
+    }
+
+    fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        Ok(Vec::from_iter(decode_stored_row(store.record(0, key)?)?))
+    }
+}
+
+/// Keeps all rows of a sink's key, and emits the newest. After a shuffle by another key, the new
+/// row of an update can arrive before the retraction of the old one.
+pub(super) struct Materialize {
+    pub key: Vec<usize>,
+}
+
+impl KeyedOperator for Materialize {
+    fn process(&self, _: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        let config = RankingConfig {
+            owner: key,
+            limit: 1,
+            retractable: true,
+            newest_first: true,
+        };
+        let mut rows = Ranking::decode_or_empty(store.record(0, key)?)?;
+        let item = row_bytes(&change.row);
+        if change.kind.is_retraction() {
+            match rows.remove(&item, config, store)? {
+                TopChange::Unchanged => {}
+                TopChange::Changed(None) => store.output.emit(ChangeKind::Delete, change.row),
+                TopChange::Changed(Some(older)) => store
+                    .output
+                    .emit(ChangeKind::UpdateAfter, decode_row(&mut &older[..])?),
+            }
+        } else {
+            let is_only_row = matches!(
+                rows.insert(Vec::new(), &item, config, store)?,
+                TopChange::Changed(None)
+            );
+            // The two halves of an update need no tombstone between them.
+            let tombstone = store.output.changes.pop_if(|last| {
+                last.kind == ChangeKind::Delete
+                    && self
+                        .key
+                        .iter()
+                        .all(|column| last.row[*column] == change.row[*column])
+            });
+            let kind = if is_only_row && tombstone.is_none() {
+                ChangeKind::Insert
+            } else {
+                ChangeKind::UpdateAfter
+            };
+            store.output.emit(kind, change.row);
+        }
+        rows.save(key, store);
+        Ok(())
+    }
+
+    fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        let rows = Ranking::decode_or_empty(store.record(0, key)?)?;
+        rows.top()?.iter_mut().map(decode_row).collect()
+    }
+
+    fn has_details(&self) -> bool {
+        true
+    }
+}

@@ -1,0 +1,77 @@
+//! Cumulative windows. A row goes to the pane of its first open window. When that closes, the pane
+//! is added to the key's running total, whose ID is the key itself.
+
+use quorate_stream_sql::{Row, Time, Window};
+
+use super::pane::{Pane, buffer, drain, preview};
+use crate::change::Change;
+use crate::codec::with_ints;
+use crate::keyed::KeyedOperator;
+use crate::keyed::accumulator::Aggregates;
+use crate::store::{Result, Space, Store};
+use crate::windows::open_windows;
+
+pub(super) struct CumulativeWindows {
+    pub time: Time,
+    pub window: Window,
+    pub aggregates: Aggregates,
+}
+
+impl KeyedOperator for CumulativeWindows {
+    fn process(&self, _: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+        let Some(time) = store.time_of(0, &change.row, self.time) else {
+            return Ok(());
+        };
+        let Some(first) = open_windows(self.window, time, store.progress()).next() else {
+            return store.reject_late(0, change.row);
+        };
+        let id = with_ints(key, &[first.last()]);
+        let mut pane = Pane::open(&id, first, key, &self.aggregates, store)?;
+        if self.aggregates.is_mergeable() {
+            self.aggregates
+                .apply(&mut pane.accumulator, &change, &id, store)?;
+        } else {
+            buffer(key, first.last(), &change, store);
+        }
+        pane.save(&id, store);
+        Ok(())
+    }
+
+    fn fire(&self, time: i64, key: &[u8], store: &mut Store<'_>) -> Result {
+        let aggregates = &self.aggregates;
+        let mut windows = open_windows(self.window, time, i64::MIN);
+        let bounds = windows.next().expect("cumulative windows have no gaps");
+        let mut total = Pane::load(key, aggregates, store)?.unwrap_or_else(|| Pane {
+            bounds,
+            accumulator: aggregates.empty(),
+        });
+        let id = with_ints(key, &[time]);
+        if let Some(pane) = Pane::load(&id, aggregates, store)? {
+            store.delete(Space::Panes, &id);
+            if aggregates.is_mergeable() {
+                aggregates.merge(&mut total.accumulator, &pane.accumulator);
+            } else {
+                drain(key, time, time, store, |store, change| {
+                    aggregates.apply(&mut total.accumulator, &change, key, store)
+                })?;
+            }
+        }
+        total.emit(key, aggregates, store)?;
+        let Some(next) = windows.next() else {
+            store.delete(Space::Panes, key);
+            return aggregates.delete_details(key, store);
+        };
+        total.bounds = next;
+        total.save(key, store);
+        store.set_timer(next.last(), key);
+        Ok(())
+    }
+
+    fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
+        preview(self, key, limit, store)
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        self.time == Time::Processing
+    }
+}

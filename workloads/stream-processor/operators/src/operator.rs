@@ -1,0 +1,176 @@
+//! The executable form of a plan node.
+
+use quorate_stream_sql::{DataType, Field, Node, Operation, Plan, Row, Value};
+use siphasher::sip::SipHasher13;
+
+use crate::change::{Change, Output};
+use crate::codec::encode_value;
+use crate::keyed::{self, KeyedOperator};
+use crate::scalar::Clock;
+use crate::state::{State, StateError};
+use crate::stateless;
+use crate::store::{Context, Store, StoreConfig, inspect};
+
+/// Runs one node. It holds no state, so one instance serves all key groups of a worker.
+pub struct Operator {
+    node: Node,
+    keyed: Option<Box<dyn KeyedOperator>>,
+    config: StoreConfig,
+    key_types: Vec<DataType>,
+    lookup_columns: Vec<Field>,
+    watermark: i64,
+}
+
+impl Operator {
+    /// Prepares the node at `index`. `state_ttl_ms` applies to inputs for which the script sets none.
+    pub fn new(plan: &Plan, index: usize, state_ttl_ms: Option<i64>) -> Self {
+        let node = &plan.nodes[index];
+        let inputs: Vec<_> = node
+            .inputs
+            .iter()
+            .map(|input| &plan.nodes[input.node])
+            .collect();
+        let keyed = node.is_stateful().then(|| keyed::build(node, &inputs));
+        let mut config = StoreConfig::default();
+        if let Some(keyed) = &keyed {
+            config.has_details = keyed.has_details();
+            config.processing_time = keyed.uses_processing_time();
+            for (ttl, input) in config.ttl.iter_mut().zip(&node.inputs) {
+                *ttl = input.state_ttl_ms.or(state_ttl_ms).filter(|ttl| *ttl > 0);
+            }
+        }
+        let key = node
+            .inputs
+            .iter()
+            .take(1)
+            .flat_map(|input| input.key.iter().flatten());
+        Self {
+            node: node.clone(),
+            keyed,
+            config,
+            key_types: key
+                .map(|column| inputs[0].columns[*column].data_type.clone())
+                .collect(),
+            lookup_columns: match node.operation {
+                Operation::Join(_) => [&inputs[0].columns[..], &inputs[1].columns].concat(),
+                _ => node.columns.clone(),
+            },
+            watermark: i64::MIN,
+        }
+    }
+
+    /// Whether rows go to [`Self::process`] instead of [`Self::transform`].
+    pub fn is_keyed(&self) -> bool {
+        self.keyed.is_some()
+    }
+
+    /// Sets the value of `CURRENT_WATERMARK` for [`Self::transform`].
+    pub fn set_watermark(&mut self, watermark: i64) {
+        self.watermark = watermark;
+    }
+
+    /// Applies a stateless node to a row. Sources and sinks forward it.
+    pub fn transform(&self, change: Change, now: i64, output: &mut Output) {
+        assert!(!self.is_keyed(), "{} needs state", self.node.id);
+        let clock = Clock {
+            now,
+            watermark: self.watermark,
+        };
+        stateless::transform(&self.node.operation, change, clock, output);
+    }
+
+    /// The key group of a row of a keyed input.
+    pub fn key_group(&self, input: usize, row: &[Value], groups: u32) -> u32 {
+        hash_to_group(&self.key(input, row), groups)
+    }
+
+    /// Applies a keyed node to a row, after any timers that are still due.
+    pub fn process(
+        &self,
+        input: usize,
+        change: Change,
+        context: &mut Context<'_>,
+    ) -> Result<(), StateError> {
+        let store = &mut Store::open(context, &self.config)?;
+        while store.has_due_timer() {
+            self.fire_timers(store)?;
+        }
+        self.keyed()
+            .process(input, &self.key(input, &change.row), change, store)
+    }
+
+    /// Fires a bounded number of due timers, or deletes a bounded number of expired records. Forward
+    /// the watermark only once [`Timers::is_due`](crate::Timers::is_due) is false.
+    pub fn advance(&self, context: &mut Context<'_>) -> Result<(), StateError> {
+        let store = &mut Store::open(context, &self.config)?;
+        if store.has_due_timer() {
+            self.fire_timers(store)
+        } else {
+            store.sweep()
+        }
+    }
+
+    /// The output watermark, given the smallest input watermark.
+    pub fn output_watermark(&self, watermark: i64) -> i64 {
+        if watermark == i64::MAX {
+            return watermark;
+        }
+        watermark.saturating_sub(self.node.watermark_delay_ms())
+    }
+
+    /// The types of the key's columns.
+    pub fn key_types(&self) -> &[DataType] {
+        &self.key_types
+    }
+
+    /// The columns of the rows that [`Self::lookup`] returns.
+    pub fn lookup_columns(&self) -> &[Field] {
+        &self.lookup_columns
+    }
+
+    /// Up to `limit` current rows of a key: its result, the results of its open windows so far, or
+    /// the rows that a join keeps, with nulls for the other input. Writes nothing.
+    pub fn lookup(
+        &self,
+        key: &[Value],
+        state: &mut dyn State,
+        limit: usize,
+    ) -> Result<Vec<Row>, StateError> {
+        assert_eq!(key.len(), self.key_types.len(), "one value per key column");
+        let key = encode_key(key.iter());
+        let mut rows = inspect(state, |store| self.keyed().lookup(&key, limit, store))?;
+        rows.truncate(limit);
+        Ok(rows)
+    }
+
+    fn fire_timers(&self, store: &mut Store<'_>) -> Result<(), StateError> {
+        store.fire_timers(&|time, id, store| self.keyed().fire(time, id, store))
+    }
+
+    fn keyed(&self) -> &dyn KeyedOperator {
+        self.keyed.as_deref().expect("the node is keyed")
+    }
+
+    fn key(&self, input: usize, row: &[Value]) -> Vec<u8> {
+        let columns = self.node.inputs[input]
+            .key
+            .as_ref()
+            .expect("the input is keyed");
+        encode_key(columns.iter().map(|column| &row[*column]))
+    }
+}
+
+/// The key group of a key. Checkpoints depend on this function, so it cannot change.
+pub fn key_group_of(key: &[Value], groups: u32) -> u32 {
+    hash_to_group(&encode_key(key.iter()), groups)
+}
+
+fn encode_key<'a>(values: impl Iterator<Item = &'a Value>) -> Vec<u8> {
+    let mut key = Vec::with_capacity(64);
+    values.for_each(|value| encode_value(value, &mut key));
+    key
+}
+
+fn hash_to_group(key: &[u8], groups: u32) -> u32 {
+    SipHasher13::new().hash(key) as u32 % groups
+}

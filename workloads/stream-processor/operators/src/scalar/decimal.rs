@@ -1,0 +1,135 @@
+//! Decimal arithmetic. Results round half up, and are null if they exceed their precision.
+
+use bigdecimal::num_bigint::BigInt;
+use bigdecimal::{BigDecimal, RoundingMode, Signed, ToPrimitive};
+use quorate_stream_sql::{DataType, Value};
+
+/// Unscaled digits and their scale.
+pub(crate) type Decimal = (i128, i32);
+
+/// Bounds the work of parsing. No decimal has that many digits.
+const MAX_DIGITS: usize = 400;
+
+pub(crate) fn scale_of(data_type: &DataType) -> i32 {
+    match data_type {
+        DataType::Decimal(_, scale) => (*scale).into(),
+        _ => 0,
+    }
+}
+
+pub(super) fn convert(value: Decimal, to: &DataType) -> Value {
+    divide(value, (1, 0), to)
+}
+
+pub(super) fn add(a: Decimal, b: Decimal, to: &DataType) -> Value {
+    let scale = a.1.max(b.1);
+    match aligned(a, b).and_then(|(a, b)| a.checked_add(b)) {
+        Some(sum) => convert((sum, scale), to),
+        None => from_big(&(big(a) + big(b)), to),
+    }
+}
+
+pub(super) fn multiply(a: Decimal, b: Decimal, to: &DataType) -> Value {
+    match a.0.checked_mul(b.0) {
+        Some(product) => convert((product, a.1 + b.1), to),
+        None => from_big(&(big(a) * big(b)), to),
+    }
+}
+
+/// `b` is not zero.
+pub(super) fn remainder(a: Decimal, b: Decimal, to: &DataType) -> Value {
+    match aligned(a, b) {
+        Some((x, y)) => convert((x % y, a.1.max(b.1)), to),
+        None => from_big(&(big(a) % big(b)), to),
+    }
+}
+
+/// `b` is not zero.
+pub(crate) fn divide(a: Decimal, b: Decimal, to: &DataType) -> Value {
+    let exponent = scale_of(to) - a.1 + b.1;
+    let (up, down) = (exponent.max(0), (-exponent).max(0));
+    let quotient = match shift(a.0, up).zip(shift(b.0, down)) {
+        Some((x, 1)) => Some(x),
+        Some((x, y)) => {
+            let rounds_up = (x % y).unsigned_abs() * 2 >= y.unsigned_abs();
+            Some(x / y + i128::from(rounds_up) * x.signum() * y.signum())
+        }
+        None => {
+            let [x, y] = [(a.0, up), (b.0, down)]
+                .map(|(digits, by)| BigInt::from(10).pow(by as u32) * digits);
+            ((x.abs() * 2u8 + y.abs()) / (y * 2u8) * x.signum()).to_i128()
+        }
+    };
+    within_precision(quotient, to)
+}
+
+/// Rounds to a number of fractional digits, which can be negative.
+pub(super) fn round(value: &BigDecimal, digits: i64, mode: RoundingMode) -> BigDecimal {
+    value.with_scale_round(digits.clamp(-(MAX_DIGITS as i64), MAX_DIGITS as i64), mode)
+}
+
+/// Returns `None` if the text is not a number.
+pub(super) fn parse(text: &str, to: &DataType) -> Option<Value> {
+    let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let unsigned = mantissa.strip_prefix(['+', '-']).unwrap_or(mantissa);
+    let (whole, fraction) = unsigned.split_once('.').unwrap_or((unsigned, ""));
+    let digits = || whole.bytes().chain(fraction.bytes());
+    let exponent: i32 = exponent.parse().ok()?;
+    if !(1..=MAX_DIGITS).contains(&digits().count())
+        || exponent.unsigned_abs() as usize > MAX_DIGITS
+        || !digits().all(|digit| digit.is_ascii_digit())
+    {
+        return None;
+    }
+    let sign = if text.starts_with('-') { -1 } else { 1 };
+    let unscaled = digits().try_fold(0i128, |sum, digit| {
+        sum.checked_mul(10)?.checked_add((digit - b'0').into())
+    });
+    Some(match unscaled {
+        Some(unscaled) => convert((sign * unscaled, fraction.len() as i32 - exponent), to),
+        None => from_big(&text.parse().ok()?, to),
+    })
+}
+
+pub(super) fn format((unscaled, scale): Decimal) -> String {
+    let (sign, scale) = (if unscaled < 0 { "-" } else { "" }, scale as usize);
+    let mut text = format!("{sign}{:01$}", unscaled.unsigned_abs(), scale + 1);
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    text
+}
+
+pub(super) fn to_double(value: Decimal) -> f64 {
+    // Both operands are exact, so the quotient is correctly rounded.
+    if value.0.unsigned_abs() < 1 << 53 && value.1 <= 18 {
+        return value.0 as f64 / 10i64.pow(value.1 as u32) as f64;
+    }
+    format(value).parse().expect("a decimal is a number")
+}
+
+pub(super) fn big((unscaled, scale): Decimal) -> BigDecimal {
+    BigDecimal::new(unscaled.into(), scale.into())
+}
+
+pub(super) fn from_big(value: &BigDecimal, to: &DataType) -> Value {
+    let rounded = round(value, scale_of(to).into(), RoundingMode::HalfUp);
+    within_precision(rounded.into_bigint_and_exponent().0.to_i128(), to)
+}
+
+fn within_precision(unscaled: Option<i128>, to: &DataType) -> Value {
+    let DataType::Decimal(precision, _) = to else {
+        unreachable!("decimal arithmetic has a decimal result");
+    };
+    let fits = |unscaled: &i128| unscaled.unsigned_abs() < 10u128.pow((*precision).into());
+    unscaled.filter(fits).map_or(Value::Null, Value::Decimal)
+}
+
+fn aligned(a: Decimal, b: Decimal) -> Option<(i128, i128)> {
+    let scale = a.1.max(b.1);
+    shift(a.0, scale - a.1).zip(shift(b.0, scale - b.1))
+}
+
+fn shift(unscaled: i128, digits: i32) -> Option<i128> {
+    unscaled.checked_mul(10i128.checked_pow(digits as u32)?)
+}

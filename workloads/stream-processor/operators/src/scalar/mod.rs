@@ -1,0 +1,235 @@
+//! Evaluates scalar expressions with Flink's semantics.
+
+mod calendar;
+mod cast;
+pub(crate) mod decimal;
+mod numbers;
+mod patterns;
+mod strings;
+
+use std::borrow::Cow;
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+
+use quorate_stream_sql::{DataType, Expr, ExprKind, Function as F, Value};
+
+pub use self::cast::cast;
+pub(crate) use self::numbers::narrow;
+
+/// Why an expression has no value for a row.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct EvalError(pub String);
+
+type Result<T = Value> = std::result::Result<T, EvalError>;
+
+/// The times that an expression can read, in milliseconds.
+#[derive(Clone, Copy)]
+pub(crate) struct Clock {
+    pub now: i64,
+    pub watermark: i64,
+}
+
+/// Evaluates an expression at the processing time `now`, in milliseconds.
+pub fn eval(expr: &Expr, row: &[Value], now: i64) -> Result {
+    evaluate(
+        expr,
+        row,
+        Clock {
+            now,
+            watermark: i64::MIN,
+        },
+    )
+}
+
+#[inline]
+pub(crate) fn evaluate(expr: &Expr, row: &[Value], clock: Clock) -> Result {
+    borrow(expr, row, clock).map(Cow::into_owned)
+}
+
+pub(crate) fn is_true(expr: &Expr, row: &[Value], clock: Clock) -> Result<bool> {
+    Ok(matches!(*borrow(expr, row, clock)?, Value::Bool(true)))
+}
+
+#[inline]
+fn borrow<'a>(expr: &'a Expr, row: &'a [Value], clock: Clock) -> Result<Cow<'a, Value>> {
+    Ok(match &expr.kind {
+        ExprKind::Column(index) => Cow::Borrowed(&row[*index]),
+        ExprKind::Literal(value) => Cow::Borrowed(value),
+        ExprKind::Call(function, args) => {
+            Cow::Owned(call(*function, args, &expr.data_type, row, clock)?)
+        }
+    })
+}
+
+/// Evaluates the arguments, and the functions that are lazy or accept nulls.
+fn call(function: F, args: &[Expr], result: &DataType, row: &[Value], clock: Clock) -> Result {
+    let arg = |index: usize| borrow(&args[index], row, clock);
+    let all = || {
+        args.iter()
+            .map(|arg| evaluate(arg, row, clock))
+            .collect::<Result<Vec<_>>>()
+    };
+    Ok(match function {
+        F::And | F::Or => {
+            let decisive = function == F::Or;
+            let mut outcome = Value::Bool(!decisive);
+            for index in 0..args.len() {
+                match *arg(index)? {
+                    Value::Bool(value) if value == decisive => return Ok(Value::Bool(value)),
+                    Value::Null => outcome = Value::Null,
+                    _ => {}
+                }
+            }
+            outcome
+        }
+        F::In => {
+            let (needle, mut outcome) = (arg(0)?, Value::Bool(false));
+            for index in 1..args.len() {
+                let candidate = arg(index)?;
+                if needle.is_null() || candidate.is_null() {
+                    outcome = Value::Null;
+                } else if equal(&needle, &candidate) {
+                    return Ok(Value::Bool(true));
+                }
+            }
+            outcome
+        }
+        F::Case => {
+            for branch in args.chunks_exact(2) {
+                if is_true(&branch[0], row, clock)? {
+                    return evaluate(&branch[1], row, clock);
+                }
+            }
+            arg(args.len() - 1)?.into_owned()
+        }
+        F::Coalesce => {
+            let mut values = args.iter().map(|arg| evaluate(arg, row, clock));
+            return values
+                .find(|value| !matches!(value, Ok(Value::Null)))
+                .unwrap_or(Ok(Value::Null));
+        }
+        F::IsNull => Value::Bool(arg(0)?.is_null()),
+        F::IsDistinctFrom => Value::Bool(!equal(&*arg(0)?, &*arg(1)?)),
+        F::Now => Value::from_millis(clock.now),
+        F::CurrentWatermark if clock.watermark == i64::MIN => Value::Null,
+        F::CurrentWatermark => Value::from_millis(clock.watermark),
+        F::List => Value::List(all()?.into()),
+        F::Map => map(&all()?),
+        F::ConcatWs => strings::concat_with_separator(&all()?),
+        F::ArrayContains => match &*arg(0)? {
+            Value::List(elements) => Value::Bool(elements.contains(&*arg(1)?)),
+            _ => Value::Null,
+        },
+        _ => {
+            return match args.len() {
+                1 => strict(function, &[&*arg(0)?], args, result),
+                2 => strict(function, &[&*arg(0)?, &*arg(1)?], args, result),
+                _ => strict(function, &Vec::from_iter(&all()?), args, result),
+            };
+        }
+    })
+}
+
+/// Evaluates a function that is null if an argument is.
+fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> Result {
+    if values.iter().any(|value| value.is_null()) {
+        return Ok(Value::Null);
+    }
+    let (first, first_type) = (values[0], &args[0].data_type);
+    let test =
+        |holds: fn(Ordering) -> bool| Value::Bool(compare(first, values[1]).is_some_and(holds));
+    let is_map = matches!(first_type, DataType::Map(..));
+    Ok(match function {
+        F::Not => Value::Bool(*first == Value::Bool(false)),
+        F::Eq => test(Ordering::is_eq),
+        F::NotEq => Value::Bool(!equal(first, values[1])),
+        F::Lt => test(Ordering::is_lt),
+        F::LtEq => test(Ordering::is_le),
+        F::Gt => test(Ordering::is_gt),
+        F::GtEq => test(Ordering::is_ge),
+        F::Greatest => values.iter().copied().fold(first, Ord::max).clone(),
+        F::Least => values.iter().copied().fold(first, Ord::min).clone(),
+        F::Cast => cast(first, first_type, result)?,
+        F::TryCast => cast(first, first_type, result).unwrap_or(Value::Null),
+        F::Field(index) => list(first)[index].clone(),
+        F::Cardinality => Value::Int(list(first).len() as i64 / if is_map { 2 } else { 1 }),
+        F::Element if is_map => {
+            let entry = list(first)
+                .chunks_exact(2)
+                .find(|entry| entry[0] == *values[1]);
+            entry.map_or(Value::Null, |entry| entry[1].clone())
+        }
+        F::Element => {
+            let index = usize::try_from(int(values[1]).saturating_sub(1)).ok();
+            index
+                .and_then(|index| list(first).get(index))
+                .cloned()
+                .unwrap_or(Value::Null)
+        }
+        F::Add | F::Subtract | F::Multiply | F::Divide | F::Modulo => {
+            numbers::arithmetic(function, values, args, result)?
+        }
+        F::Negate | F::Abs | F::Sign => numbers::signed(function, first, result),
+        F::Floor | F::Ceil | F::Round | F::Truncate => {
+            numbers::round(function, values, first_type, result)
+        }
+        F::AddMonths | F::MonthsBetween | F::Extract(_) | F::FloorTime(_) | F::CeilTime(_) => {
+            calendar::call(function, values)
+        }
+        F::Like
+        | F::Regexp
+        | F::RegexpExtract
+        | F::RegexpReplace
+        | F::DateFormat
+        | F::ToTimestamp => patterns::call(function, values, result)?,
+        _ if first_type.is_floating() => numbers::transcendental(function, values),
+        _ => strings::call(function, values)?,
+    })
+}
+
+/// Unlike keys, comparisons follow IEEE 754: the zeros are equal, and NaN equals nothing.
+fn compare(a: &Value, b: &Value) -> Option<Ordering> {
+    match (a, b) {
+        (Value::Double(a), Value::Double(b)) => a.partial_cmp(b),
+        _ => Some(a.cmp(b)),
+    }
+}
+
+fn equal(a: &Value, b: &Value) -> bool {
+    compare(a, b) == Some(Ordering::Equal)
+}
+
+/// A map of alternating keys and values. Keys are sorted, so that equal maps are equal values.
+fn map(entries: &[Value]) -> Value {
+    let sorted: BTreeMap<_, _> = entries
+        .chunks_exact(2)
+        .map(|entry| (&entry[0], &entry[1]))
+        .collect();
+    Value::List(
+        sorted
+            .into_iter()
+            .flat_map(<[_; 2]>::from)
+            .cloned()
+            .collect(),
+    )
+}
+
+fn int(value: &Value) -> i64 {
+    value.as_int().expect("the planner checked the type")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("the planner checked the type")
+}
+
+fn list(value: &Value) -> &[Value] {
+    let Value::List(values) = value else {
+        unreachable!("the planner checked the type");
+    };
+    values
+}
+
+fn string(text: String) -> Value {
+    Value::String(text.into())
+}

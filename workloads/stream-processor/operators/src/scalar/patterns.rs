@@ -1,0 +1,109 @@
+//! Functions whose second argument is a pattern: `LIKE`, regular expressions and date formats.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+
+use quorate_stream_sql::time::Pattern;
+use quorate_stream_sql::{DataType, Function as F, Value};
+use regex_lite::{NoExpand, Regex};
+
+use super::strings::check_size;
+use super::{Result, cast, int, string, text};
+
+// These patterns are literals, so the script bounds their number.
+thread_local! {
+    static REGEXES: RefCell<BTreeMap<String, Regex>> = RefCell::default();
+    static DATE_FORMATS: RefCell<BTreeMap<String, Pattern>> = RefCell::default();
+}
+
+pub(super) fn call(function: F, values: &[&Value], result: &DataType) -> Result {
+    let pattern = text(values[1]);
+    match function {
+        F::Like => {
+            let escape = values.get(2).and_then(|escape| text(escape).chars().next());
+            Ok(Value::Bool(like(text(values[0]), pattern, escape)))
+        }
+        F::DateFormat | F::ToTimestamp => DATE_FORMATS.with_borrow_mut(|cache| {
+            let format = compiled(cache, pattern, |pattern| Pattern::new(pattern).ok());
+            if function == F::DateFormat {
+                return Ok(string(format.format(int(values[0]))));
+            }
+            let time = format
+                .parse(text(values[0]))
+                .map_or(Value::Null, Value::Int);
+            cast(&time, &DataType::Timestamp(6), result)
+        }),
+        _ => REGEXES.with_borrow_mut(|cache| {
+            regexp(
+                function,
+                compiled(cache, pattern, |pattern| Regex::new(pattern).ok()),
+                values,
+            )
+        }),
+    }
+}
+
+fn compiled<'a, T>(
+    cache: &'a mut BTreeMap<String, T>,
+    pattern: &str,
+    compile: fn(&str) -> Option<T>,
+) -> &'a T {
+    if !cache.contains_key(pattern) {
+        cache.insert(
+            pattern.to_owned(),
+            compile(pattern).expect("the planner checked the pattern"),
+        );
+    }
+    &cache[pattern]
+}
+
+fn regexp(function: F, regex: &Regex, values: &[&Value]) -> Result {
+    let subject = text(values[0]);
+    Ok(match function {
+        F::Regexp => Value::Bool(regex.is_match(subject)),
+        F::RegexpExtract => {
+            let group = regex
+                .captures(subject)
+                .and_then(|groups| groups.get(int(values[2]).try_into().ok()?));
+            group.map_or(Value::Null, |group| group.as_str().into())
+        }
+        _ => {
+            let replacement = text(values[2]);
+            check_size(subject.len() * replacement.len())
+                .or_else(|_| check_size(regex.find_iter(subject).count() * replacement.len()))?;
+            // Flink takes `$1` in the replacement literally.
+            regex
+                .replace_all(subject, NoExpand(replacement))
+                .as_ref()
+                .into()
+        }
+    })
+}
+
+/// Backtracks only to the last `%`, so the time is at most the product of the lengths.
+fn like(subject: &str, pattern: &str, escape: Option<char>) -> bool {
+    let (mut subject, mut pattern) = (subject.chars(), pattern.chars());
+    let mut retry = None;
+    loop {
+        let matches = match pattern.next() {
+            None if subject.as_str().is_empty() => return true,
+            None => false,
+            next if next == escape => subject.next() == pattern.next().or(escape),
+            Some('%') => {
+                retry = Some((subject.clone(), pattern.clone()));
+                true
+            }
+            Some('_') => subject.next().is_some(),
+            literal => subject.next() == literal,
+        };
+        if !matches {
+            let Some(retry) = &mut retry else {
+                return false;
+            };
+            if retry.0.next().is_none() {
+                return false;
+            }
+            (subject, pattern) = retry.clone();
+        }
+    }
+}
