@@ -1,0 +1,373 @@
+//! A worker's sources and sinks.
+//!
+//! Source partitions and sink shards belong to key groups, and are checkpointed and moved with
+//! them. Any worker encodes a sink's rows. The records travel to their shard's outbox, which is part
+//! of the checkpoint, so no open transaction has to survive a failure. Times are Unix milliseconds.
+
+mod config;
+mod dead_letter;
+mod registry;
+mod sink;
+mod snapshot;
+mod source;
+mod status;
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_kafka::NewRecord;
+use quorate_kafka_client::{Call, Reactor, Reply};
+use quorate_stream_processor_operators::formats::{SchemaRequest, SchemaResponse};
+use quorate_stream_processor_operators::{Change, Rejected, Rejection};
+use quorate_stream_sql::{Field, Operation, Plan, SinkConnector, Value};
+
+pub use config::ConnectorConfig;
+pub use sink::SINK_SHARDS;
+pub use source::SourceWatermark;
+pub use status::{ConnectorStatus, Halt};
+
+use dead_letter::{BadRecord, shorten};
+use registry::Registry;
+use sink::{RecordEncoder, Sinks};
+use source::{ReadBatch, Sources};
+
+/// Changes from one partition. There may be none, if only its offset has advanced.
+pub struct SourceBatch {
+    /// The source's index in the plan.
+    pub node: usize,
+    /// The changes.
+    pub changes: Vec<Change>,
+}
+
+/// The connectors of one worker in one attempt.
+pub struct Connectors {
+    reactor: Reactor,
+    registry: Registry,
+    sources: Sources,
+    sinks: Sinks,
+    nodes: Vec<NodeEntry>,
+    dead_letter_target: Option<u32>,
+    counters: ConnectorStatus,
+    halt: Option<Halt>,
+}
+
+struct NodeEntry {
+    id: String,
+    /// The columns of each input.
+    inputs: Vec<Vec<Field>>,
+    /// The encoder and the target of a Kafka sink.
+    sink: Option<(RecordEncoder, u32)>,
+}
+
+impl Connectors {
+    /// Connectors without key groups.
+    pub fn new(plan: &Plan, config: ConnectorConfig, now: i64) -> Self {
+        let reactor = Reactor::new(config.first_call_id);
+        reactor.advance(now);
+        let (mut registry, mut sinks) = (Registry::default(), Sinks::new(&config, &reactor));
+        let mut nodes = Vec::new();
+        for node in &plan.nodes {
+            let inputs = node
+                .inputs
+                .iter()
+                .map(|input| plan.nodes[input.node].columns.clone());
+            let mut entry = NodeEntry {
+                id: node.id.clone(),
+                inputs: inputs.collect(),
+                sink: None,
+            };
+            if let Operation::Sink(sink) = &node.operation
+                && let SinkConnector::Kafka(sink) = &sink.connector
+            {
+                let table = &sink.table;
+                let encoder =
+                    RecordEncoder::new(table, config.default_registry.as_deref(), &mut registry);
+                entry.sink = Some((
+                    encoder,
+                    sinks.add_target(&table.topics[0], &table.bootstrap_servers, Some(sink)),
+                ));
+            }
+            nodes.push(entry);
+        }
+        let dead_letter_target = config.dead_letter_topic.as_ref().map(|topic| {
+            let table = plan
+                .kafka_tables()
+                .into_iter()
+                .next()
+                .filter(|_| config.default_brokers.is_none());
+            sinks.add_target(topic, table.map_or(&[], |it| &it.bootstrap_servers), None)
+        });
+        Self {
+            sources: Sources::new(plan, &config, &reactor),
+            reactor,
+            registry,
+            sinks,
+            nodes,
+            dead_letter_target,
+            counters: ConnectorStatus::default(),
+            halt: None,
+        }
+    }
+
+    /// Stores a broker's reply for the next [`Self::poll`].
+    pub fn on_reply(&mut self, reply: Reply) {
+        self.reactor.on_reply(reply);
+    }
+
+    /// Stores a schema registry's response.
+    pub fn on_schema(&mut self, response: SchemaResponse) {
+        self.registry.on_response(response);
+    }
+
+    /// Handles replies and timers, and starts requests. It is due after any other change.
+    pub fn poll(&mut self, now: i64) {
+        self.reactor.advance(now);
+        if !matches!(self.halt, Some(Halt::OutputAhead(_)))
+            && let Err(halt) = self.sinks.poll(now).and(self.sources.poll(now))
+        {
+            self.halt = Some(halt);
+        }
+    }
+
+    /// The requests to brokers.
+    pub fn take_calls(&mut self) -> Vec<Call> {
+        self.reactor.take_calls()
+    }
+
+    /// The requests to schema registries.
+    pub fn take_schema_requests(&mut self) -> Vec<SchemaRequest> {
+        std::mem::take(&mut self.registry.unsent)
+    }
+
+    /// When a backoff ends or a generated row is due, after the last poll.
+    pub fn next_deadline(&self) -> Option<i64> {
+        let now = self.reactor.now();
+        self.sources
+            .deadlines()
+            .filter(|due| *due > now)
+            .chain(self.reactor.next_deadline())
+            .min()
+    }
+
+    /// Takes over a key group's source partitions.
+    pub fn add_sources(&mut self, group: u32, snapshot: Option<Bytes>) -> Result<(), String> {
+        self.sources.add_group(group, &snapshot::decode(snapshot)?);
+        Ok(())
+    }
+
+    /// A key group's offsets and watermarks, where the barrier is injected.
+    pub fn snapshot_sources(&mut self, group: u32, epoch: u64) -> Bytes {
+        self.sources.snapshot(group, epoch).encode_to_vec().into()
+    }
+
+    /// Gives up a key group's source partitions.
+    pub fn remove_sources(&mut self, group: u32) {
+        self.sources.remove_group(group);
+        // The record may have left with its partition. If not, the next read finds it again.
+        self.halt.take_if(|halt| halt.allows_checkpoints());
+    }
+
+    /// Decodes up to `max_rows` fetched records.
+    pub fn read(&mut self, max_rows: usize, now: i64) -> Option<SourceBatch> {
+        if self.halt.is_some() {
+            return None;
+        }
+        let has_dead_letters = self.dead_letter_target.is_some();
+        let mut batch = ReadBatch {
+            changes: Vec::new(),
+            bad_records: Vec::new(),
+            room: max_rows,
+            has_dead_letters,
+            now,
+        };
+        let node = self.sources.read(&mut self.registry, &mut batch)?;
+        for record in &batch.bad_records {
+            self.reject_record(node, record, now);
+        }
+        self.counters.records_in += batch.changes.len() as u64;
+        Some(SourceBatch {
+            node,
+            changes: batch.changes,
+        })
+    }
+
+    /// A source's watermark after the rows that have been read.
+    pub fn watermark(&self, node: usize) -> SourceWatermark {
+        self.sources.watermark(node)
+    }
+
+    /// Whether a source is bounded, and this worker has read all its partitions.
+    pub fn is_finished(&self, node: usize) -> bool {
+        self.sources.is_finished(node)
+    }
+
+    /// Encodes a sink's change. It requires [`Self::is_ready`].
+    pub fn write(&mut self, node: usize, change: &Change, now: i64) {
+        if let Some((encoder, target)) = &mut self.nodes[node].sink {
+            match encoder.encode(change, &self.registry.schemas, now) {
+                Ok(Some(record)) => self.sinks.write(*target, record),
+                Ok(None) => return,
+                Err(error) => return self.reject_row(node, 0, &change.row, Some(&error), now),
+            }
+        }
+        self.counters.records_out += 1;
+    }
+
+    /// Counts a row that a node has rejected, and writes a dead letter. Without a dead-letter topic,
+    /// a failed row halts the job.
+    pub fn reject(&mut self, node: usize, rejected: &Rejected, now: i64) {
+        let error = match &rejected.reason {
+            Rejection::Late => None,
+            Rejection::Failed(error) => Some(error.as_str()),
+        };
+        self.reject_row(node, rejected.input, &rejected.row, error, now);
+    }
+
+    fn reject_row(
+        &mut self,
+        node: usize,
+        input: usize,
+        row: &[Value],
+        error: Option<&str>,
+        now: i64,
+    ) {
+        let NodeEntry { id, inputs, .. } = &self.nodes[node];
+        match error {
+            Some(_) => self.counters.undecodable_records += 1,
+            None => self.counters.late_records += 1,
+        }
+        if let Some(target) = self.dead_letter_target {
+            self.write_dead_letter(
+                target,
+                &dead_letter::of_row(id, error, &inputs[input], row),
+                now,
+            );
+        } else if let Some(error) = error.map(shorten)
+            && self.halt.as_ref().is_none_or(Halt::allows_checkpoints)
+        {
+            self.halt = Some(Halt::Failed(format!(
+                "{id} cannot process a row: {error}; correct spec.sql, or set spec.deadLetter to \
+                 skip such rows"
+            )));
+        }
+    }
+
+    fn reject_record(&mut self, node: usize, record: &BadRecord, now: i64) {
+        self.counters.undecodable_records += 1;
+        if let Some(target) = self.dead_letter_target {
+            self.write_dead_letter(
+                target,
+                &dead_letter::of_record(&self.nodes[node].id, record),
+                now,
+            );
+        } else if record.blocks {
+            let BadRecord {
+                reason,
+                topic,
+                partition,
+                offset,
+                error,
+                ..
+            } = record;
+            self.halt = Some(Halt::Undecodable(format!(
+                "topic {topic}, partition {partition}, offset {offset} is {reason}: {}; set \
+                 spec.deadLetter to skip such records",
+                shorten(error)
+            )));
+        }
+    }
+
+    fn write_dead_letter(&mut self, target: u32, json: &[u8], timestamp: i64) {
+        self.sinks.write(
+            target,
+            (
+                NewRecord {
+                    timestamp,
+                    key: None,
+                    value: Some(json),
+                },
+                &[],
+            ),
+        );
+    }
+
+    /// Chunks of records, which must reach [`Self::accept`] at their key group's owner in order.
+    pub fn take_output(&mut self) -> Vec<(u32, Bytes)> {
+        self.sinks.take_output()
+    }
+
+    /// Adds a chunk to its outbox.
+    pub fn accept(&mut self, group: u32, chunk: Bytes) {
+        self.sinks.accept(group, chunk);
+    }
+
+    /// Takes over a key group's sink shards, as they were at the barrier of `epoch`.
+    pub fn add_sinks(
+        &mut self,
+        group: u32,
+        snapshot: Option<Bytes>,
+        epoch: u64,
+    ) -> Result<(), String> {
+        self.sinks
+            .add_group(group, snapshot::decode(snapshot)?, epoch);
+        Ok(())
+    }
+
+    /// A key group's unpublished output, once every chunk from before the barrier is accepted.
+    pub fn snapshot_sinks(&mut self, group: u32, epoch: u64) -> Bytes {
+        self.sinks.snapshot(group, epoch).encode_to_vec().into()
+    }
+
+    /// Gives up a key group's sink shards.
+    pub fn remove_sinks(&mut self, group: u32) {
+        self.sinks.remove_group(group);
+    }
+
+    /// Releases the output up to this epoch. It is also due after a restore.
+    pub fn checkpoint_completed(&mut self, epoch: u64) {
+        self.sources.checkpoint_completed(epoch);
+        self.sinks.checkpoint_completed(epoch);
+    }
+
+    /// Whether the sinks' schemas are registered.
+    pub fn is_ready(&self) -> bool {
+        !self.registry.is_registering()
+    }
+
+    /// Whether every shard has found that its output is not ahead. No checkpoint may complete
+    /// before, or the other shards would publish.
+    pub fn is_recovered(&self) -> bool {
+        self.sinks.is_recovered()
+    }
+
+    /// Whether the outboxes are full, so that the sources of all workers must stop.
+    pub fn is_full(&self) -> bool {
+        self.sinks.is_full()
+    }
+
+    /// Whether enough output waits for a checkpoint to start one early.
+    pub fn wants_checkpoint(&self) -> bool {
+        self.sinks.wants_checkpoint()
+    }
+
+    /// Whether all output is published.
+    pub fn is_drained(&self) -> bool {
+        self.sinks.is_drained()
+    }
+
+    /// Why the job cannot continue.
+    pub fn halt(&self) -> Option<&Halt> {
+        self.halt.as_ref()
+    }
+
+    /// Counters, lag and errors.
+    pub fn status(&self) -> ConnectorStatus {
+        let mut status = self.counters.clone();
+        self.sources.report(&mut status);
+        self.sinks.report(&mut status);
+        status
+            .errors
+            .extend(self.registry.pending.values().flatten().cloned());
+        status.errors.dedup();
+        status
+    }
+}

@@ -1,0 +1,273 @@
+//! Sinks: records are grouped by shard, sent to the shard's key group, and published from there.
+
+mod encoder;
+mod outbox;
+mod progress;
+mod publish;
+mod records;
+mod writer;
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::{Buf, BufMut, Bytes};
+use quorate_kafka::partition_for;
+use quorate_kafka_client::{ProducerRecord, Reactor};
+use quorate_stream_sql::KafkaSink;
+
+pub(super) use encoder::RecordEncoder;
+pub use progress::SINK_SHARDS;
+
+use super::config::ConnectorConfig;
+use super::snapshot::{Destination, OutboxSnapshot, SinkSnapshot, StoredChunk};
+use super::status::{ConnectorStatus, Halt};
+use outbox::{OPEN, Outbox};
+use writer::Writer;
+
+const CHUNK_BYTES: usize = 256 << 10;
+/// A worker's output since the last barrier from which it asks for an early checkpoint.
+const CHECKPOINT_BYTES: usize = 8 << 20;
+/// A worker's unpublished output from which the sources stop.
+const MAX_UNPUBLISHED_BYTES: usize = 32 << 20;
+
+pub(super) struct Sinks {
+    config: ConnectorConfig,
+    reactor: Reactor,
+    /// A topic and the index of its writer. Every worker numbers the targets alike.
+    targets: Vec<(String, usize)>,
+    /// Chunks under construction, by target and shard. Each starts with those two numbers.
+    open: BTreeMap<(u32, u32), Vec<u8>>,
+    closed: Vec<(u32, Bytes)>,
+    /// The shards of this worker.
+    shards: BTreeSet<u32>,
+    writers: Vec<Writer>,
+    /// Writers of output from before an edit or a restore, which are dropped once it is published.
+    retired: Vec<Writer>,
+    completed: u64,
+}
+
+impl Sinks {
+    pub fn new(config: &ConnectorConfig, reactor: &Reactor) -> Self {
+        Self {
+            config: config.clone(),
+            reactor: reactor.clone(),
+            targets: Vec::new(),
+            open: BTreeMap::new(),
+            closed: Vec::new(),
+            shards: BTreeSet::new(),
+            writers: Vec::new(),
+            retired: Vec::new(),
+            completed: 0,
+        }
+    }
+
+    /// Registers the topic of a sink, or that of dead letters, and returns its number.
+    pub fn add_target(&mut self, topic: &str, brokers: &[String], sink: Option<&KafkaSink>) -> u32 {
+        let destination = Destination {
+            job: self.config.job.clone(),
+            generation: self.config.generation.clone(),
+            brokers: brokers.join(","),
+            exactly_once: sink
+                .and_then(|it| it.exactly_once)
+                .unwrap_or(self.config.exactly_once),
+            transactional_id_prefix: sink.and_then(|it| it.transactional_id_prefix.clone()),
+            transaction_timeout_ms: sink.and_then(|it| it.transaction_timeout_ms),
+        };
+        let known = self
+            .writers
+            .iter()
+            .position(|it| it.destination == destination);
+        self.targets
+            .push((topic.into(), known.unwrap_or(self.writers.len())));
+        if known.is_none() {
+            self.writers.push(self.writer(destination));
+        }
+        self.targets.len() as u32 - 1
+    }
+
+    fn writer(&self, destination: Destination) -> Writer {
+        let client = self.config.client(&self.reactor, &destination.brokers);
+        Writer::new(destination, client)
+    }
+
+    /// A key always takes the same shard, which keeps its order. Other records stay on this worker
+    /// if it has a shard.
+    pub fn write(&mut self, target: u32, record: ProducerRecord<'_>) {
+        let hash = |bytes: &[u8]| partition_for(bytes, SINK_SHARDS as usize) as u32;
+        let shard = match (record.0.key, self.shards.first()) {
+            (Some(key), _) => hash(key),
+            (None, Some(own)) => *own,
+            (None, None) => hash(&self.config.first_call_id.to_be_bytes()),
+        };
+        let chunk = self.open.entry((target, shard)).or_default();
+        if chunk.is_empty() {
+            chunk.put_u32(target);
+            chunk.put_u32(shard);
+        }
+        records::put(chunk, record);
+        if chunk.len() >= CHUNK_BYTES {
+            self.closed
+                .push((shard % self.config.key_groups, close(chunk)));
+        }
+    }
+
+    pub fn take_output(&mut self) -> Vec<(u32, Bytes)> {
+        for ((_, shard), chunk) in self.open.iter_mut().filter(|(_, chunk)| !chunk.is_empty()) {
+            self.closed
+                .push((shard % self.config.key_groups, close(chunk)));
+        }
+        std::mem::take(&mut self.closed)
+    }
+
+    pub fn accept(&mut self, group: u32, mut records: Bytes) {
+        let (target, shard) = (records.get_u32(), records.get_u32());
+        assert_eq!(shard % self.config.key_groups, group);
+        let (topic, writer) = &self.targets[target as usize];
+        let outbox = self.writers[*writer]
+            .outboxes
+            .get_mut(&shard)
+            .expect("the key group's sinks were added");
+        outbox.push(StoredChunk {
+            epoch: OPEN,
+            topic: topic.clone(),
+            records,
+            accepted_ms: self.reactor.now(),
+        });
+    }
+
+    fn shards_of(&self, group: u32) -> impl Iterator<Item = u32> + use<> {
+        (group..SINK_SHARDS).step_by(self.config.key_groups as usize)
+    }
+
+    pub fn add_group(&mut self, group: u32, snapshot: SinkSnapshot, epoch: u64) {
+        for shard in self.shards_of(group) {
+            self.shards.insert(shard);
+            for writer in &mut self.writers {
+                writer
+                    .outboxes
+                    .insert(shard, Outbox::restore(epoch, epoch, Vec::new()));
+            }
+        }
+        for stored in snapshot.outboxes {
+            let outbox = Outbox::restore(epoch, stored.published, stored.chunks);
+            if let Some(writer) = self
+                .writers
+                .iter_mut()
+                .find(|it| it.destination == stored.destination)
+            {
+                writer.outboxes.insert(stored.shard, outbox);
+            } else if !outbox.chunks.is_empty() {
+                let mut writer = self.writer(stored.destination);
+                writer.outboxes.insert(stored.shard, outbox);
+                self.retired.push(writer);
+            }
+        }
+    }
+
+    pub fn snapshot(&mut self, group: u32, epoch: u64) -> SinkSnapshot {
+        let mut outboxes = Vec::new();
+        for shard in self.shards_of(group) {
+            for outbox in self
+                .writers
+                .iter_mut()
+                .filter_map(|it| it.outboxes.get_mut(&shard))
+            {
+                outbox.seal(epoch);
+            }
+            for writer in self.all_writers() {
+                outboxes.extend(writer.outboxes.get(&shard).map(|outbox| OutboxSnapshot {
+                    destination: writer.destination.clone(),
+                    shard,
+                    published: outbox.published,
+                    chunks: outbox.chunks.iter().cloned().collect(),
+                }));
+            }
+        }
+        SinkSnapshot { outboxes }
+    }
+
+    pub fn remove_group(&mut self, group: u32) {
+        for shard in self.shards_of(group) {
+            self.shards.remove(&shard);
+            for writer in self.retired.iter_mut().chain(&mut self.writers) {
+                writer.remove(shard);
+            }
+        }
+    }
+
+    pub fn checkpoint_completed(&mut self, epoch: u64) {
+        self.completed = self.completed.max(epoch);
+    }
+
+    pub fn poll(&mut self, now: i64) -> Result<(), Halt> {
+        for writer in &mut self.retired {
+            let is_own = (&writer.destination.job, &writer.destination.generation)
+                == (&self.config.job, &self.config.generation);
+            writer.poll(is_own.then_some(self.completed), now)?;
+        }
+        self.retired
+            .retain(|writer| writer.outboxes.values().any(|it| !it.chunks.is_empty()));
+        for writer in &mut self.writers {
+            // Older output comes first, and its writer may use the same transactional ID.
+            if self
+                .retired
+                .iter()
+                .all(|it| it.destination.brokers != writer.destination.brokers)
+            {
+                writer.poll(Some(self.completed), now)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn all_writers(&self) -> impl Iterator<Item = &Writer> {
+        self.retired.iter().chain(&self.writers)
+    }
+
+    fn outboxes(&self) -> impl Iterator<Item = &Outbox> {
+        self.all_writers()
+            .flat_map(|writer| writer.outboxes.values())
+    }
+
+    pub fn is_recovered(&self) -> bool {
+        self.writers.iter().all(Writer::is_recovered)
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.outboxes().map(|it| it.bytes).sum::<usize>() >= MAX_UNPUBLISHED_BYTES
+    }
+
+    pub fn wants_checkpoint(&self) -> bool {
+        let waiting = self.writers.iter().filter(|it| it.destination.exactly_once);
+        waiting
+            .flat_map(|it| it.outboxes.values())
+            .map(|it| it.open_bytes)
+            .sum::<usize>()
+            >= CHECKPOINT_BYTES
+    }
+
+    pub fn is_drained(&self) -> bool {
+        self.closed.is_empty()
+            && self.open.values().all(Vec::is_empty)
+            && self.outboxes().all(|it| it.chunks.is_empty())
+    }
+
+    pub fn report(&self, status: &mut ConnectorStatus) {
+        status.oldest_unpublished_ms = self
+            .outboxes()
+            .filter_map(|it| Some(it.chunks.front()?.accepted_ms))
+            .min();
+        let errors = self
+            .all_writers()
+            .filter_map(|it| it.error(self.reactor.now()));
+        status
+            .errors
+            .extend(errors.map(|error| format!("cannot publish output: {error}")));
+    }
+}
+
+/// Copies the chunk, so that the outbox holds no spare capacity and the buffer is reused.
+fn close(chunk: &mut Vec<u8>) -> Bytes {
+    let bytes = Bytes::copy_from_slice(chunk);
+    chunk.clear();
+    bytes
+}

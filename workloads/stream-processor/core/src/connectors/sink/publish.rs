@@ -1,0 +1,83 @@
+//! Writes the records of chunks to their topics.
+
+use std::collections::BTreeMap;
+
+use quorate_kafka::{NewRecord, partition_for};
+use quorate_kafka_client::{Client, Error, Partition, Producer, ProducerRecord, Result};
+
+use super::progress::Session;
+use super::records;
+use crate::connectors::snapshot::StoredChunk;
+use crate::planted::planted;
+
+/// Writes whole epochs and the progress record in one transaction. Returns the last epoch.
+pub(super) async fn exactly_once(
+    client: &Client,
+    session: &mut Session,
+    chunks: &[StoredChunk],
+) -> Result<u64> {
+    let epoch = chunks.last().expect("there is output").epoch;
+    let value = epoch.to_string();
+    let mut records = partition(client, chunks).await?;
+    if planted!(ProgressInOwnTransaction) {
+        session
+            .producer
+            .write(&std::mem::take(&mut records))
+            .await?;
+        session.producer.commit().await?;
+    }
+    let progress = NewRecord {
+        timestamp: client.reactor().now(),
+        key: Some(session.key.as_bytes()),
+        value: Some(value.as_bytes()),
+    };
+    records
+        .entry(session.partition.clone())
+        .or_default()
+        .push((progress, &[]));
+    session.producer.write(&records).await?;
+    session.producer.commit().await?;
+    Ok(epoch)
+}
+
+/// Writes without a transaction, and returns the producer for the next call.
+pub(super) async fn at_least_once(
+    client: Client,
+    producer: Option<Producer>,
+    chunks: Vec<StoredChunk>,
+) -> Result<Producer> {
+    let mut producer = match producer {
+        Some(producer) => producer,
+        None => Producer::idempotent(&client).await?,
+    };
+    producer.write(&partition(&client, &chunks).await?).await?;
+    Ok(producer)
+}
+
+/// Partitions keys as the Java client does. A chunk's records without a key stay together.
+async fn partition<'a>(
+    client: &Client,
+    chunks: &'a [StoredChunk],
+) -> Result<BTreeMap<Partition, Vec<ProducerRecord<'a>>>> {
+    let mut topics = BTreeMap::<&str, Vec<Vec<ProducerRecord<'a>>>>::new();
+    for chunk in chunks {
+        let partitions = topics.entry(&chunk.topic).or_default();
+        if partitions.is_empty() {
+            partitions.resize(client.leaders(&chunk.topic, true).await?.len(), Vec::new());
+        }
+        let (count, mut rest) = (partitions.len(), &chunk.records[..]);
+        let sticky = partition_for(&chunk.accepted_ms.to_be_bytes(), count);
+        while !rest.is_empty() {
+            let record = records::take(&mut rest)
+                .ok_or_else(|| Error::Fatal("the outbox is malformed".into()))?;
+            partitions[record.0.key.map_or(sticky, |key| partition_for(key, count))].push(record);
+        }
+    }
+    let all = topics.into_iter().flat_map(|(topic, partitions)| {
+        let used = (0..)
+            .zip(partitions)
+            .filter(|(_, records)| !records.is_empty());
+        used.map(move |(index, records)| ((topic.to_owned(), index), records))
+    });
+    Ok(all.collect())
+}

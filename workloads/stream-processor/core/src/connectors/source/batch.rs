@@ -1,0 +1,62 @@
+//! The result of one read from one partition.
+
+use quorate_stream_processor_operators::{Change, ChangeKind, eval};
+use quorate_stream_sql::Source;
+
+use crate::connectors::dead_letter::BadRecord;
+
+pub(in crate::connectors) struct ReadBatch {
+    pub changes: Vec<Change>,
+    pub bad_records: Vec<BadRecord>,
+    /// How many more records it takes.
+    pub room: usize,
+    /// Whether a source skips a bad record instead of stopping before it.
+    pub has_dead_letters: bool,
+    pub now: i64,
+}
+
+impl ReadBatch {
+    /// Adds a change and advances its partition's watermark, unless it has no valid event time.
+    pub fn push(
+        &mut self,
+        source: &Source,
+        change: Change,
+        watermark: &mut i64,
+    ) -> Result<(), String> {
+        let mut has_advanced = false;
+        if let Some(expression) = &source.watermark {
+            let time = |expression| match eval(expression, &change.row, self.now) {
+                Ok(value) => Ok(value.as_millis()),
+                Err(error) => Err(error.to_string()),
+            };
+            let event_time = source
+                .event_time
+                .as_ref()
+                .expect("a watermark has an event time");
+            match time(expression)? {
+                Some(next) if next > *watermark => (*watermark, has_advanced) = (next, true),
+                // A tombstone has no columns but its key.
+                None if change.kind != ChangeKind::Delete && time(event_time)?.is_none() => {
+                    return Err("the event time is NULL".into());
+                }
+                _ => {}
+            }
+        }
+        self.room = if has_advanced && source.watermark_on_event {
+            0
+        } else {
+            self.room - 1
+        };
+        self.changes.push(change);
+        Ok(())
+    }
+
+    /// Adds a bad record, and returns whether the source moves past it.
+    pub fn reject(&mut self, mut record: BadRecord) -> bool {
+        record.blocks &= !self.has_dead_letters;
+        let skips = !record.blocks;
+        self.room = if skips { self.room - 1 } else { 0 };
+        self.bad_records.push(record);
+        skips
+    }
+}

@@ -1,0 +1,39 @@
+//! The interface of a source's topics and generators.
+
+use quorate_stream_sql::Source;
+
+use super::batch::ReadBatch;
+use crate::connectors::registry::Registry;
+use crate::connectors::snapshot::TopicSnapshot;
+use crate::connectors::status::{ConnectorStatus, Halt};
+
+/// The event time of a partition that has not ended.
+pub(super) struct PartitionTime {
+    /// `None` stands for partitions that are not known yet.
+    pub index: Option<i32>,
+    pub watermark: i64,
+    /// How long it has had nothing to read.
+    pub quiet_ms: Option<i64>,
+}
+
+/// Reads the partitions of one topic or generator that lie in this worker's key groups.
+pub(super) trait Reader: Send {
+    /// The topic, or a generator's table.
+    fn name(&self) -> &str;
+    fn add_group(&mut self, group: u32, snapshot: Option<&TopicSnapshot>);
+    /// The caller fills in the source's fingerprint and the name.
+    fn snapshot(&mut self, group: u32, epoch: u64) -> Option<TopicSnapshot>;
+    fn remove_group(&mut self, group: u32);
+    fn visit_partitions(&self, visit: &mut dyn FnMut(PartitionTime));
+    /// Reads from one partition. Returns false if none has anything.
+    fn read(&mut self, source: &Source, registry: &mut Registry, batch: &mut ReadBatch) -> bool;
+    fn poll(&mut self, _now: i64) -> Result<(), Halt> {
+        Ok(())
+    }
+    /// When a row is due that no reply will announce.
+    fn deadline(&self) -> Option<i64> {
+        None
+    }
+    fn checkpoint_completed(&mut self, _epoch: u64) {}
+    fn report(&self, _status: &mut ConnectorStatus) {}
+}

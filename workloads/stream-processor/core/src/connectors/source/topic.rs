@@ -1,0 +1,373 @@
+//! One topic of a Kafka source: the discovery of its partitions, their offsets and watermarks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_kafka::{ErrorCode, READ_COMMITTED};
+use quorate_kafka_client::{
+    Client, Consumed, Consumer, PartitionReader, Position, Reactor, RetryTask, StartOffset,
+};
+use quorate_stream_processor_operators::formats::{FormatError, SchemaRequest};
+use quorate_stream_sql::{KafkaSource, Source, Startup};
+
+use super::batch::ReadBatch;
+use super::commits::GroupCommits;
+use super::decoder::{DecodeError, RecordDecoder};
+use super::reader::{PartitionTime, Reader};
+use crate::connectors::config::{ConnectorConfig, stable_hash};
+use crate::connectors::dead_letter::BadRecord;
+use crate::connectors::registry::Registry;
+use crate::connectors::snapshot::{PartitionSnapshot, TopicSnapshot};
+use crate::connectors::status::{ConnectorStatus, Halt};
+
+pub(super) struct TopicReader {
+    topic: String,
+    /// The ID to which the offsets refer, or 0.
+    topic_id: u64,
+    options: KafkaSource,
+    key_groups: u32,
+    client: Client,
+    consumer: Consumer,
+    decoder: RecordDecoder,
+    awaited_schema: Option<SchemaRequest>,
+    groups: BTreeSet<u32>,
+    /// The key groups to which the startup mode still applies. A partition that appears in any
+    /// other was added while the job ran, and is read from its start.
+    starting: BTreeSet<u32>,
+    partitions: BTreeMap<i32, PartitionState>,
+    /// The topic's partition count, once all partitions of these key groups are assigned.
+    discovered: Option<usize>,
+    discovery: RetryTask<BTreeMap<i32, Position>>,
+    commits: GroupCommits,
+    reads: u64,
+}
+
+struct PartitionState {
+    group: u32,
+    watermark: i64,
+    /// The value of `reads` at its last turn.
+    last_read: u64,
+    /// The timestamp of the last record that was visited.
+    timestamp: Option<i64>,
+}
+
+fn isolation(options: &KafkaSource) -> i8 {
+    if options.read_committed {
+        READ_COMMITTED
+    } else {
+        0
+    }
+}
+
+impl TopicReader {
+    pub fn new(
+        topic: &str,
+        options: &KafkaSource,
+        columns: usize,
+        config: &ConnectorConfig,
+        reactor: &Reactor,
+    ) -> Self {
+        let client = config.client(reactor, &options.table.bootstrap_servers.join(","));
+        Self {
+            topic: topic.into(),
+            topic_id: 0,
+            options: options.clone(),
+            key_groups: config.key_groups,
+            consumer: Consumer::new(client.clone(), topic, isolation(options)),
+            client,
+            decoder: RecordDecoder::new(
+                &options.table,
+                columns,
+                config.default_registry.as_deref(),
+            ),
+            awaited_schema: None,
+            groups: BTreeSet::new(),
+            starting: BTreeSet::new(),
+            partitions: BTreeMap::new(),
+            discovered: None,
+            discovery: RetryTask::default(),
+            commits: GroupCommits::default(),
+            reads: 0,
+        }
+    }
+
+    fn group_of(&self, index: i32) -> u32 {
+        (stable_hash(&self.topic) + index as u32) % self.key_groups
+    }
+
+    fn readers(&self) -> impl Iterator<Item = (i32, &PartitionState, &PartitionReader)> {
+        self.partitions.iter().map(|(index, state)| {
+            (
+                *index,
+                state,
+                self.consumer.partition(*index).expect("it is assigned"),
+            )
+        })
+    }
+
+    fn assign(&mut self, index: i32, mut position: Position, watermark: i64) {
+        if !self.options.bounded {
+            position.stop = i64::MAX;
+        }
+        self.consumer.assign(index, position);
+        let group = self.group_of(index);
+        self.partitions.insert(
+            index,
+            PartitionState {
+                group,
+                watermark,
+                last_read: 0,
+                timestamp: None,
+            },
+        );
+    }
+
+    fn start_offset(&self) -> StartOffset {
+        match (self.options.startup, self.options.group_id.clone()) {
+            (Startup::GroupOffsets { or_latest }, Some(group)) => {
+                StartOffset::Committed { group, or_latest }
+            }
+            (Startup::Latest | Startup::GroupOffsets { or_latest: true }, _) => StartOffset::Latest,
+            (Startup::Timestamp(time), _) => StartOffset::Timestamp(time),
+            (Startup::Earliest | Startup::GroupOffsets { .. }, _) => StartOffset::Earliest,
+        }
+    }
+
+    /// Finds the first offsets of the partitions that have none.
+    fn discover(&mut self, count: usize, now: i64) {
+        self.discovered = None;
+        loop {
+            if let Some(Ok(positions)) = self.discovery.poll(now) {
+                self.discovery.succeed();
+                for (index, position) in positions {
+                    self.assign(index, position, i64::MIN);
+                    self.starting.remove(&self.group_of(index));
+                }
+            }
+            if self.discovery.is_running() {
+                return;
+            }
+            let missing = (0..count as i32).filter(|index| {
+                self.groups.contains(&self.group_of(*index)) && !self.partitions.contains_key(index)
+            });
+            let (initial, added): (Vec<_>, Vec<_>) =
+                missing.partition(|index| self.starting.contains(&self.group_of(*index)));
+            let (indexes, start) = if !initial.is_empty() {
+                (initial, self.start_offset())
+            } else if !added.is_empty() && !self.options.bounded {
+                (added, StartOffset::Earliest)
+            } else {
+                self.starting.clear();
+                self.discovered = Some(count);
+                return;
+            };
+            self.client.invalidate();
+            let (client, topic, isolation) = (
+                self.client.clone(),
+                self.topic.clone(),
+                isolation(&self.options),
+            );
+            self.discovery.start(self.client.reactor(), async move {
+                client.positions(&topic, &indexes, &start, isolation).await
+            });
+        }
+    }
+}
+
+impl Reader for TopicReader {
+    fn name(&self) -> &str {
+        &self.topic
+    }
+
+    fn add_group(&mut self, group: u32, snapshot: Option<&TopicSnapshot>) {
+        self.groups.insert(group);
+        self.discovered = None;
+        let Some(snapshot) = snapshot else {
+            self.starting.insert(group);
+            return;
+        };
+        for stored in &snapshot.partitions {
+            self.topic_id = snapshot.topic_id;
+            self.assign(
+                stored.index,
+                Position {
+                    next: stored.next,
+                    stop: stored.stop,
+                },
+                stored.watermark,
+            );
+        }
+    }
+
+    fn snapshot(&mut self, group: u32, epoch: u64) -> Option<TopicSnapshot> {
+        if self.starting.contains(&group) {
+            return None;
+        }
+        let own = self.readers().filter(|(_, state, _)| state.group == group);
+        let partitions: Vec<_> = own
+            .map(|(index, state, reader)| {
+                let Position { next, stop } = reader.position();
+                PartitionSnapshot {
+                    index,
+                    next,
+                    stop,
+                    watermark: state.watermark,
+                }
+            })
+            .collect();
+        let offsets = partitions
+            .iter()
+            .map(|it| ((self.topic.clone(), it.index), it.next));
+        self.commits
+            .pending
+            .entry(epoch)
+            .or_default()
+            .extend(offsets);
+        Some(TopicSnapshot {
+            topic_id: self.topic_id,
+            partitions,
+            ..TopicSnapshot::default()
+        })
+    }
+
+    fn remove_group(&mut self, group: u32) {
+        self.groups.remove(&group);
+        self.starting.remove(&group);
+        // A lookup in flight may include this key group's partitions.
+        self.discovery = RetryTask::default();
+        for (index, _) in self
+            .partitions
+            .extract_if(.., |_, state| state.group == group)
+        {
+            self.consumer.unassign(index);
+        }
+    }
+
+    fn visit_partitions(&self, visit: &mut dyn FnMut(PartitionTime)) {
+        if self.discovered.is_none() && !self.groups.is_empty() {
+            visit(PartitionTime {
+                index: None,
+                watermark: i64::MIN,
+                quiet_ms: None,
+            });
+        }
+        for (index, state, reader) in self.readers().filter(|(.., reader)| !reader.is_finished()) {
+            visit(PartitionTime {
+                index: Some(index),
+                watermark: state.watermark,
+                quiet_ms: reader.quiet_ms(),
+            });
+        }
+    }
+
+    fn read(&mut self, source: &Source, registry: &mut Registry, batch: &mut ReadBatch) -> bool {
+        self.awaited_schema
+            .take_if(|request| !registry.pending.contains_key(request));
+        // The partition that is furthest behind goes first, which keeps few windows open.
+        let readable = self.readers().filter(|(.., reader)| reader.is_readable());
+        let chosen = readable.min_by_key(|(_, state, _)| (state.watermark, state.last_read));
+        let Some((index, ..)) = chosen.filter(|_| self.awaited_schema.is_none()) else {
+            return false;
+        };
+        let state = self.partitions.get_mut(&index).expect("it was chosen");
+        self.reads += 1;
+        state.last_read = self.reads;
+        let reader = self.consumer.partition_mut(index).expect("it is assigned");
+        reader.consume(|consumed| {
+            let (record, encoded) = match consumed {
+                _ if batch.room == 0 => return false,
+                Consumed::Record(record, encoded) => (record, encoded),
+                Consumed::Unreadable { offset, reason } => {
+                    return batch.reject(BadRecord {
+                        reason: "unreadable",
+                        ..BadRecord::new(&self.topic, index, offset, reason.into())
+                    });
+                }
+            };
+            state.timestamp = Some(record.timestamp);
+            let change =
+                self.decoder
+                    .decode((&self.topic, index), &record, encoded, &registry.schemas);
+            match change.and_then(|change| Ok(batch.push(source, change, &mut state.watermark)?)) {
+                Ok(()) => true,
+                Err(DecodeError {
+                    error: FormatError::Pending(request),
+                    ..
+                }) => {
+                    registry.request(&request);
+                    self.awaited_schema = Some(request);
+                    false
+                }
+                Err(DecodeError {
+                    error: FormatError::Invalid(error),
+                    is_ignored,
+                }) => batch.reject(BadRecord {
+                    key: record.key.map(Vec::from),
+                    value: record.value.map(Vec::from),
+                    blocks: !is_ignored,
+                    ..BadRecord::new(&self.topic, index, record.offset, error)
+                }),
+            }
+        });
+        if reader.lag() == 0 {
+            state.timestamp = None;
+        }
+        true
+    }
+
+    fn poll(&mut self, now: i64) -> Result<(), Halt> {
+        self.consumer.poll();
+        if let Some(group) = &self.options.group_id {
+            self.commits.poll(&self.client, group, now);
+        }
+        let Some((id, count)) = self
+            .consumer
+            .metadata()
+            .map(|it| (it.id as u64, it.partitions.len()))
+        else {
+            return Ok(());
+        };
+        if self.topic_id == 0 {
+            self.topic_id = id;
+        } else if id != 0 && id != self.topic_id {
+            return Err(Halt::TopicReplaced(format!(
+                "topic {} was deleted and created again, so the stored offsets do not apply; set \
+                 spec.reset to start over",
+                self.topic
+            )));
+        }
+        if self.discovered != Some(count) {
+            self.discover(count, now);
+            self.consumer.poll();
+        }
+        Ok(())
+    }
+
+    fn checkpoint_completed(&mut self, epoch: u64) {
+        self.commits.checkpoint_completed(epoch);
+    }
+
+    fn report(&self, status: &mut ConnectorStatus) {
+        for (_, state, reader) in self.readers() {
+            status.lag_records += reader.lag();
+            status.oldest_unread_ms = status
+                .oldest_unread_ms
+                .into_iter()
+                .chain(state.timestamp)
+                .min();
+        }
+        let (topic, now) = (&self.topic, self.client.reactor().now());
+        let error = self.consumer.error().or(self.discovery.lasting_error(now));
+        status.errors.extend(error.map(|error| {
+            if error.has_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
+                return format!(
+                    "topic {topic} does not exist; the job reads it once it is created"
+                );
+            }
+            format!("cannot read topic {topic}: {error}")
+        }));
+        let error = self.commits.task.lasting_error(now);
+        status.errors.extend(
+            error.map(|error| format!("cannot commit the offsets of topic {topic}: {error}")),
+        );
+    }
+}
