@@ -11,8 +11,8 @@ use quorate_lab_plan::{LabArgs, image_entry};
 use quorate_resource_client::LabelSelector;
 
 use super::{
-    BackupArgs, ConnectArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs, RebuildArgs, ReportArgs,
-    StatusArgs,
+    BackupArgs, ConnectArgs, EnvoyArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs, RebuildArgs,
+    ReportArgs, StatusArgs, StreamArgs,
 };
 use crate::completion::CompletionArgs;
 use crate::host::HostArgs;
@@ -131,6 +131,13 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate kv put config/mode fast\n  quorate kv get config/mode\n  quorate kv list config/\n  quorate kv watch --prefix config/"
     )]
     Kv(KvArgs),
+    /// Explains and tries the SQL of a StreamProcessor.
+    #[command(
+        after_help = "Examples:\n  quorate stream explain job.sql\n  quorate stream run job.sql --limit 10"
+    )]
+    Stream(StreamArgs),
+    /// Prints an Envoy configuration that puts a RateLimiter in front of a service.
+    Envoy(EnvoyArgs),
     /// Creates, lists and verifies backups.
     #[command(
         after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME\n  quorate backup list s3://BUCKET/PREFIX"

@@ -31,11 +31,14 @@ mod output;
 mod parse;
 mod plan;
 mod raft_cluster;
+mod rate_limiter;
 mod report;
 mod rollout;
 mod selection;
 mod serialize;
+mod sibling;
 mod status;
+mod stream_processor;
 mod tally;
 mod template;
 mod up;
@@ -61,8 +64,10 @@ use job_queue::{JobsArgs, jobs};
 use kv::{KvArgs, kv};
 use logs::{LogsArgs, logs};
 use raft_cluster::{RebuildArgs, rebuild};
+use rate_limiter::{EnvoyArgs, envoy};
 use report::{ReportArgs, report};
 use status::{StatusArgs, status};
+use stream_processor::{StreamArgs, stream};
 
 /// Limits how long a blocking task, such as a stuck DNS lookup, can delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -142,6 +147,8 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Kafka(args) => kafka(host.client().await, args).await,
         Command::Jobs(args) => jobs(host.client().await, args).await,
         Command::Kv(args) => kv(host.client().await, args).await,
+        Command::Stream(args) => stream(&host, args).await,
+        Command::Envoy(args) => envoy(&host.client().await?, args).await,
         Command::Backup(args) => backup(host.client().await, args).await,
         Command::Rebuild(args) => rebuild(host.client().await, args).await,
         Command::Chaos(args) => chaos::chaos(&host.client().await?, args).await,

@@ -3,6 +3,7 @@
 use std::process::{Command, Stdio};
 
 use anyhow::{Result, ensure};
+use quorate_testkit::rate_limiter::path_with_envoy;
 
 use crate::test_lock::{lock_machine, quorate};
 
@@ -12,6 +13,7 @@ fn run_demo(arguments: &[&str]) -> Result<()> {
     let ended = Command::new(quorate())
         .arg("demo")
         .args(arguments)
+        .env("PATH", path_with_envoy()?)
         .stdin(Stdio::null())
         .status()?;
     ensure!(ended.success(), "{arguments:?}: {ended}");

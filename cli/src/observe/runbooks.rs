@@ -28,6 +28,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateDiskFills",
     // A volume is almost out of free space.
     "QuorateDiskFull",
+    "QuorateLoadShed",
     // A Raft follower lags far behind the leader.
     "QuorateMemberLags",
     // Fewer members are up than the spec asks for.

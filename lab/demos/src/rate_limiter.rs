@@ -2,6 +2,7 @@
 
 mod client;
 mod global;
+mod overload;
 mod partition;
 mod shaping;
 mod spec;
@@ -42,6 +43,12 @@ pub(super) const KIND: Kind = Kind {
             about: "a leaky bucket delays a burst of requests, so that they proceed at an even rate",
             resource: shaping::resource,
             show: |harness| Box::pin(shaping::show(harness)),
+        },
+        Demo {
+            name: "overload",
+            about: "three times a service's capacity through Envoy (needs envoy), with and without load shedding",
+            resource: overload::resource,
+            show: |harness| Box::pin(overload::show(harness)),
         },
     ],
 };

@@ -7,6 +7,8 @@ pub mod discovery;
 pub mod job_queue;
 pub mod kv;
 pub mod raft_cluster;
+pub mod rate_limiter;
 pub mod redactor;
 pub mod status;
+pub mod stream_processor;
 pub mod table;

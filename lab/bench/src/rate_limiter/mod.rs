@@ -1,17 +1,18 @@
 //! Benchmarks RateLimiter: decision cost by number of rules, and a comparison with other Envoy rate limit services.
 
 mod accuracy;
+mod backpressure;
 mod system;
 
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use clap::Args;
+use clap::{Args, Subcommand};
 use quorate_devtools::shipped::build_release;
 use quorate_devtools::tool;
 use quorate_testkit::{Member, Up};
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::output::Output;
 use super::statistics::median;
@@ -22,6 +23,7 @@ use system::{Programs, System, rules};
 /// envoyproxy/ratelimit with Redis, and a no-op service. Servers run on the first CPU, clients on the second.
 #[derive(Debug, Args)]
 #[command(
+    args_conflicts_with_subcommands = true,
     after_help = "Requires redis-server, redis-tools and Go. Example:\n  cargo xtask bench rate-limiter --rounds 5 --seconds 5"
 )]
 pub struct Bench {
@@ -41,8 +43,15 @@ pub struct Bench {
     #[arg(long)]
     agreement: bool,
     /// Also write the report to this file.
-    #[arg(long)]
+    #[arg(long, global = true)]
     output: Option<PathBuf>,
+    #[command(subcommand)]
+    part: Option<Part>,
+}
+
+#[derive(Debug, Subcommand)]
+enum Part {
+    Backpressure(backpressure::Bench),
 }
 
 /// The load generator's output.
@@ -85,6 +94,11 @@ impl Scenario<'_> {
 impl Bench {
     /// Runs the benchmark. The in-process loop lives with the core crate, because xtask is built unoptimised.
     pub fn run(&self, root: &Path) -> Result<()> {
+        let mut out = Output::default();
+        if let Some(Part::Backpressure(bench)) = &self.part {
+            bench.run(root, &mut out)?;
+            return out.save(self.output.as_deref());
+        }
         if !self.servers && !self.agreement {
             let mut cargo = tool::cargo(root);
             cargo.args(["bench", "--quiet", "--locked", "--workspace"]);
@@ -96,7 +110,6 @@ impl Bench {
         let folder = tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&release)?;
-        let mut out = Output::default();
         if self.agreement {
             let (_up, members) = cluster(&release, folder.path())?;
             agree(&members, &mut out)?;
@@ -277,10 +290,19 @@ impl Bench {
 
 /// Three members of this build.
 fn cluster(release: &Path, folder: &Path) -> Result<(Up, Vec<Member>)> {
+    start_cluster(
+        release,
+        folder,
+        json!({ "rules": [rules(1)[0], accuracy::rule()] }),
+    )
+}
+
+fn start_cluster(release: &Path, folder: &Path, mut spec: Value) -> Result<(Up, Vec<Member>)> {
+    (spec["mode"], spec["replicas"]) = ("Cluster".into(), 3.into());
     let resource = json!({
         "apiVersion": "quorate.dev/v1alpha1", "kind": "RateLimiter",
         "metadata": { "name": "bench", "namespace": "default" },
-        "spec": { "mode": "Cluster", "replicas": 3, "rules": [rules(1)[0], accuracy::rule()] },
+        "spec": spec,
     });
     let file = folder.join("resource.yaml");
     std::fs::write(&file, resource.to_string())?;

@@ -3,6 +3,8 @@
 use crate::group;
 use crate::slo::{KindPanels, Panel, Section};
 
+pub(super) const SHED_ALERT: &str = "QuorateLoadShed";
+
 pub(super) fn panels() -> KindPanels {
     let decisions = |outcome: &str| {
         format!(
@@ -38,7 +40,53 @@ pub(super) fn panels() -> KindPanels {
         latency: "Time to serve an HTTP or gRPC check. Checks over the Redis protocol are not timed.",
         health: vec![
             Section::new("Rate limits", limits),
+            backpressure(),
             group::metadata_quorum(),
         ],
     }
+}
+
+fn backpressure() -> Section {
+    let gauge = |function: &str, by: &str, name: &str| {
+        format!("{function} by (protected_service{by}) (quorate_rate_limiter_{name}{{$pods}})")
+    };
+    let rate = |by: &str, name: &str, filter: &str| {
+        format!(
+            "sum by (protected_service, {by}) (rate(quorate_rate_limiter_{name}{{$pods{filter}}}[$__rate_interval]))"
+        )
+    };
+    let admissions = |outcome: &str| {
+        rate(
+            "priority",
+            "admissions_total",
+            &format!(",outcome=~\"{outcome}\""),
+        )
+    };
+    let waits = rate("priority, le", "queue_duration_seconds_bucket", "");
+    let (priority, reason) = (
+        "{{protected_service}} {{priority}}",
+        "{{protected_service}} {{reason}}",
+    );
+    let panels = [
+        Panel::chart("Concurrency limit", "short", "The adaptive limit of each service, and the requests that hold a permit.")
+            .query(gauge("max", "", "concurrency_limit"), "{{protected_service}} limit")
+            .query(gauge("sum", "", "in_flight_requests"), "{{protected_service}} in flight"),
+        Panel::chart("Why the limit last changed", "short", "1 for the cause of the latest change. Demand raises the limit; a probe measures the unloaded latency.")
+            .query(gauge("max", ", reason", "limit_reason") + " > 0", reason),
+        Panel::chart("In flight, by priority", "short", "Requests that hold a permit.")
+            .query(gauge("sum", ", priority", "in_flight_requests"), priority),
+        Panel::chart("Queue time, by priority", "s", "The 99th percentile of the time that admitted requests waited.")
+            .query(format!("histogram_quantile(0.99, {waits})"), priority),
+        Panel::chart("Shed, by priority", "percentunit", "Share of the requests that were shed, or would have been in shadow mode.")
+            .query(format!("{} / ({} > 0)", admissions("shed|shadow"), admissions(".+")), priority)
+            .alerts(&[SHED_ALERT]),
+        Panel::chart("Shed, by reason", "reqps", "Shed requests, by the reason in their response.")
+            .query(rate("reason", "shed_total", ""), reason),
+    ];
+    Section::new(
+        "Backpressure",
+        panels
+            .map(|panel| panel.when_empty("No protected traffic"))
+            .into(),
+    )
 }

@@ -20,7 +20,9 @@ use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, Secret, saturating};
-use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass, Series};
+use crate::slo::{
+    AlertCondition, AlertSpec, DiskReserve, KindPanels, RequestClass, Series, Severity,
+};
 use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
 
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
@@ -115,7 +117,22 @@ impl Kind for RateLimiters {
             )
         };
         let is_cluster = valid.mode == RateLimiterMode::Cluster;
-        is_cluster.then(no_leader).into_iter().collect()
+        let mut alerts = Vec::from_iter(is_cluster.then(no_leader));
+        if !valid.backpressure.is_empty() {
+            alerts.push(AlertSpec {
+                name: dashboard::SHED_ALERT,
+                severity: Severity::Ticket,
+                series: Series::of("quorate_rate_limiter_admissions_total")
+                    .with("outcome", &["shed"]),
+                by: &["protected_service", "priority"],
+                when: AlertCondition::Increases,
+                minutes: 15,
+                summary:
+                    "{{ $labels.priority }} requests to {{ $labels.protected_service }} are shed"
+                        .into(),
+            });
+        }
+        alerts
     }
 
     fn decide(

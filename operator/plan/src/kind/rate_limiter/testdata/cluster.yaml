@@ -1,4 +1,4 @@
-# Three members that keep one limit.
+# Three members that keep one limit, protect a service and serve the policy API.
 apiVersion: quorate.dev/v1alpha1
 kind: RateLimiter
 metadata:
@@ -7,3 +7,9 @@ metadata:
 spec:
   mode: Cluster
   replicas: 3
+  policyApi: { secretName: administrator }
+  networkPolicy: { egress: [] }
+  backpressure:
+    services:
+      - name: shop
+        prometheus: { url: "http://prometheus.monitoring.svc:9090", query: sum(lag), target: 1000 }
