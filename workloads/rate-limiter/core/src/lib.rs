@@ -8,6 +8,7 @@
 //! of the quota to another member, which then decides locally. With [`gossip`] every member decides locally.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod admission;
 mod checkpoint;
 mod codec;
 mod counters;

@@ -43,4 +43,20 @@ quorate_planted::bugs! {
     LostCountersReset,
     /// A member hands over a counter that may have lost usage as if it were complete.
     DoubtNotHandedOver,
+    /// A share is given to another member before its holder has acknowledged the smaller one.
+    ShareMovesBeforeAck,
+    /// A share is given to another member while its requests are still in flight.
+    BusyPermitsMove,
+    /// A new coordinator ignores its predecessor's leases.
+    NoShareGracePeriod,
+    /// A member keeps its share without renewal.
+    ShareNeverExpires,
+    /// A partitioned member uses the whole concurrency limit.
+    FallbackTakesWholeLimit,
+    /// Each member sends half-open probes of its own.
+    ProbesPerMember,
+    /// A request stays queued after its caller has left, and its permit leaks.
+    AbandonedRequestStaysQueued,
+    /// A permit outlives its lease.
+    PermitNeverExpires,
 }

@@ -62,6 +62,17 @@ impl Quota {
         }
     }
 
+    /// The quota times a factor, rounded up so that a limit never becomes 0.
+    #[must_use]
+    pub fn scaled(self, factor: f64) -> Self {
+        let scale = |hits: u32| (f64::from(hits) * factor).ceil() as u32;
+        Self {
+            limit: scale(self.limit),
+            burst: scale(self.burst),
+            ..self
+        }
+    }
+
     pub(crate) fn length(&self) -> Micros {
         self.window.length()
     }

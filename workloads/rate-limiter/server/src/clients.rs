@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use axum::Router;
 use quorate_grpc::tools::HealthReporter;
+use quorate_grpc::unary::Unary;
 use quorate_member_runtime::{ClientListener, Member, password_check};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
@@ -11,9 +12,10 @@ use quorate_server_base::http::admission::Admission;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use tokio::task::JoinHandle;
 
+use crate::admission::ext_proc;
+use crate::api::Api;
 use crate::envoy::Envoy;
 use crate::grpc;
-use crate::http::Api;
 use crate::limiter::Limiter;
 use crate::peers::CLUSTER_FDS;
 use crate::policy;
@@ -86,6 +88,13 @@ fn routes(settings: &MemberSettings, limiter: &Arc<Limiter>) -> Router {
     let envoy = Envoy::new(Arc::clone(&limiter), settings.response_headers);
     let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
     let admission = Arc::new(admission);
+    let limits = Arc::new(Unary {
+        admission: Arc::clone(&admission),
+        max_request_bytes,
+    });
+    let ext_proc = ext_proc::table()
+        .into_router()
+        .with_state((Arc::clone(&limiter.services), limits));
     let api = Api {
         limiter,
         name: settings.common.name.clone(),
@@ -93,5 +102,6 @@ fn routes(settings: &MemberSettings, limiter: &Arc<Limiter>) -> Router {
         max_request_bytes,
     };
     api.routes()
+        .merge(ext_proc)
         .merge(grpc::rate_limit_routes(envoy, admission, max_request_bytes))
 }

@@ -18,9 +18,10 @@ use crate::envoy::{self, Envoy};
 /// The descriptors of Envoy's service and of the batch service.
 const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/services.bin"));
 /// The service names for health checks.
-pub const SERVICES: [&str; 2] = [
+pub const SERVICES: [&str; 3] = [
     "envoy.service.ratelimit.v3.RateLimitService",
     "quorate.ratelimiter.v1.RateLimitBatchService",
+    "envoy.service.ext_proc.v3.ExternalProcessor",
 ];
 
 /// The routes of the single and batch rate limit services. Requests above `max_request_bytes` are refused.

@@ -10,34 +10,21 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use axum::{Json, Router};
 use futures::future::join_all;
-use quorate_grpc::unary::BODY_TIMEOUT;
 use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, Sharing, Source};
-use quorate_server_base::http::admission::{Admission, ConnectionUsage};
-use quorate_server_base::http::body::{self, Object, object};
+use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::body::Object;
 use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use quorate_server_base::http::route_table::RouteTable;
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::api::Api;
 use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
-use crate::limiter::{Limiter, MAX_CONCURRENT_CHECKS};
+use crate::limiter::MAX_CONCURRENT_CHECKS;
 use crate::verdict::{RuleResult, Verdict};
-
-/// What the handlers share.
-pub struct Api {
-    /// Decides the requests.
-    pub limiter: Arc<Limiter>,
-    /// This member's name, for `decidedBy`.
-    pub name: String,
-    /// Bounds in-flight requests.
-    pub admission: Arc<Admission>,
-    /// The largest body.
-    pub max_request_bytes: usize,
-}
 
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
@@ -132,7 +119,8 @@ pub fn table() -> RouteTable<Arc<Api>> {
     let mut api = OpenApiRouter::default()
         .routes(routes!(check))
         .routes(routes!(batch))
-        .routes(routes!(explain));
+        .routes(routes!(explain))
+        .merge(crate::admission::http::table());
     // The policy routes are served apart, because they take another password.
     api.get_openapi_mut()
         .merge(crate::policy::http::table().into_openapi());
@@ -147,22 +135,11 @@ impl Api {
             .fallback(|uri: Uri| async move {
                 no_such_path(
                     uri.path(),
-                    "/api/v1/check, /api/v1/check:batch, /api/v1/explain and Envoy's gRPC",
+                    "/api/v1/check, /api/v1/check:batch, /api/v1/explain, /api/v1/permits, /api/v1/services and Envoy's gRPC",
                 )
             })
             .method_not_allowed_fallback(method_not_allowed)
             .with_state(Arc::new(self))
-    }
-
-    async fn read<T: DeserializeOwned>(
-        &self,
-        usage: &ConnectionUsage,
-        headers: &HeaderMap,
-        body: Body,
-    ) -> Result<T, ApiError> {
-        let (limit, name) = (self.max_request_bytes, "max-request-bytes");
-        let _admitted = self.admission.admit(usage, headers, limit, "body", name)?;
-        object(&body::read(body, BODY_TIMEOUT, limit, name).await?)
     }
 
     async fn evaluate(&self, check: &CheckRequest, purpose: DecisionMode) -> Verdict {

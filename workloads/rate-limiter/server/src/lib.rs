@@ -4,6 +4,8 @@
 //! microsecond, which makes a request that touches several counters atomic.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod admission;
+mod api;
 mod batch;
 mod checkpointer;
 mod clients;

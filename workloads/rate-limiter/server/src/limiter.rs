@@ -9,6 +9,7 @@ use quorate_server_base::health::Heartbeat;
 use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 use tokio::time::interval;
 
+use crate::admission::Services;
 use crate::counter_store::CounterStore;
 use crate::metrics::Metrics;
 use crate::peers::Peers;
@@ -23,6 +24,8 @@ const TICK: Duration = Duration::from_millis(100);
 
 /// Matches descriptors against the rules, and decides locally or through the cluster.
 pub struct Limiter {
+    /// The protected services.
+    pub services: Arc<Services>,
     rule_store: Arc<RuleStore>,
     store: Arc<CounterStore>,
     max_counters: usize,
@@ -39,9 +42,11 @@ impl Limiter {
         rule_store: Arc<RuleStore>,
         (store, max_counters): (Arc<CounterStore>, usize),
         peers: Option<Arc<Peers>>,
+        services: Arc<Services>,
         metrics: Metrics,
     ) -> Self {
         Self {
+            services,
             rule_store,
             store,
             max_counters,
@@ -55,7 +60,15 @@ impl Limiter {
     /// Decides all descriptors of a request atomically.
     pub async fn evaluate(&self, descriptors: &[Descriptor<'_>], mode: DecisionMode) -> Verdict {
         let snapshot = self.rule_store.snapshot();
-        let request = snapshot.rules.counter_ops(descriptors);
+        let mut request = snapshot.rules.counter_ops(descriptors);
+        for op in &mut request.ops {
+            let service = op
+                .rule
+                .and_then(|rule| snapshot.scale_with[rule].as_deref());
+            if let Some(factor) = service.and_then(|name| self.services.rate_scale(name)) {
+                op.quota = op.quota.scaled(factor);
+            }
+        }
         let ops = &request.ops;
         let mut decision = self.decide(ops, mode).await;
         if mode == DecisionMode::Decide {

@@ -9,6 +9,7 @@ use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_rate_limiter_core::ring;
 use quorate_server_base::watched_file::WatchedFile;
 
+use crate::admission::{AdmissionMetrics, Services};
 use crate::clients::ClientListeners;
 use crate::counter_store::CounterStore;
 use crate::limiter::{self, Limiter};
@@ -42,7 +43,19 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     };
     let peers = cluster.as_ref().map(|it| &it.peers);
     let store = (store, settings.max_counters);
-    let limiter = Arc::new(Limiter::new(rules, store, peers.cloned(), metrics));
+    let services = Services::new(
+        &settings.common.name,
+        peers.cloned(),
+        AdmissionMetrics::new(&member.registry)?,
+    );
+    services.start(Arc::clone(&rules));
+    let limiter = Arc::new(Limiter::new(
+        rules,
+        store,
+        peers.cloned(),
+        services,
+        metrics,
+    ));
     let heartbeat = member.heartbeat.clone();
     tokio::spawn(limiter::tick(Arc::clone(&limiter), heartbeat));
     let status = StatusReporter::new(&member, Arc::clone(&limiter), peers.zip(group.as_ref()));

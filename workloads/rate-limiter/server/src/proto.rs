@@ -5,16 +5,21 @@
 tonic::include_proto!("envoy.service.ratelimit.v3");
 
 impl rate_limit_descriptor::Entry {
-    /// The value as text. A byte that is not valid UTF-8 becomes `\xNN`, so that different values keep different counters.
+    /// The value as text.
     pub fn text(&self) -> std::borrow::Cow<'_, str> {
-        if let Ok(text) = std::str::from_utf8(&self.value) {
-            return text.into();
-        }
-        let mut text = String::new();
-        for chunk in self.value.utf8_chunks() {
-            text.push_str(chunk.valid());
-            text.extend(chunk.invalid().escape_ascii().map(char::from));
-        }
-        text.into()
+        escaped(&self.value)
     }
+}
+
+/// A byte that is not valid UTF-8 becomes `\xNN`, so that different values stay different.
+pub fn escaped(value: &[u8]) -> std::borrow::Cow<'_, str> {
+    if let Ok(text) = std::str::from_utf8(value) {
+        return text.into();
+    }
+    let mut text = String::new();
+    for chunk in value.utf8_chunks() {
+        text.push_str(chunk.valid());
+        text.extend(chunk.invalid().escape_ascii().map(char::from));
+    }
+    text.into()
 }

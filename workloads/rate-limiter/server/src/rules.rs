@@ -3,7 +3,7 @@
 use std::num::NonZeroU32;
 
 use quorate_rate_limiter_core as core;
-use quorate_wire::rate_limiter::{Algorithm, Condition, Mode, OnPartition, Rule, Sharing, Unit};
+use quorate_wire::rate_limiter::{Algorithm, Mode, OnPartition, Rule, Sharing, Unit};
 
 /// The rule name reported for limit overrides in responses and metrics. It is not a valid name for a rule.
 pub const OVERRIDE_NAME: &str = "(own)";
@@ -18,7 +18,11 @@ fn rule(rule: &Rule) -> core::Rule {
     core::Rule {
         name: rule.name.clone(),
         domain: rule.domain.clone(),
-        when: rule.when.iter().filter_map(condition).collect(),
+        when: rule
+            .when
+            .iter()
+            .filter_map(core::Condition::from_spec)
+            .collect(),
         by: rule.by.clone(),
         by_network: rule.by_network.as_ref().map(|network| core::Network {
             key: network.key.clone(),
@@ -71,20 +75,6 @@ fn quota(rule: &Rule) -> core::Quota {
             },
         },
     }
-}
-
-/// Never returns `None` for a validated condition.
-fn condition(condition: &Condition) -> Option<core::Condition> {
-    let is = condition.value.clone().map(core::Matcher::Exact);
-    let begins = || condition.prefix.clone().map(core::Matcher::Prefix);
-    let within = || {
-        Some(core::Matcher::Network(
-            condition.network.as_ref()?.parse().ok()?,
-        ))
-    };
-    let test = is.or_else(begins).or_else(within)?;
-    let key = condition.key.clone();
-    Some(core::Condition { key, matcher: test })
 }
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 
 use quorate_server_base::surface::Surface;
 
+use crate::admission::{AdmissionMetrics, ext_proc};
 use crate::metrics::Metrics;
 use crate::{grpc, http, peers};
 
@@ -11,6 +12,8 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     quorate_grpc::tools::describe(surface);
     surface.routes(http::table());
     surface.routes(grpc::table());
+    surface.routes(ext_proc::table());
+    AdmissionMetrics::new(&surface.registry)?;
     Metrics::new(&surface.registry)?;
     peers::fallback_counters(&surface.registry)?;
     Ok(())

@@ -12,9 +12,10 @@ use quorate_wire::rate_limiter::RuleSet;
 use serde_json::{Value, json};
 use tower::ServiceExt;
 
+use crate::admission::{AdmissionMetrics, Services};
+use crate::api::Api;
 use crate::batch::proto::{RateLimitBatchRequest, RateLimitBatchResponse};
 use crate::counter_store::CounterStore;
-use crate::http::Api;
 use crate::limiter::Limiter;
 use crate::metrics::Metrics;
 use crate::proto::rate_limit_descriptor::{Entry, RateLimitOverride};
@@ -48,8 +49,16 @@ fn limiter_with(set: RuleSet) -> (Arc<Limiter>, Arc<RuleStore>) {
     let ledger = (Arc::new(CounterStore::new(1000)), 1000);
     let rule_store = RuleStore::new(set, (1, 2), metrics.clone());
     let rule_store = Arc::new(rule_store);
-    let limiter = Limiter::new(Arc::clone(&rule_store), ledger, None, metrics);
+    let limiter = Limiter::new(Arc::clone(&rule_store), ledger, None, services(), metrics);
     (Arc::new(limiter), rule_store)
+}
+
+fn services() -> Arc<Services> {
+    Services::new(
+        "a-0",
+        None,
+        AdmissionMetrics::new(&Registry::new()).unwrap(),
+    )
 }
 
 fn router(limiter: &Arc<Limiter>, has_headers: bool) -> axum::Router {
@@ -531,7 +540,7 @@ async fn capacity_rejections_are_exported_under_both_names() {
     let metrics = Metrics::new(&registry).unwrap();
     let rule_store = Arc::new(RuleStore::new(rules(1, RULES), (1, 2), metrics.clone()));
     let store = (Arc::new(CounterStore::new(100)), 100);
-    let limiter = Arc::new(Limiter::new(rule_store, store, None, metrics));
+    let limiter = Arc::new(Limiter::new(rule_store, store, None, services(), metrics));
     let mut rejected = 0;
     for tenant in 0..1000 {
         let body = json!({ "descriptor": { "tenant": tenant.to_string() } });

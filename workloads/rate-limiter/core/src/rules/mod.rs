@@ -413,11 +413,26 @@ impl Rule {
 
     fn matches(&self, entries: &[(&str, &str)]) -> bool {
         let has = |key: &String| value(entries, key).is_some();
-        let is_met = |condition: &Condition| {
-            let mut values = entries.iter().filter(|(key, _)| *key == condition.key);
-            values.any(|(_, value)| condition.matcher.matches(value))
+        self.by.iter().all(has) && self.when.iter().all(|it| it.is_met(entries))
+    }
+}
+
+impl Condition {
+    /// Converts a condition of the resource. Never returns `None` for a validated one.
+    #[must_use]
+    pub fn from_spec(spec: &quorate_wire::rate_limiter::Condition) -> Option<Self> {
+        let matcher = match (&spec.value, &spec.prefix) {
+            (Some(value), _) => Matcher::Exact(value.clone()),
+            (_, Some(prefix)) => Matcher::Prefix(prefix.clone()),
+            _ => Matcher::Network(spec.network.as_ref()?.parse().ok()?),
         };
-        self.by.iter().all(has) && self.when.iter().all(is_met)
+        let key = spec.key.clone();
+        Some(Self { key, matcher })
+    }
+
+    pub(crate) fn is_met(&self, entries: &[(&str, &str)]) -> bool {
+        let mut values = entries.iter().filter(|(key, _)| *key == self.key);
+        values.any(|(_, value)| self.matcher.matches(value))
     }
 }
 

@@ -92,6 +92,11 @@ impl PeerConnection {
             .try_send(Outbound::Notification(notification.encode().into()));
     }
 
+    /// Queues an encoded one-way message. Returns false if the connection is down or its queue is full.
+    pub fn send_frame(&self, frame: Bytes) -> bool {
+        *self.state.borrow() % 2 == 1 && self.queue.try_send(Outbound::Notification(frame)).is_ok()
+    }
+
     /// The generation of the open connection, or of the next one.
     pub fn generation(&self) -> u64 {
         *self.state.borrow() | 1

@@ -4,6 +4,7 @@ use std::io;
 use std::sync::Arc;
 
 use quorate_member_runtime::Incoming;
+use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::ring::{DecideResponse, Message};
 use quorate_server_base::trace::{Span, SpanKind};
 use tokio::net::TcpListener;
@@ -30,23 +31,28 @@ pub(super) async fn serve_connection(peers: Arc<Peers>, incoming: Incoming) -> i
             parent = Some(trace);
             continue;
         }
-        match Message::decode(&frame).map_err(io::Error::other)? {
-            Message::Notification(notification) => peers.on_notification(notification),
-            Message::Request(request) => {
-                let _span = Span::child_of(parent.take(), "rate_limiter.apply", SpanKind::Server);
-                let response = DecideResponse {
-                    number: if request == trace_frame::PROBE {
-                        trace_frame::SUPPORTED
-                    } else {
-                        request.number
-                    },
-                    results: peers.decide_as_owner(
-                        &request.ops,
-                        request.mode,
-                        Some(request.version),
-                    ),
-                };
-                stream.feed(&response.encode()).await?;
+        if frame.first() == Some(&PeerMessage::KIND) {
+            peers.on_admission_frame(&frame).await?;
+        } else {
+            match Message::decode(&frame).map_err(io::Error::other)? {
+                Message::Notification(notification) => peers.on_notification(notification),
+                Message::Request(request) => {
+                    let _span =
+                        Span::child_of(parent.take(), "rate_limiter.apply", SpanKind::Server);
+                    let response = DecideResponse {
+                        number: if request == trace_frame::PROBE {
+                            trace_frame::SUPPORTED
+                        } else {
+                            request.number
+                        },
+                        results: peers.decide_as_owner(
+                            &request.ops,
+                            request.mode,
+                            Some(request.version),
+                        ),
+                    };
+                    stream.feed(&response.encode()).await?;
+                }
             }
         }
         // Flush once per batch of pipelined requests.

@@ -4,6 +4,7 @@
 //! `decide` forwards counter operations to the owners, or uses quota leases or gossip where the rule allows it. `notifications`
 //! carries the lease and gossip traffic.
 
+mod admission;
 mod connection;
 mod decide;
 mod group;
@@ -19,12 +20,13 @@ mod trace_frame;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
 use prometheus::IntCounter;
 use quorate_member_runtime::metadata::QUEUE_CAPACITY;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits};
+use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::{
@@ -67,6 +69,7 @@ pub struct Peers {
     /// The quota leases that this member holds.
     leases: Mutex<LeaseCache>,
     gossip: Mutex<Gossip>,
+    admission_inbox: OnceLock<mpsc::Sender<PeerMessage>>,
     /// Notified when the ring is updated or a peer acknowledges it.
     has_changed: Notify,
     controller: mpsc::Sender<Event>,
@@ -102,6 +105,7 @@ impl Peers {
             membership: Mutex::new(Membership::new(id, has_checkpoint, uptime())),
             config,
             connections: Mutex::default(),
+            admission_inbox: OnceLock::new(),
             has_changed: Notify::new(),
             controller,
             has_left: CancellationToken::new(),

@@ -1,0 +1,83 @@
+//! Sums over finished requests, which members send to a service's coordinator.
+
+/// The outcomes of some requests. Latencies are in seconds.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub(super) struct Samples {
+    #[prost(uint32, tag = "1")]
+    pub succeeded: u32,
+    #[prost(uint32, tag = "2")]
+    pub failed: u32,
+    /// Callers that left after an unusually long wait for the response.
+    #[prost(uint32, tag = "3")]
+    pub timed_out: u32,
+    #[prost(uint32, tag = "4")]
+    pub shed: u32,
+    /// Only successes count, or fast errors would look like spare capacity.
+    #[prost(double, tag = "5")]
+    pub latency_sum: f64,
+    #[prost(double, tag = "6")]
+    pub latency_squares: f64,
+    /// The time spent on requests that failed or timed out.
+    #[prost(double, tag = "7")]
+    pub wasted_time: f64,
+    /// The load reports of the service, and their sum in percent.
+    #[prost(uint32, tag = "8")]
+    pub load_reports: u32,
+    #[prost(double, tag = "9")]
+    pub load_sum: f64,
+}
+
+impl Samples {
+    pub fn add(&mut self, other: &Self) {
+        self.succeeded = self.succeeded.saturating_add(other.succeeded);
+        self.failed = self.failed.saturating_add(other.failed);
+        self.timed_out = self.timed_out.saturating_add(other.timed_out);
+        self.shed = self.shed.saturating_add(other.shed);
+        self.latency_sum += other.latency_sum;
+        self.latency_squares += other.latency_squares;
+        self.wasted_time += other.wasted_time;
+        self.load_reports = self.load_reports.saturating_add(other.load_reports);
+        self.load_sum += other.load_sum;
+    }
+
+    pub fn finished(&self) -> f64 {
+        f64::from(self.succeeded) + self.errors()
+    }
+
+    pub fn errors(&self) -> f64 {
+        f64::from(self.failed) + f64::from(self.timed_out)
+    }
+
+    pub fn error_rate(&self) -> f64 {
+        self.errors() / self.finished().max(1.0)
+    }
+
+    /// The mean latency of the successes.
+    pub fn latency(&self) -> Option<f64> {
+        (self.succeeded > 0).then(|| self.latency_sum / f64::from(self.succeeded))
+    }
+
+    /// The standard error of the mean latency, relative to it.
+    pub fn relative_error(&self) -> f64 {
+        let Some(mean) = self.latency() else {
+            return f64::INFINITY;
+        };
+        let count = f64::from(self.succeeded);
+        let variance = (self.latency_squares / count / (mean * mean) - 1.0).max(0.0);
+        // The added term keeps a few equal samples from looking exact.
+        ((variance + 0.1 / count) / count).sqrt()
+    }
+
+    /// The mean latency of the requests in flight at one moment, among which slow ones dominate.
+    pub fn turnover_time(&self) -> f64 {
+        match self.latency() {
+            Some(mean) => (self.latency_squares / self.latency_sum).min(10.0 * mean),
+            None => self.wasted_time / self.errors().max(1.0),
+        }
+    }
+
+    /// Successes per second of one permit's use.
+    pub fn goodput_per_permit(&self) -> f64 {
+        f64::from(self.succeeded) / (self.latency_sum + self.wasted_time)
+    }
+}

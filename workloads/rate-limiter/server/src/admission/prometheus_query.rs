@@ -1,0 +1,105 @@
+//! An instant query on Prometheus's HTTP API. It follows no redirects.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, anyhow, ensure};
+use bytes::Bytes;
+use http::Uri;
+use http_body_util::{BodyExt, Empty, Limited};
+use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_util::client::legacy::Client;
+use hyper_util::client::legacy::connect::HttpConnector;
+use hyper_util::rt::TokioExecutor;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_server_base::public_tls;
+use quorate_wire::rate_limiter::PrometheusSignal;
+use serde_json::Value;
+use tokio::time::timeout;
+
+const MAX_RESPONSE_BYTES: usize = 4 << 20;
+
+pub struct PrometheusQuery {
+    client: Client<HttpsConnector<HttpConnector>, Empty<Bytes>>,
+    uri: Uri,
+}
+
+impl PrometheusQuery {
+    pub fn new(signal: &PrometheusSignal) -> Result<Self> {
+        let query = utf8_percent_encode(&signal.query, NON_ALPHANUMERIC);
+        let uri = format!(
+            "{}/api/v1/query?query={query}",
+            signal.url.trim_end_matches('/')
+        );
+        let tls = public_tls::client_config(signal.url.starts_with("https"))?;
+        let connector = HttpsConnectorBuilder::new()
+            .with_tls_config(tls)
+            .https_or_http()
+            .enable_http1();
+        Ok(Self {
+            client: Client::builder(TokioExecutor::new()).build(connector.build()),
+            uri: uri.parse().context("prometheus.url")?,
+        })
+    }
+
+    /// Returns the largest value of the result.
+    pub async fn run(&self, limit: Duration) -> Result<f64> {
+        let exchange = async {
+            let (head, body) = self.client.get(self.uri.clone()).await?.into_parts();
+            ensure!(
+                head.status.is_success(),
+                "the status is {}: check prometheus.url and prometheus.query",
+                head.status
+            );
+            let body = Limited::new(body, MAX_RESPONSE_BYTES).collect().await;
+            let body = body.map_err(|error| anyhow!("reading the response: {error}"))?;
+            largest_value(&serde_json::from_slice(&body.to_bytes())?)
+                .context("the result has no finite value: prometheus.query must return a scalar or an instant vector")
+        };
+        timeout(limit, exchange)
+            .await
+            .context("no response within the interval")?
+    }
+}
+
+fn largest_value(response: &Value) -> Option<f64> {
+    let value = |sample: &Value| {
+        sample[1]
+            .as_str()?
+            .parse()
+            .ok()
+            .filter(|it: &f64| it.is_finite())
+    };
+    let result = &response["data"]["result"];
+    match response["data"]["resultType"].as_str()? {
+        "scalar" => value(result),
+        "vector" => result
+            .as_array()?
+            .iter()
+            .filter_map(|it| value(&it["value"]))
+            .reduce(f64::max),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn the_result_is_the_largest_finite_value() {
+        let series = ["3", "NaN", "+Inf", "7.5"].map(|it| json!({ "value": [1, it] }));
+        for (kind, result, expected) in [
+            ("vector", json!(series), Some(7.5)),
+            ("scalar", json!([1, "2"]), Some(2.0)),
+            ("vector", json!([]), None),
+            ("matrix", json!(series), None),
+        ] {
+            assert_eq!(
+                largest_value(&json!({ "data": { "resultType": kind, "result": result } })),
+                expected
+            );
+        }
+    }
+}
