@@ -36,7 +36,7 @@ pub(crate) async fn kafka(host: Result<ResourceClient>, args: KafkaArgs) -> Resu
         let read = |file: &Path| {
             let pem = std::fs::read(file);
             let pem = pem.with_context(|| format!("{} cannot be read", file.display()))?;
-            TlsConfig::new(&pem, None)
+            anyhow::Ok(TlsConfig::new(&pem, None)?)
         };
         Client::new(args.at, args.ca.as_deref().map(read).transpose()?).with_login(given)
     };

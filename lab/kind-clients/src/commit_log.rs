@@ -1,7 +1,6 @@
 //! A blocking Kafka client for CommitLog.
 
 pub mod client;
-mod error;
 pub mod fetch;
 pub mod producer;
 pub mod replay;

@@ -1,24 +1,16 @@
 //! Fetches Kafka record batches from partitions, for `quorate kafka` and the demos.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_kafka::apis::*;
-use quorate_kafka::{AbortedFilter, Batch, BatchError, ErrorCode, READ_COMMITTED, Record};
+use quorate_kafka::{Batch, Record};
+use quorate_kafka_client::{Error, FetchOptions};
 
 use super::client::Client;
-use super::error::RetriableError;
 
-/// The size limit of one fetch.
-const MAX_FETCH_BYTES: i32 = 8 << 20;
 /// The size limit of a decompressed batch.
 pub const MAX_DECOMPRESSED_BYTES: usize = 1 << 30;
-
-/// The errors of a broker that does not lead the partition, or not yet.
-const LEADER_ERRORS: [ErrorCode; 2] = [
-    ErrorCode::LEADER_NOT_AVAILABLE,
-    ErrorCode::NOT_LEADER_OR_FOLLOWER,
-];
 
 /// The read position in a partition.
 #[derive(Clone, Debug)]
@@ -63,7 +55,7 @@ pub fn start_cursors(client: &mut Client, topics: &[MetadataTopic]) -> Result<Ve
         let id = (topic, index);
         let (start, end) = (starts.get(&id), ends.get(&id));
         let (Some(start), Some(end)) = (start.copied(), end.copied()) else {
-            bail!(RetriableError(format!(
+            bail!(Error::Unavailable(format!(
                 "partition {index} of {} has no leader",
                 id.0
             )));
@@ -125,72 +117,29 @@ pub fn fetch_once(
 ) -> Result<()> {
     let leaders: BTreeSet<_> = cursors.iter().map(|cursor| cursor.leader).collect();
     for leader in leaders {
-        let mut wanted = BTreeMap::<String, Vec<FetchPartition>>::new();
-        for cursor in cursors.iter().filter(|cursor| cursor.leader == leader) {
-            let topic_partitions = wanted.entry(cursor.topic.clone()).or_default();
-            topic_partitions.push(FetchPartition {
-                index: cursor.index,
-                offset: cursor.next,
-                max_bytes: MAX_FETCH_BYTES,
-                ..FetchPartition::default()
-            });
-        }
-        let topics = wanted.into_iter();
-        let request = FetchRequest {
-            max_wait_ms: wait_ms,
-            min_bytes: 1,
-            isolation: READ_COMMITTED,
-            max_bytes: MAX_FETCH_BYTES,
-            topics: topics
-                .map(|(name, partitions)| FetchTopic {
-                    name,
-                    id: 0,
-                    partitions,
-                })
-                .collect(),
-            ..FetchRequest::default()
+        let led = cursors.iter().filter(|cursor| cursor.leader == leader);
+        let offsets: Vec<_> = led
+            .map(|it| ((it.topic.clone(), it.index), it.next))
+            .collect();
+        let options = FetchOptions {
+            wait_ms,
+            ..FetchOptions::default()
         };
-        for topic in client.request(leader, 12, &request)?.topics {
-            for partition in topic.partitions {
-                let mut cursors = cursors.iter_mut();
-                let cursor = cursors
-                    .find(|one| one.topic == topic.name && one.index == partition.index)
-                    .context("the response contains a partition that was not requested")?;
-                visit_batches(cursor, &partition, &mut visit)
-                    .with_context(|| format!("partition {} of {}", partition.index, topic.name))?;
+        for ((topic, index), fetched) in
+            client.run(client.inner.fetch(leader, &offsets, options))?
+        {
+            let cursor = cursors
+                .iter_mut()
+                .find(|it| it.topic == topic && it.index == index)
+                .context("the response contains a partition that was not requested")?;
+            for batch in fetched?.batches {
+                visit(cursor, &batch.batch())
+                    .with_context(|| format!("partition {index} of {topic}"))?;
+                cursor.next = batch.next_offset();
             }
         }
     }
     Ok(())
-}
-
-fn visit_batches(
-    cursor: &mut Cursor,
-    found: &FetchedPartition,
-    visit: &mut impl FnMut(&Cursor, &Batch<'_>) -> Result<()>,
-) -> Result<()> {
-    if LEADER_ERRORS.contains(&found.error) {
-        bail!(RetriableError(found.error.to_string()));
-    }
-    if found.error != ErrorCode::NONE {
-        bail!("{}", found.error);
-    }
-    let mut aborted = AbortedFilter::new(found.aborted.clone().unwrap_or_default());
-    let mut rest = found.records.as_deref().unwrap_or_default();
-    loop {
-        let batch = match Batch::parse(rest) {
-            Ok(batch) => batch,
-            // The last batch may be truncated.
-            Err(BatchError::Truncated { .. }) => return Ok(()),
-            Err(bad) => return Err(bad).with_context(|| format!("after offset {}", cursor.next)),
-        };
-        match aborted.is_visible(&batch) {
-            true => visit(cursor, &batch)?,
-            false => visit(cursor, &Batch::parse(&batch.header.empty_batch())?)?,
-        }
-        cursor.next = batch.header.last_offset() + 1;
-        rest = &rest[batch.bytes.len()..];
-    }
 }
 
 /// Visits the records of a batch until `visit` fails.
@@ -210,43 +159,4 @@ pub fn for_each_record(
         batch.header.base_offset
     );
     visited
-}
-
-#[cfg(test)]
-mod tests {
-    use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
-
-    use super::*;
-
-    #[test]
-    fn a_cursor_reaches_its_end_across_a_compacted_tail_while_the_log_grows() {
-        let record = NewRecord {
-            timestamp: 0,
-            key: None,
-            value: None,
-        };
-        let stamp = ProducerStamp {
-            producer: 1,
-            epoch: 0,
-            sequence: 0,
-        };
-        let batch = build_batch(&[record], stamp);
-        // Compaction leaves an empty batch in place of offsets 0 to 9.
-        let gap = Batch::parse(&batch).unwrap().header.spanning_to(9);
-        let mut cursor = Cursor {
-            topic: "t".into(),
-            index: 0,
-            leader: 0,
-            start: 0,
-            next: 0,
-            end: 10,
-        };
-        let found = FetchedPartition {
-            high_watermark: 50,
-            records: Some(gap.empty_batch().into()),
-            ..FetchedPartition::default()
-        };
-        visit_batches(&mut cursor, &found, &mut |_, _| Ok(())).unwrap();
-        assert_eq!((cursor.next, cursor.end), (10, 10));
-    }
 }

@@ -5,12 +5,12 @@ use std::net::TcpListener;
 
 use quorate_kafka::apis::*;
 use quorate_kafka::{Reader, RequestHeader, encode_response};
+use quorate_kafka_client::Error;
 use serde_json::json;
 use tokio::net::TcpSocket;
 
 use super::client::Client;
 use super::endpoints;
-use super::error::{FatalError, RetriableError};
 
 /// Starts a broker that advertises these ports in each response, and returns its own.
 fn broker(advertised: &[u16]) -> u16 {
@@ -46,7 +46,7 @@ fn broker(advertised: &[u16]) -> u16 {
 }
 
 /// The error of a request to a closed port, which is advertised together with `others`.
-fn error_beside(others: &[u16]) -> anyhow::Error {
+fn error_beside(others: &[u16]) -> Error {
     let closed = TcpSocket::new_v4().unwrap();
     closed.bind(([127, 0, 0, 1], 0).into()).unwrap();
     let port = broker(&[&[closed.local_addr().unwrap().port()], others].concat());
@@ -55,19 +55,21 @@ fn error_beside(others: &[u16]) -> anyhow::Error {
     client
         .request(0, 9, &MetadataRequest::default())
         .unwrap_err()
+        .downcast()
+        .unwrap()
 }
 
 #[test]
 fn unreachable_advertised_addresses_are_fatal_and_name_the_flag() {
     let error = error_beside(&[]);
-    assert!(error.is::<FatalError>(), "{error}");
+    assert!(!error.is_retriable(), "{error}");
     assert!(error.to_string().contains("use -k"), "{error}");
 }
 
 #[test]
 fn one_failed_broker_is_retried() {
     let error = error_beside(&[broker(&[])]);
-    assert!(error.is::<RetriableError>(), "{error}");
+    assert!(error.is_retriable(), "{error}");
 }
 
 #[test]

@@ -1,52 +1,18 @@
 //! TLS for the connections of `quorate kafka` to brokers.
 
-use std::io::{Read, Write};
-use std::sync::Arc;
-
-use anyhow::{Context, Result};
-use rustls::pki_types::ServerName;
-use rustls::{ClientConfig, ClientConnection, StreamOwned};
-
-/// The trusted CA and the expected server name.
-#[derive(Clone, Debug)]
-pub struct TlsConfig {
-    config: Arc<ClientConfig>,
-    name: Option<String>,
-}
-
-impl TlsConfig {
-    /// Trusts certificates that this CA issued for `name`, or for the dialed host if `name` is `None`.
-    pub fn new(authority: &[u8], name: Option<String>) -> Result<Self> {
-        let config = quorate_certificates::anonymous_client(authority)
-            .context("the CA certificate must be in PEM format")?;
-        let config = Arc::new(config);
-        Ok(Self { config, name })
-    }
-
-    /// Wraps a connection to the broker at `address` in TLS.
-    pub fn connect<S: Read + Write>(
-        &self,
-        stream: S,
-        address: &str,
-    ) -> Result<StreamOwned<ClientConnection, S>> {
-        let host = address.rsplit_once(':').map_or(address, |(host, _)| host);
-        let host = host.trim_start_matches('[').trim_end_matches(']');
-        let name = self.name.as_deref().unwrap_or(host).to_owned();
-        let name = ServerName::try_from(name)?;
-        let connection = ClientConnection::new(Arc::clone(&self.config), name)?;
-        Ok(StreamOwned::new(connection, stream))
-    }
-}
+pub use quorate_kafka_driver::TlsConfig;
 
 #[cfg(test)]
 mod tests {
+    use std::io::{Read, Write};
     use std::net::{TcpListener, TcpStream};
 
+    use anyhow::Result;
     use quorate_testkit::certificates;
     use rustls::crypto::ring::default_provider;
     use rustls::pki_types::pem::PemObject;
     use rustls::pki_types::{CertificateDer, PrivateKeyDer};
-    use rustls::{ServerConfig, ServerConnection};
+    use rustls::{ServerConfig, ServerConnection, StreamOwned};
 
     use super::*;
 

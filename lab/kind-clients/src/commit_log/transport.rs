@@ -1,22 +1,18 @@
 //! Blocking connections to brokers, by TCP or through a dialer.
 
 use std::io::{self, Read, Write};
-use std::net::{TcpStream, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use quorate_kafka_driver::{Stream, connect_tcp};
 use quorate_net_client::dialer::{self, Dialer};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::runtime::Handle;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A plaintext or TLS stream.
-pub(super) trait Stream: Read + Write + Send {}
-impl<T: Read + Write + Send> Stream for T {}
-
 /// How brokers are reached.
+#[derive(Clone)]
 pub(super) enum Transport {
     Tcp,
     /// The dialer's streams run on this runtime, so the client must run outside its tasks.
@@ -25,30 +21,19 @@ pub(super) enum Transport {
 
 impl Transport {
     /// Connects to `HOST:PORT`. `timeout` applies to each read and write.
-    pub(super) fn open(&self, address: &str, timeout: Duration) -> Result<Box<dyn Stream>> {
+    pub(super) fn open(&self, address: &str, timeout: Duration) -> io::Result<Box<dyn Stream>> {
         let Self::Dialer(dialer, runtime) = self else {
-            return Ok(Box::new(connect(address, timeout)?));
+            return connect_tcp(address, timeout);
         };
-        let (host, port) = address.rsplit_once(':').context("it has no port")?;
+        let (host, port) = address
+            .rsplit_once(':')
+            .ok_or_else(|| io::Error::other("it has no port"))?;
         Ok(Box::new(BlockingStream {
-            stream: runtime.block_on(dialer.dial(host, port.parse()?))?,
+            stream: runtime.block_on(dialer.dial(host, port.parse().map_err(io::Error::other)?))?,
             runtime: runtime.clone(),
             timeout,
         }))
     }
-}
-
-fn connect(address: &str, timeout: Duration) -> io::Result<TcpStream> {
-    let mut stream = Err(io::Error::other("the host name does not resolve"));
-    for found in address.to_socket_addrs()? {
-        stream =
-            stream.or_else(|_| TcpStream::connect_timeout(&found, timeout.min(CONNECT_TIMEOUT)));
-    }
-    let stream = stream?;
-    stream.set_nodelay(true)?;
-    stream.set_read_timeout(Some(timeout))?;
-    stream.set_write_timeout(Some(timeout))?;
-    Ok(stream)
 }
 
 /// Whether any of these addresses accepts a TCP connection. They are tried concurrently.
@@ -56,7 +41,7 @@ pub(super) fn is_any_reachable<'a>(addresses: impl Iterator<Item = &'a String>) 
     let (sender, results) = std::sync::mpsc::channel();
     for address in addresses {
         let (sender, address) = (sender.clone(), address.clone());
-        std::thread::spawn(move || sender.send(connect(&address, CONNECT_TIMEOUT).is_ok()));
+        std::thread::spawn(move || sender.send(connect_tcp(&address, CONNECT_TIMEOUT).is_ok()));
     }
     drop(sender);
     results.iter().any(|is_reachable| is_reachable)

@@ -15,9 +15,9 @@ use super::topic::{Producer, Topic, parse_record};
 use crate::endpoints::Endpoints;
 
 /// Connections and cached metadata. They are discarded after any error.
-pub(super) struct Brokers {
+pub(crate) struct Brokers {
     topic: Arc<Topic>,
-    client: Client,
+    pub client: Client,
     leaders: BTreeMap<i32, i32>,
     coordinators: BTreeMap<String, i32>,
     /// The address of the last leader or coordinator that was looked up.
@@ -105,7 +105,7 @@ impl Brokers {
     }
 
     fn select(&mut self, broker: Option<i32>) -> Option<i32> {
-        self.target = Some(self.client.address_of(broker?)?.to_owned());
+        self.target = Some(self.client.address_of(broker?)?);
         broker
     }
 

@@ -4,8 +4,8 @@ mod brokers;
 mod log;
 mod queue;
 mod rskafka_partition;
-mod session;
-mod topic;
+pub(crate) mod session;
+pub(crate) mod topic;
 
 use std::sync::Arc;
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use quorate_kafka::ProducerStamp;
-use quorate_kind_clients::commit_log::producer::RETRIABLE_ERRORS;
+use quorate_kind_clients::commit_log::producer::is_retriable;
 use serde_json::Value;
 
 use super::brokers::Brokers;
@@ -18,7 +18,7 @@ use crate::retry::Retry;
 
 const MAX_REPLICAS: usize = 3;
 
-pub(super) struct Session {
+pub(crate) struct Session {
     pub topic: Arc<Topic>,
     brokers: Option<Brokers>,
     rskafka: BTreeMap<i32, RskafkaPartition>,
@@ -42,7 +42,7 @@ impl Session {
         }
     }
 
-    async fn call<T: Send + 'static>(
+    pub async fn call<T: Send + 'static>(
         &mut self,
         endpoints: &Endpoints,
         request: impl FnOnce(&mut Brokers) -> Result<T> + Send + 'static,
@@ -188,7 +188,7 @@ impl Session {
                     .and_modify(|stamp| stamp.sequence += 1);
                 self.unacknowledged.remove(&partition);
             }
-            Err(error) if RETRIABLE_ERRORS.contains(&error) => {}
+            Err(error) if is_retriable(error) => {}
             // Under a new producer ID the same record could be a duplicate, so it is abandoned.
             Err(_) => {
                 self.stamps.remove(&partition);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 /// The client that produces and fetches records.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Producer {
+pub(crate) enum Producer {
     /// Ours, with `acks=all`. It repeats a failed send with the same sequence number.
     Idempotent,
     /// Ours, with `acks=1`.
@@ -14,7 +14,7 @@ pub(super) enum Producer {
     Rskafka,
 }
 
-pub(super) struct Topic {
+pub(crate) struct Topic {
     pub name: String,
     pub partitions: i32,
     pub producer: Producer,

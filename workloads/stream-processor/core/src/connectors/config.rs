@@ -8,7 +8,7 @@ use quorate_kafka_client::{Client, Reactor};
 pub struct ConnectorConfig {
     /// `NAMESPACE.NAME`, the prefix of the progress topic and of transactional IDs.
     pub job: String,
-    /// Names one sequence of checkpoints. A reset or a restore from a savepoint starts another.
+    /// The reset token. Output that was published under another one does not stop the job.
     pub generation: String,
     /// Number of key groups.
     pub key_groups: u32,

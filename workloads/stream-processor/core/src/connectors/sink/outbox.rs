@@ -124,9 +124,6 @@ impl Outbox {
 
     /// Checks that the published output is a prefix of this outbox's history.
     fn verify(&self, progress: u64, session: &Session) -> Result<(), Halt> {
-        if planted!(OutputAheadIgnored) {
-            return Ok(());
-        }
         let is_ours = self.chunks.iter().any(|it| it.epoch == progress)
             && self.unverified.is_none_or(|restored| progress <= restored);
         if progress <= self.published || is_ours {
@@ -134,8 +131,8 @@ impl Outbox {
         }
         Err(Halt::OutputAhead(format!(
             "topic {} shows that the output of checkpoint {progress} is published, but the newest \
-             readable checkpoint is {}; continuing would repeat output, so bring back the \
-             checkpoint files, or restore a savepoint or set spec.reset to accept that",
+             readable checkpoint is {}; the resource was created again, lost its checkpoints or was \
+             restored from an older savepoint; change spec.reset to continue, which repeats output",
             session.partition.0,
             self.unverified.unwrap_or(self.published)
         )))
