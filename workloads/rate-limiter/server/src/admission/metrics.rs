@@ -50,7 +50,7 @@ impl AdmissionMetrics {
         let counter = |name: &str, help: &str, labels: &[&str]| {
             register(registry, IntCounterVec::new(Opts::new(name, help), labels))
         };
-        let (service, priority) = (&["service"], &["service", "priority"]);
+        let (service, priority) = (&["protected_service"], &["protected_service", "priority"]);
         let queue_duration = HistogramOpts::new(
             "quorate_rate_limiter_queue_duration_seconds",
             "Time that admitted requests waited for a permit",
@@ -89,7 +89,7 @@ impl AdmissionMetrics {
             reason: gauge(
                 "quorate_rate_limiter_limit_reason",
                 "1 for the reason of the concurrency limit's last change",
-                &["service", "reason"],
+                &["protected_service", "reason"],
             )?,
             in_flight: gauge(
                 "quorate_rate_limiter_in_flight_requests",
@@ -114,12 +114,12 @@ impl AdmissionMetrics {
             admissions: counter(
                 "quorate_rate_limiter_admissions_total",
                 "Requests for a permit, by outcome",
-                &["service", "priority", "outcome"],
+                &["protected_service", "priority", "outcome"],
             )?,
             shed: counter(
                 "quorate_rate_limiter_shed_total",
                 "Shed requests, by reason",
-                &["service", "priority", "reason"],
+                &["protected_service", "priority", "reason"],
             )?,
             queue_duration: register(
                 registry,
