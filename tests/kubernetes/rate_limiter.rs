@@ -1,13 +1,15 @@
-//! RateLimiter scenarios on Kubernetes: a cluster under continuous load, and a standalone limiter.
+//! RateLimiter scenarios on Kubernetes: a cluster under continuous load, a standalone limiter, and backpressure.
 
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_testkit::rate_limiter::{RateLimitWorkload, owners, spec};
+use quorate_kind_clients::rate_limiter::{Envoy, ModelService};
+use quorate_testkit::rate_limiter::{RateLimitWorkload, envoy, owners, spec};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, expect_redis_reply};
-use crate::cluster::{Cluster, skipped, wait};
+use crate::cluster::{Cluster, run, skipped, wait};
 use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
@@ -32,7 +34,10 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         program: Some("quorate-rate-limiter"),
         // The sixth member is a non-voter.
         sizes: [(6, 6), (3, 3)],
-        run_own_faults: |demo| check_standalone(&demo.resource.cluster),
+        run_own_faults: |demo| {
+            check_standalone(&demo.resource.cluster)?;
+            check_backpressure(&demo.resource.cluster)
+        },
         delete: Resource::delete,
     };
     let workload = RateLimitWorkload {
@@ -78,4 +83,68 @@ fn check_standalone(cluster: &Cluster) -> Result<()> {
     alone.served_by(2)?;
     alone.delete()?;
     alone.wait_gone()
+}
+
+/// Runs the backpressure example behind an Envoy on this machine, and sets an override.
+fn check_backpressure(cluster: &Cluster) -> Result<()> {
+    if skipped("pods are asked by their addresses") {
+        return Ok(());
+    }
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "policy", "namespace": cluster.namespace },
+        "stringData": { "password": "sesame" },
+    }))?;
+    let shop = Resource {
+        cluster: cluster.clone(),
+        kind: KIND,
+        name: "shop",
+    };
+    let spec = json!({ "policyApi": { "secretName": "policy" }, "rules": [{ "name": "user", "by": ["x-user"], "limit": 100 }] });
+    let shop = shop.create_from_example("examples/rate-limiter/backpressure.yaml", spec)?;
+    let urls = shop.served_by(3)?;
+    let route = format!("{}/api/v1/policy/overrides/user/ann", urls[0]);
+    curl(&[
+        "-XPUT",
+        "--oauth2-bearer",
+        "sesame",
+        "--data",
+        r#"{"limit": 0}"#,
+        &route,
+    ])?;
+
+    let runtime = tokio::runtime::Runtime::new()?;
+    let service = runtime.block_on(async { ModelService::start(1, Duration::ZERO) })?;
+    let generate = || {
+        let mut command = cluster.quorate(&["envoy", "ratelimiter/shop", "-n", &cluster.namespace]);
+        command.args([
+            "--fail=closed",
+            "--listen=127.0.0.1:0",
+            "--upstream",
+            &service.address.to_string(),
+        ]);
+        command
+    };
+    ensure!(run(generate())?.contains(&format!("shop-rlm-peers.{}.svc", cluster.namespace)));
+    // This machine does not resolve that name.
+    let mut command = generate();
+    command.args(urls.iter().map(|url| url.replace("http://", "--limiter=")));
+    let gateway = runtime.block_on(Envoy::start(
+        envoy()?,
+        serde_saphyr::from_str(&run(command)?)?,
+    ))?;
+    let url = format!("http://{}/checkout", gateway.address);
+    wait(
+        "Envoy admits one user, and the override blocks the other",
+        || {
+            for (user, status) in [("x-user: bob", "ok200"), ("x-user: ann", "429")] {
+                let mut get = Command::new("curl");
+                get.args(["-sS", "-w", "%{http_code}", "-H", user, &url]);
+                let response = run(get)?;
+                ensure!(response == status, "{user}: {response}");
+            }
+            Ok((shop.resource()?["status"]["overrides"][0]["tenant"] == "ann").then_some(()))
+        },
+    )?;
+    shop.delete()?;
+    shop.wait_gone()
 }

@@ -1,9 +1,12 @@
 //! RateLimiter tests on real processes: the fixture, the example commands that `quorate up` prints, and Redis's own tools.
 
+mod backpressure;
 mod clients;
 mod envoy;
 mod faults;
 mod peers;
+mod permits;
+mod policy;
 mod rule_edits;
 
 use std::path::Path;
@@ -11,6 +14,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_net_client::http::{json_body, request, send_blocking};
 use quorate_testkit::Up;
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -18,6 +22,9 @@ use serde_json::{Value, json};
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "ratelimiters";
+/// The Secrets that [`start`] creates. Each has its name as its password.
+const CLIENT: &str = "client";
+const ADMINISTRATOR: &str = "administrator";
 const DEADLINE: Duration = Duration::from_secs(60);
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/rate-limiter.yaml");
 
@@ -51,10 +58,45 @@ fn remaining(endpoint: &str, key: &str, value: &str) -> Result<Option<u64>> {
         .filter(|_| rule["onPartition"].is_null()))
 }
 
+/// Calls a route under `/api/v1`, such as `POST check`. Returns the status, and the body if it is JSON.
+fn call(endpoint: &str, password: &str, route: &str, body: &Value) -> Result<(u16, Value)> {
+    let (method, path) = route.split_once(' ').context("no method")?;
+    let (url, bearer) = (
+        format!("{endpoint}/api/v1/{path}"),
+        format!("Bearer {password}"),
+    );
+    let response = send_blocking(
+        request(method, &url, &[("authorization", &bearer)], json_body(body))?,
+        DEADLINE,
+    )?;
+    Ok((
+        response.status().as_u16(),
+        serde_json::from_slice(response.body()).unwrap_or_default(),
+    ))
+}
+
+/// The limit of the first matching rule.
+fn limit(endpoint: &str, key: &str, value: &str) -> Result<u64> {
+    let (_, body) = call(
+        endpoint,
+        CLIENT,
+        "POST explain",
+        &json!({ "descriptor": { key: value } }),
+    )?;
+    body["rules"][0]["limit"]
+        .as_u64()
+        .with_context(|| body.to_string())
+}
+
 /// Starts a RateLimiter with this spec, and waits until it is Ready.
 fn start(folder: &Path, spec: &Value) -> Result<Up> {
     let file = write_manifest(folder, spec)?;
-    let up = Up::start(&quorate(), &folder.join("state"), &["-f", &file])?;
+    let [client, administrator] = [CLIENT, ADMINISTRATOR].map(|name| {
+        json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": { "password": name } })
+    });
+    let secrets = folder.join("secrets.yaml").display().to_string();
+    std::fs::write(&secrets, format!("{client}\n---\n{administrator}"))?;
+    let up = Up::start(&quorate(), &folder.join("state"), &["-f", &secrets, &file])?;
     up.wait_ready(KIND, "demo", DEADLINE)?;
     Ok(up)
 }
