@@ -96,6 +96,11 @@ impl Network {
         self.links[from][to].delayed_until = until;
     }
 
+    /// Adds a fixed delay to every message on one link.
+    pub fn set_latency(&mut self, from: usize, to: usize, latency: Time) {
+        self.links[from][to].latency = latency;
+    }
+
     /// Whether the link in this direction is cut.
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
         self.links[from][to].is_cut

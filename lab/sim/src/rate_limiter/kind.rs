@@ -4,12 +4,14 @@ use std::collections::BTreeSet;
 
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata;
+use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
     DecideResponse, Machine, Message, Notification, ProcessId, Ring, is_replicated_key,
 };
 use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
 
+use super::admission_state::Admission;
 use super::faults::nemesis;
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::{DOMAINS, Parameters};
@@ -40,6 +42,13 @@ impl Kind for RateLimiter {
         "short buckets checked after a change of owner",
         "short window counters checked after a change of owner",
         "limits edited",
+        "admitted on a leased share",
+        "admitted without a share",
+        "requests shed",
+        "callers that left the queue",
+        "permits expired",
+        "half-open probes",
+        "regions cut off",
         "checkpoints restored under load",
         "allowed by the owner",
         "refused by the owner",
@@ -119,6 +128,13 @@ impl Kind for RateLimiter {
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let parameters = Parameters::draw(shape, rng);
+        let admission = Admission::draw(rng.clone().fork());
+        let mut nemesis = nemesis(&parameters);
+        if admission.as_ref().is_some_and(|it| it.has_regions) {
+            nemesis.faults.push((6, true, World::cut_off_region));
+            // The ring forms more slowly.
+            nemesis.start += BEGIN;
+        }
         let config = Config {
             nodes: parameters.members,
             network: parameters.network,
@@ -128,16 +144,17 @@ impl Kind for RateLimiter {
                 Algorithm::TokenBucket | Algorithm::LeakyBucket => ms(10_000),
                 _ => MAX_CLOCK_OFFSET,
             },
-            nemesis: nemesis(&parameters),
+            nemesis,
             group: Some(GroupConfig {
                 network: parameters.raft_network,
                 ..GroupConfig::new(parameters.voters, Machine)
             }),
             recovery_timeout: RECOVERY_TIMEOUT,
-            description: format!("{parameters:?}"),
+            description: format!("{parameters:?} {admission:?}"),
         };
         let limiters = Self {
             rules: parameters.rules(),
+            admission,
             ring: Ring::default(),
             shard_keys: BTreeSet::new(),
             oracle: Oracle::new(parameters.is_exact(), parameters.has_room()),
@@ -180,13 +197,16 @@ impl Kind for RateLimiter {
             has_usage && world.phase < Phase::Draining,
         );
         let wall = world.nodes[at].clock.wall(world.now());
-        Process::new(
-            id,
-            &world.kind.parameters,
-            &world.checkpoint(at),
-            wall,
-            world.clock(at),
-        )
+        Process {
+            admission: world.start_admission(at, &id),
+            ..Process::new(
+                id,
+                &world.kind.parameters,
+                &world.checkpoint(at),
+                wall,
+                world.clock(at),
+            )
+        }
     }
 
     fn on_exit(world: &mut World, _: usize, process: Process) {
@@ -210,6 +230,7 @@ impl Kind for RateLimiter {
     fn receive(world: &mut World, at: usize, from: usize, frame: Frame) {
         match frame {
             Frame::Message(bytes, carried) => world.on_message(at, from, &bytes, carried),
+            Frame::Admission(bytes) => world.on_admission_frame(at, &bytes),
             Frame::Response(bytes) => world.on_response(at, from, &bytes),
             Frame::ForwardedRequest(number, bytes) => {
                 world.on_forwarded_request(at, (from, number), &bytes)
@@ -242,6 +263,9 @@ impl Kind for RateLimiter {
                 }
             }
             Event::Tick { at } => world.tick(at),
+            Event::AdmissionTick { at } => world.tick_admission(at),
+            Event::Acquire { at } => world.acquire_permit(at),
+            Event::Release { at, id, outcome } => world.release_permit(at, id, outcome),
             Event::Leave { at } => world.leave_ring(at),
             Event::Exit { at } => {
                 world.write_checkpoint(at);
@@ -257,6 +281,9 @@ impl Kind for RateLimiter {
 
     /// All members must be settled, and none may use local fallback.
     fn check(world: &mut World) -> Option<String> {
+        if let Some(problem) = world.admission_problem() {
+            return Some(problem);
+        }
         if world.phase == Phase::Draining && !world.kind.full_restart.has_begun() {
             return None;
         }
@@ -279,7 +306,7 @@ impl Kind for RateLimiter {
     }
 
     fn on_phase(world: &mut World) {
-        if world.phase == Phase::Draining {
+        if world.phase == Phase::Draining && world.kind.admission.is_none() {
             world.begin_full_restart();
         }
     }
@@ -287,6 +314,7 @@ impl Kind for RateLimiter {
     fn describe(frame: &Frame) -> String {
         match frame {
             Frame::Message(bytes, _) => format!("{:?}", Message::decode(bytes)),
+            Frame::Admission(bytes) => format!("{:?}", PeerMessage::from_frame(bytes)),
             Frame::Response(bytes) => format!("{:?}", DecideResponse::decode(bytes)),
             Frame::ForwardedRequest(_, bytes) => String::from_utf8_lossy(bytes).into(),
             Frame::ForwardedResponse(_, response) => format!("{response:?}"),
@@ -315,6 +343,9 @@ impl World {
     fn client(&mut self) {
         if self.phase >= Phase::Draining {
             return;
+        }
+        if self.kind.admission.is_some() {
+            return self.admission_client();
         }
         let at = self.rng.usize(..self.nodes.len());
         // Daily counters would soon fill a small table.

@@ -16,7 +16,11 @@
 //! | `losses` | checks the limit across successive owners |
 //! | `full_restart` | checks that checkpoints survive a restart of all members |
 //! | `algorithms` | the bounds of short windows with other algorithms than `SlidingLog` |
+//! | `admission`, `admission_state` | admission control and its bounds, in a quarter of the seeds |
+//! | `overload` | the adaptive limit on a modelled service |
 
+mod admission;
+mod admission_state;
 mod algorithms;
 mod faults;
 mod full_restart;
@@ -25,6 +29,8 @@ mod losses;
 mod member;
 mod membership;
 mod oracle;
+#[cfg(test)]
+mod overload;
 mod parameters;
 mod plan;
 mod process;

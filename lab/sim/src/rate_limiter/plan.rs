@@ -38,6 +38,7 @@ impl Target for RateLimiter {
             .expect("the members have a Raft group")
             .members = voters;
         (kind.parameters.members, kind.parameters.voters) = (members, voters);
+        kind.admission = None;
         kind.parameters.max_counters = 10_000;
         // The check for early refusals assumes the small limits and short pauses of random seeds.
         kind.oracle = Oracle::new(false, true);

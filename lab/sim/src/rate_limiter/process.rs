@@ -10,6 +10,7 @@ use quorate_rate_limiter_core::ring::controller::Controller;
 use quorate_rate_limiter_core::ring::{LossTracker, Membership, OwnershipLease, ProcessId};
 use quorate_rate_limiter_core::{Checkpoint, CounterOp, Counters, Micros, TwoPhaseReservation};
 
+use super::admission_state::AdmissionMember;
 use super::parameters::Parameters;
 use crate::queue::Time;
 
@@ -54,6 +55,7 @@ pub struct Process {
     pub counters: Counters,
     pub leases: LeaseCache,
     pub gossip: Gossip,
+    pub admission: Option<AdmissionMember>,
     /// The ring version of the last replication pass.
     pub replicated_version: u64,
     /// Whether it is shutting down gracefully.
@@ -98,6 +100,7 @@ impl Process {
             counters,
             leases: LeaseCache::new(id.incarnation << 20),
             gossip: Gossip::new(id),
+            admission: None,
             replicated_version: 0,
             is_leaving: false,
             awaited_response: None,

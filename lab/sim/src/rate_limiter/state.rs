@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_rate_limiter_core::admission::Outcome;
 use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
 use quorate_rate_limiter_core::{CounterOp, Rule, Rules};
 
+use super::admission_state::Admission;
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::Parameters;
 use super::process::Request;
@@ -22,6 +24,7 @@ pub(super) type World = crate::harness::World<RateLimiter>;
 /// The RateLimiter [`crate::Simulation`].
 pub struct RateLimiter {
     pub(super) parameters: Parameters,
+    pub(super) admission: Option<Admission>,
     pub(super) rules: Rules,
     /// Each rule of a plan, with its limit as the `rate` checker reads it.
     pub(super) plan_limits: Vec<(Rule, serde_json::Value)>,
@@ -79,6 +82,19 @@ pub(crate) enum Event {
     Tick {
         at: usize,
     },
+    /// A member reports to the coordinator of the protected service.
+    AdmissionTick {
+        at: usize,
+    },
+    /// A caller requests a permit, or ends its request.
+    Acquire {
+        at: usize,
+    },
+    Release {
+        at: usize,
+        id: u64,
+        outcome: Outcome,
+    },
     /// A graceful shutdown starts, or ends.
     Leave {
         at: usize,
@@ -104,6 +120,7 @@ pub(crate) enum Frame {
     /// An encoded request or notification, with the oracle's record of the usage that it carries.
     Message(Vec<u8>, UsageInFlight),
     Response(Vec<u8>),
+    Admission(Vec<u8>),
     /// A non-voter's encoded request, and the response. The number stands for the connection.
     ForwardedRequest(u64, Vec<u8>),
     ForwardedResponse(u64, Option<ForwardedResponse>),

@@ -1,0 +1,173 @@
+//! The scenarios and their aims. `--nocapture` prints the figures.
+
+use std::ops::RangeBounds;
+
+use super::model::{Distribution, Model, Upstream};
+use crate::queue::ms;
+
+const FAST: Upstream = Upstream {
+    workers: 8,
+    mean: ms(5),
+    distribution: Distribution::Narrow,
+};
+const SLOW: Upstream = Upstream {
+    workers: 100,
+    mean: ms(500),
+    ..FAST
+};
+const VARIED: Upstream = Upstream {
+    workers: 30,
+    mean: ms(50),
+    distribution: Distribution::Exponential,
+};
+const MIXED: Upstream = Upstream {
+    workers: 40,
+    mean: 54_500,
+    distribution: Distribution::Bimodal,
+};
+
+/// The scenarios on one service.
+struct Trial {
+    upstream: Upstream,
+    seed: u64,
+    missed: Vec<&'static str>,
+}
+
+impl Trial {
+    fn expect(&mut self, figure: &'static str, value: f64, aim: impl RangeBounds<f64>) {
+        println!(
+            "{:?}, seed {}: {figure}: {value:.3}",
+            self.upstream, self.seed
+        );
+        if !aim.contains(&value) {
+            self.missed.push(figure);
+        }
+    }
+
+    fn model(&self, load: f64) -> Model {
+        Model::new(self.upstream, load, self.seed)
+    }
+
+    fn overloaded(&self, prepare: fn(&mut Model)) -> Model {
+        let mut model = self.model(3.0);
+        prepare(&mut model);
+        model.run(15);
+        model
+    }
+
+    fn calm_then_overload(&mut self, seconds: u64) {
+        let mut model = self.model(0.7);
+        let cold = model.run(10);
+        self.expect("shed from a cold start", cold.shed / cold.offered, ..0.001);
+        let calm = model.run(20);
+        self.expect("shed while calm", calm.shed / calm.offered, ..0.001);
+        model.rate = 3.0 * self.upstream.capacity();
+        let stats = model.run(seconds);
+        self.expect("goodput in overload", stats.goodput, 0.9..);
+        self.expect(
+            "top priority shed",
+            stats.top_shed / stats.top_latencies.len() as f64,
+            ..0.01,
+        );
+        self.expect(
+            "top p99 over its calm p99",
+            stats.top_p99() / calm.top_p99(),
+            ..2.0,
+        );
+    }
+
+    fn capacity_changes(&mut self) {
+        let mut model = self.overloaded(|_| ());
+        let (full, Upstream { workers, mean, .. }) = (self.upstream, self.upstream);
+        for (figure, upstream) in [
+            (
+                "limit per worker at half the workers",
+                Upstream {
+                    workers: workers / 2,
+                    ..full
+                },
+            ),
+            ("limit per worker with all workers again", full),
+            (
+                "limit per worker at half the speed",
+                Upstream {
+                    mean: 2 * mean,
+                    ..full
+                },
+            ),
+            ("limit per worker at full speed again", full),
+        ] {
+            model.upstream = upstream;
+            model.run(10);
+            let stats = model.run(5);
+            // Each member reserves a permit for the top priority.
+            self.expect(
+                figure,
+                (stats.mean_limit() - 3.0) / upstream.workers as f64,
+                0.9..1.8,
+            );
+        }
+    }
+
+    fn errors_and_retries(&mut self) {
+        for error_rate in [0.3, 1.0] {
+            let mut model = self.model(0.7);
+            model.max_attempts = 4;
+            let before = *model.run(10).limits.last().unwrap();
+            model.error_rate = error_rate;
+            let highest = *model.run(15).limits.iter().max().unwrap();
+            self.expect(
+                "limit growth during errors",
+                f64::from(highest) / f64::from(before),
+                ..=1.0,
+            );
+            model.error_rate = 0.0;
+            model.run(10);
+            self.expect("goodput after errors", model.run(10).goodput, 0.65..);
+        }
+        let stats = self.overloaded(|it| it.rejects = true).run(20);
+        self.expect("goodput of a service that rejects", stats.goodput, 0.75..);
+        let stats = self.overloaded(|it| it.reports_load = true).run(20);
+        self.expect("goodput at a load target of 80 %", stats.goodput, 0.7..0.95);
+    }
+
+    fn uneven_members(&mut self) {
+        let mut model = self.overloaded(|it| it.skew = 0.9);
+        self.expect(
+            "goodput with 90 % at one member",
+            model.run(20).goodput,
+            0.9..,
+        );
+        model.cut_off_coordinator();
+        self.expect(
+            "goodput with that member cut off",
+            model.run(20).goodput,
+            0.9..,
+        );
+        let mut model = self.overloaded(|it| it.delay = ms(100));
+        self.expect("goodput 100 ms apart", model.run(20).goodput, 0.9..);
+        model.cut_off_coordinator();
+        model.skew = 0.0;
+        self.expect(
+            "goodput with the coordinator killed",
+            model.run(30).goodput,
+            0.9..,
+        );
+    }
+}
+
+#[test]
+fn the_default_settings_meet_the_aims() {
+    for upstream in [FAST, SLOW, VARIED, MIXED] {
+        let mut trial = Trial {
+            upstream,
+            seed: 0,
+            missed: Vec::new(),
+        };
+        trial.calm_then_overload(600);
+        trial.capacity_changes();
+        trial.errors_and_retries();
+        trial.uneven_members();
+        assert!(trial.missed.is_empty(), "{upstream:?}: {:?}", trial.missed);
+    }
+}
