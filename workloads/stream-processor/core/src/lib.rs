@@ -1,1 +1,32 @@
-//! The StreamProcessor without I/O: workers, checkpoints and the coordinator.
+//! The StreamProcessor without I/O. The server and the simulator drive the same code.
+//!
+//! Every member runs a [`Worker`]. Members of the metadata group also run a [`Coordinator`], which
+//! is active on the leader. It stores each decision in the [`Metadata`], and workers act on that.
+//! `docs/kinds/stream-processor-design.md` describes the protocol.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod checkpoint;
+pub mod connectors;
+pub mod coordinator;
+pub mod embedded;
+mod execution;
+mod group_set;
+mod io;
+mod message;
+pub mod metadata;
+mod planted;
+mod state;
+mod task;
+mod worker;
+
+pub use checkpoint::savepoint;
+pub use checkpoint::store::{CheckpointStore, MAX_FILE_BYTES, MemoryCheckpoints};
+pub use coordinator::Coordinator;
+pub use group_set::{GroupSet, KEY_GROUPS};
+pub use io::*;
+pub use message::{MAX_MESSAGE_BYTES, Report};
+pub use metadata::{Machine, Metadata};
+#[cfg(feature = "planted-bugs")]
+pub use planted::{Bug, plant};
+pub use task::{Task, TaskResult};
+pub use worker::Worker;

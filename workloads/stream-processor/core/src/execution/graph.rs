@@ -1,0 +1,68 @@
+//! The plan as a worker runs it.
+
+use quorate_stream_processor_operators::{Operator, Timers};
+use quorate_stream_sql::{Operation, Plan};
+
+use crate::group_set::KEY_GROUPS;
+use crate::metadata::Metadata;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Source,
+    Stateless,
+    /// Its input is shuffled, and its state is in this slot.
+    Stateful(u32),
+    Sink,
+}
+
+/// One node of the plan.
+pub struct Vertex {
+    pub role: Role,
+    pub operator: Operator,
+    pub inputs: Vec<usize>,
+    /// Each consumer, with the number of its input.
+    pub consumers: Vec<(usize, usize)>,
+    /// The highest number of shuffles on a path from a source.
+    pub stage: u32,
+    /// By key group, for a stateful node.
+    pub timers: Vec<Timers>,
+    /// The watermark of a stateful node's input. It never decreases.
+    pub watermark: i64,
+}
+
+pub fn build(
+    plan: &Plan,
+    metadata: &Metadata,
+    state_ttl_ms: Option<i64>,
+) -> Result<Vec<Vertex>, String> {
+    let mut vertices: Vec<Vertex> = Vec::new();
+    for (index, node) in plan.nodes.iter().enumerate() {
+        let role = match (&node.operation, metadata.slots.get(&node.fingerprint)) {
+            (Operation::Source(_), _) => Role::Source,
+            (Operation::Sink(_), _) => Role::Sink,
+            (_, Some(slot)) => Role::Stateful(*slot),
+            _ if node.is_stateful() => {
+                return Err(format!("the state of {} has another layout", node.id));
+            }
+            _ => Role::Stateless,
+        };
+        let mut stage = 0;
+        for (number, input) in node.inputs.iter().enumerate() {
+            vertices[input.node].consumers.push((index, number));
+            stage = stage.max(vertices[input.node].stage + u32::from(node.is_stateful()));
+        }
+        let groups = if node.is_stateful() { KEY_GROUPS } else { 0 };
+        vertices.push(Vertex {
+            role,
+            operator: Operator::new(plan, index, state_ttl_ms),
+            inputs: node.inputs.iter().map(|input| input.node).collect(),
+            consumers: Vec::new(),
+            stage,
+            timers: std::iter::repeat_with(Timers::default)
+                .take(groups)
+                .collect(),
+            watermark: i64::MIN,
+        });
+    }
+    Ok(vertices)
+}

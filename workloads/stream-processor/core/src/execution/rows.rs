@@ -1,0 +1,302 @@
+//! Moves rows through the plan: from sources and peers, through the operators, to peers and sinks.
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_stream_processor_operators::{
+    Change, ChangeKind, Context, Operator, Output, StateError, codec, key_group_of,
+};
+use quorate_stream_sql::{Row, Value};
+
+use super::Execution;
+use super::graph::Role;
+use crate::group_set::KEY_GROUPS;
+use crate::io::Effect;
+use crate::message::{Batch, OutputChunk, Rows};
+use crate::planted::planted;
+
+/// The rows that pass through the operators together. They should fit into the CPU's cache.
+const BATCH_ROWS: usize = 256;
+/// The source rows of one poll.
+const POLL_ROWS: usize = 2048;
+
+/// Input for a key group that does not run yet.
+pub enum Held {
+    Change {
+        node: usize,
+        input: usize,
+        group: usize,
+        change: Change,
+    },
+    Output(usize, Bytes),
+}
+
+impl Execution {
+    pub(super) fn read_sources(&mut self) -> Result<(), StateError> {
+        let mut rows = 0;
+        while self.barrier == 0 && !self.has_work && !self.is_backpressured() {
+            let Some(batch) = self.connectors.read(BATCH_ROWS, self.now.unix_ms) else {
+                // The read may have skipped records, or found the end of a partition.
+                return self.advance_watermarks();
+            };
+            rows += batch.changes.len().max(1);
+            self.forward(batch.node, batch.changes)?;
+            self.advance_watermarks()?;
+            self.has_work |= rows >= POLL_ROWS;
+        }
+        Ok(())
+    }
+
+    pub(super) fn receive_batches(&mut self) -> Result<(), StateError> {
+        let mut epoch = self.epoch;
+        if planted!(NoBarrierAlignment) {
+            epoch += u64::from(self.next_assignment.as_ref() == Some(&self.assignment));
+        }
+        for peer in 0..self.peers.len() {
+            while let Some(batch) = self.peers[peer].channel.pop(epoch) {
+                let batch = Batch::decode(batch).map_err(|error| StateError(error.to_string()))?;
+                if let Some(handoff) = batch.handoff {
+                    self.on_handoff(handoff);
+                }
+                for rows in &batch.rows {
+                    self.receive_rows(rows)?;
+                }
+                for chunk in batch.output {
+                    self.route_output(chunk.group as usize, chunk.records);
+                }
+                let peer = &mut self.peers[peer];
+                peer.barrier = peer.barrier.max(batch.barrier);
+                peer.is_congested = batch.is_congested;
+                if !batch.watermarks.is_empty() {
+                    peer.watermarks = batch.watermarks;
+                    self.advance_watermarks()?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn receive_rows(&mut self, rows: &Rows) -> Result<(), StateError> {
+        let (node, mut encoded, mut output) =
+            (rows.node as usize, &rows.changes[..], Output::default());
+        while let Some(&group) = encoded.split_off_first() {
+            assert!(
+                self.owned.contains(group.into()),
+                "workers in one epoch have the same routes"
+            );
+            let change = codec::decode_change(&mut encoded)?;
+            self.route(node, rows.input as usize, group.into(), change, &mut output)?;
+        }
+        self.emit(node, output)
+    }
+
+    /// Processes what was held for the key groups that run now, in its order of arrival.
+    pub(super) fn release_held(&mut self) -> Result<(), StateError> {
+        self.held_bytes = 0;
+        // Later stages come first. Otherwise new rows could overtake the ones that wait there.
+        let mut held = std::mem::take(&mut self.held);
+        held.sort_by_key(|held| match held {
+            Held::Change { node, .. } => usize::MAX - node,
+            Held::Output(..) => 0,
+        });
+        let (mut held, mut output) = (held.into_iter().peekable(), Output::default());
+        while let Some(next) = held.next() {
+            match next {
+                Held::Output(group, records) => self.route_output(group, records),
+                Held::Change {
+                    node,
+                    input,
+                    group,
+                    change,
+                } => {
+                    self.route(node, input, group, change, &mut output)?;
+                    if !matches!(held.peek(), Some(Held::Change { node: next, .. }) if *next == node)
+                    {
+                        self.emit(node, std::mem::take(&mut output))?;
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    pub(super) fn emit(&mut self, node: usize, output: Output) -> Result<(), StateError> {
+        for rejected in &output.rejected {
+            self.connectors.reject(node, rejected, self.now.unix_ms);
+        }
+        self.forward(node, output.changes)
+    }
+
+    /// Passes the output of `node` to each of its consumers.
+    fn forward(&mut self, node: usize, mut changes: Vec<Change>) -> Result<(), StateError> {
+        if changes.is_empty() {
+            return Ok(());
+        }
+        let consumers = self.vertices[node].consumers.len();
+        for index in 0..consumers {
+            let (consumer, input) = self.vertices[node].consumers[index];
+            let changes = if index + 1 == consumers {
+                std::mem::take(&mut changes)
+            } else {
+                changes.clone()
+            };
+            self.consume(consumer, input, changes)?;
+        }
+        Ok(())
+    }
+
+    fn consume(
+        &mut self,
+        node: usize,
+        input: usize,
+        changes: Vec<Change>,
+    ) -> Result<(), StateError> {
+        let (mut output, now) = (Output::default(), self.now.unix_ms);
+        match self.vertices[node].role {
+            Role::Source => unreachable!("a source has no input"),
+            Role::Sink if self.config.capture_sinks => {
+                self.effects.push(Effect::Rows(node, changes))
+            }
+            Role::Sink => {
+                for change in &changes {
+                    self.connectors.write(node, change, now);
+                }
+            }
+            Role::Stateless => {
+                output.changes.reserve(changes.len());
+                for change in changes {
+                    let kind = change.kind;
+                    self.vertices[node]
+                        .operator
+                        .transform(change, now, &mut output);
+                    self.emit_if_full(node, kind, &mut output)?;
+                }
+            }
+            Role::Stateful(_) => {
+                for change in changes {
+                    let group = self.vertices[node].operator.key_group(
+                        input,
+                        &change.row,
+                        KEY_GROUPS as u32,
+                    );
+                    self.route(node, input, group as usize, change, &mut output)?;
+                }
+            }
+        }
+        self.emit(node, output)
+    }
+
+    /// Keeps batches small behind a node that multiplies rows. The halves of an update stay together,
+    /// so that an upsert sink writes no tombstone between them.
+    fn emit_if_full(
+        &mut self,
+        node: usize,
+        last_input: ChangeKind,
+        output: &mut Output,
+    ) -> Result<(), StateError> {
+        if output.changes.len() >= BATCH_ROWS && last_input != ChangeKind::UpdateBefore {
+            self.emit(node, std::mem::take(output))?;
+        }
+        Ok(())
+    }
+
+    fn route(
+        &mut self,
+        node: usize,
+        input: usize,
+        group: usize,
+        change: Change,
+        output: &mut Output,
+    ) -> Result<(), StateError> {
+        let kind = change.kind;
+        if let Some(peer) = self.routes[group] {
+            self.peers[peer].push_change(node, input, group, &change);
+        } else if self.waiting.contains(group) {
+            self.held_bytes += size_of::<Held>() + size_of_val(&change.row[..]);
+            self.held.push(Held::Change {
+                node,
+                input,
+                group,
+                change,
+            });
+        } else {
+            let (operator, mut context) = self.operator(node, group, output);
+            operator.process(input, change, &mut context)?;
+        }
+        self.emit_if_full(node, kind, output)
+    }
+
+    pub(super) fn has_due_timers(&self, node: usize, group: usize) -> bool {
+        let vertex = &self.vertices[node];
+        vertex.timers[group].is_due(vertex.watermark, self.now.unix_ms)
+    }
+
+    /// Fires a bounded number of timers.
+    pub(super) fn fire_timers(
+        &mut self,
+        node: usize,
+        group: usize,
+        output: &mut Output,
+    ) -> Result<(), StateError> {
+        let (operator, mut context) = self.operator(node, group, output);
+        operator.advance(&mut context)?;
+        self.emit_if_full(node, ChangeKind::Insert, output)
+    }
+
+    fn operator<'a>(
+        &'a mut self,
+        node: usize,
+        group: usize,
+        output: &'a mut Output,
+    ) -> (&'a Operator, Context<'a>) {
+        let vertex = &mut self.vertices[node];
+        let Role::Stateful(slot) = vertex.role else {
+            unreachable!("only stateful nodes have key groups");
+        };
+        let context = Context {
+            state: self.state.select(group, slot),
+            timers: &mut vertex.timers[group],
+            watermark: vertex.watermark,
+            now: self.now.unix_ms,
+            output,
+        };
+        (&vertex.operator, context)
+    }
+
+    /// Sends the encoded output to its sink shards.
+    pub(super) fn shuffle_output(&mut self) {
+        for (group, records) in self.connectors.take_output() {
+            self.route_output(group as usize, records);
+        }
+    }
+
+    fn route_output(&mut self, group: usize, records: Bytes) {
+        if let Some(peer) = self.routes[group] {
+            self.peers[peer].batch.output.push(OutputChunk {
+                group: group as u32,
+                records,
+            });
+        } else if self.waiting.contains(group) {
+            self.held_bytes += records.len();
+            self.held.push(Held::Output(group, records));
+        } else {
+            self.connectors.accept(group as u32, records);
+        }
+    }
+
+    /// A key's state, or `None` if its key group does not run here.
+    pub fn lookup(
+        &mut self,
+        node: usize,
+        key: &[Value],
+        limit: usize,
+    ) -> Result<Option<Vec<Row>>, quorate_store::StateError> {
+        let group = key_group_of(key, KEY_GROUPS as u32) as usize;
+        if !(self.owned - self.waiting).contains(group) {
+            return Ok(None);
+        }
+        let mut output = Output::default();
+        let (operator, context) = self.operator(node, group, &mut output);
+        let rows = operator.lookup(key, context.state, limit);
+        rows.map(Some).map_err(|error| self.state.cause(error))
+    }
+}

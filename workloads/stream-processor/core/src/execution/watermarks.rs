@@ -1,0 +1,153 @@
+//! Merges the workers' watermarks along the plan, and fires timers.
+
+use quorate_stream_processor_operators::{Output, StateError};
+
+use super::Execution;
+use super::graph::Role;
+use crate::connectors::SourceWatermark;
+use crate::message::Watermark;
+use crate::planted::planted;
+
+/// The batches of timers of one node in one poll.
+const MAX_FIRINGS: usize = 16;
+
+impl Watermark {
+    /// Holds back everything downstream.
+    pub(super) const UNKNOWN: Self = Self {
+        time_ms: i64::MIN,
+        is_idle: false,
+    };
+    const END: Self = Self {
+        time_ms: i64::MAX,
+        is_idle: true,
+    };
+
+    /// The watermark of two streams: the lower of the active ones, or else the higher of the idle.
+    fn merge(self, other: Self) -> Self {
+        let (low, high) = if self.time_ms <= other.time_ms {
+            (self, other)
+        } else {
+            (other, self)
+        };
+        if low.is_idle && high.time_ms != i64::MAX {
+            high
+        } else {
+            low
+        }
+    }
+
+    /// The watermark of one node on two workers. An idle worker counts too: it may only be the last
+    /// to learn that the input has resumed, and still has windows to emit.
+    fn min(self, other: Self) -> Self {
+        Self {
+            time_ms: self.time_ms.min(other.time_ms),
+            is_idle: self.is_idle && other.is_idle,
+        }
+    }
+}
+
+impl Execution {
+    pub(super) fn advance_watermarks(&mut self) -> Result<(), StateError> {
+        // Held rows, and the partitions of the waiting key groups, would otherwise become late.
+        if !self.waiting.is_empty() || self.owned.is_empty() {
+            return Ok(());
+        }
+        let mut merged: Vec<Watermark> = Vec::with_capacity(self.vertices.len());
+        for node in 0..self.vertices.len() {
+            let inputs = self.vertices[node]
+                .inputs
+                .iter()
+                .map(|input| merged[*input]);
+            let input = inputs.fold(Watermark::END, Watermark::merge);
+            merged.push(match self.vertices[node].role {
+                Role::Stateless | Role::Sink => {
+                    self.vertices[node].operator.set_watermark(input.time_ms);
+                    input
+                }
+                Role::Source => {
+                    self.advance_source(node);
+                    self.across_workers(node, Watermark::merge)
+                }
+                Role::Stateful(_) => {
+                    self.advance_stateful(node, input)?;
+                    self.across_workers(node, Watermark::min)
+                }
+            });
+        }
+        self.has_ended = merged.iter().all(|watermark| *watermark == Watermark::END);
+        Ok(())
+    }
+
+    fn across_workers(
+        &self,
+        node: usize,
+        combine: fn(Watermark, Watermark) -> Watermark,
+    ) -> Watermark {
+        let mut unknown = Watermark::UNKNOWN;
+        if planted!(UnknownWatermarkIsIdle) {
+            unknown.is_idle = true;
+        }
+        let peers = self
+            .active_peers()
+            .map(|peer| peer.watermarks.get(node).copied().unwrap_or(unknown));
+        peers.fold(self.watermarks[node], combine)
+    }
+
+    fn advance_source(&mut self, node: usize) {
+        if self.barrier == 0 {
+            self.watermarks[node] = match self.connectors.watermark(node) {
+                _ if self.connectors.is_finished(node) => Watermark::END,
+                SourceWatermark::At(time_ms) => Watermark {
+                    time_ms,
+                    is_idle: false,
+                },
+                SourceWatermark::Idle(time_ms) => Watermark {
+                    time_ms,
+                    is_idle: true,
+                },
+            };
+        }
+    }
+
+    /// Fires the timers that are due. The output watermark follows once none is left.
+    fn advance_stateful(&mut self, node: usize, input: Watermark) -> Result<(), StateError> {
+        let vertex = &mut self.vertices[node];
+        if vertex.stage < self.barrier {
+            // The barrier has passed this node, so it must not emit until the next epoch.
+            return Ok(());
+        }
+        vertex.watermark = vertex.watermark.max(input.time_ms);
+        let (mut output, mut firings) = (Output::default(), 0);
+        for group in self.owned.iter() {
+            while self.has_due_timers(node, group) {
+                if firings == MAX_FIRINGS || self.is_backpressured() {
+                    self.has_work |= firings == MAX_FIRINGS;
+                    self.watermarks[node].is_idle = false;
+                    return self.emit(node, output);
+                }
+                firings += 1;
+                self.fire_timers(node, group, &mut output)?;
+            }
+        }
+        let vertex = &self.vertices[node];
+        let time_ms = vertex.operator.output_watermark(vertex.watermark);
+        self.watermarks[node] = Watermark {
+            time_ms,
+            is_idle: input.is_idle,
+        };
+        self.emit(node, output)
+    }
+
+    /// Forgets all output watermarks, because each described another set of key groups.
+    pub(super) fn reset_watermarks(&mut self) {
+        if planted!(WatermarkSurvivesMove) {
+            return;
+        }
+        self.has_ended = false;
+        self.watermarks.fill(Watermark::UNKNOWN);
+        for peer in &mut self.peers {
+            peer.watermarks.clear();
+            peer.sent_watermarks.clear();
+        }
+    }
+}

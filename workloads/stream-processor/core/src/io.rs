@@ -1,0 +1,214 @@
+//! The configuration, inputs and effects of a [`crate::Worker`].
+//!
+//! ```text
+//! let mut worker = Worker::new(config, state_store);
+//! loop {
+//!     worker.step(input, now);            // for each available input
+//!     worker.poll(now, &mut effects)?;    // a bounded amount of work
+//!     // Execute the effects. Wait for an input, or until worker.deadline().
+//! }
+//! ```
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_kafka_client::{Call, Reply};
+use quorate_stream_processor_operators::Change;
+use quorate_stream_processor_operators::formats::{SchemaRequest, SchemaResponse};
+use quorate_stream_sql::{Field, Mode, Row};
+use quorate_wire::stream_processor::{CheckpointStatus, JobStatus, STATE_BUFFER_BYTES};
+
+use crate::checkpoint::savepoint::Savepoint;
+use crate::connectors::ConnectorStatus;
+use crate::message::Report;
+use crate::task::{Task, TaskResult};
+
+/// The settings of a member's worker and coordinator.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The member's name, as `POOL-ORDINAL`.
+    pub name: String,
+    /// The job's name in transactional IDs and the progress topic.
+    pub job_name: String,
+    /// A random number that identifies this process.
+    pub incarnation: u64,
+    /// Whether all members share one checkpoint store. Otherwise files are replicated.
+    pub shared_checkpoints: bool,
+    /// Whether a new cluster accepts no job until a savepoint has been restored.
+    pub awaits_restore: bool,
+    /// The size of the state changes that request an early checkpoint.
+    pub state_buffer_bytes: usize,
+    /// The SQL that is accepted.
+    pub mode: Mode,
+    /// Whether sinks emit [`Effect::Rows`] instead of writing topics.
+    pub capture_sinks: bool,
+    /// The time between a worker's reports. The other timeouts are multiples of it.
+    pub heartbeat_interval: Duration,
+    /// The size at which checkpoint files are split. Other sizes are proportional to it.
+    pub file_bytes: usize,
+    /// The number of deltas after which the base of a small state is rewritten.
+    pub min_chain_length: usize,
+}
+
+impl Config {
+    /// The default settings.
+    pub fn new(name: String, job_name: String, incarnation: u64) -> Self {
+        Self {
+            name,
+            job_name,
+            incarnation,
+            shared_checkpoints: false,
+            awaits_restore: false,
+            state_buffer_bytes: STATE_BUFFER_BYTES.default as usize,
+            mode: Mode::Resource,
+            capture_sinks: false,
+            heartbeat_interval: Duration::from_millis(200),
+            file_bytes: 2 << 20,
+            min_chain_length: 32,
+        }
+    }
+
+    /// The silence after which a member counts as failed.
+    pub(crate) fn failure_timeout(&self) -> Duration {
+        self.heartbeat_interval * 15
+    }
+
+    /// The delay before a failed task runs again.
+    pub(crate) fn retry_interval(&self) -> Duration {
+        self.heartbeat_interval * 3
+    }
+}
+
+/// The member's clocks.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Now {
+    /// For timeouts.
+    pub monotonic: Duration,
+    /// For processing time.
+    pub unix_ms: i64,
+}
+
+/// An input of a worker.
+pub enum Input {
+    /// A message from a worker or a coordinator.
+    Message(Bytes),
+    /// The result of [`Effect::Kafka`].
+    Kafka(Reply),
+    /// The result of [`Effect::Schema`].
+    Schema(SchemaResponse),
+    /// The result of [`Effect::Task`].
+    Done(TaskResult),
+    /// A client's request with a unique ID. It gets exactly one [`Effect::Response`].
+    Request(u64, Request),
+    /// Hand all key groups over, until [`WorkerStatus::is_drained`].
+    Drain,
+}
+
+/// An effect of a worker.
+pub enum Effect {
+    /// Deliver an [`Input::Message`] to the named other member. It may be lost or reordered.
+    Send(String, Bytes),
+    /// Pass [`crate::coordinator::Event::Report`] to this member's coordinator. It may be dropped.
+    Report(Box<Report>),
+    /// Send a request to a broker.
+    Kafka(Call),
+    /// Send a request to a schema registry.
+    Schema(SchemaRequest),
+    /// Call [`Task::run`] on another thread. One task must not wait for another.
+    Task(Task),
+    /// Answer the request with this ID.
+    Response(u64, Result<Response, RequestError>),
+    /// The output of the sink with this node index, if [`Config::capture_sinks`] is set.
+    Rows(usize, Vec<Change>),
+    /// Log or count an event.
+    Notice(Notice),
+}
+
+/// An event for logs and metrics.
+#[derive(Clone, Debug)]
+pub enum Notice {
+    /// The worker has loaded its key groups for a new attempt.
+    Restored {
+        /// The attempt.
+        attempt: u64,
+        /// The checkpoint.
+        epoch: u64,
+        /// The time since the worker learned of the attempt.
+        duration: Duration,
+    },
+    /// Key groups have moved to this worker.
+    Moved {
+        /// Their number.
+        groups: u32,
+        /// The time from the barrier until they ran here.
+        pause: Duration,
+    },
+    /// An operation failed, and is retried.
+    Warning(String),
+}
+
+/// A request that any member serves.
+#[derive(Clone, Debug)]
+pub enum Request {
+    /// Reads a key's current state, which a failure may still roll back.
+    Lookup {
+        /// The ID of a stateful node.
+        node: String,
+        /// The text of each key column.
+        key: Vec<String>,
+        /// The maximum number of rows.
+        limit: u32,
+    },
+    /// Takes a checkpoint.
+    Checkpoint,
+    /// Takes a checkpoint if the job runs, and keeps the files of the newest one.
+    Savepoint,
+    /// Spreads the key groups over all members now, including those that failed recently.
+    Rebalance,
+}
+
+/// The result of a [`Request`].
+#[derive(Debug)]
+pub enum Response {
+    /// The columns and rows of a key's state.
+    Lookup(Vec<Field>, Vec<Row>),
+    /// The completed checkpoint.
+    Checkpoint(CheckpointStatus),
+    /// A checkpoint whose files are kept until this value is dropped.
+    Savepoint(Savepoint),
+    /// Number of key groups that are moving.
+    Rebalance(u32),
+}
+
+/// Why a [`Request`] failed.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RequestError {
+    /// The node does not exist.
+    #[error("{0}")]
+    NotFound(String),
+    /// The request is malformed.
+    #[error("{0}")]
+    Invalid(String),
+    /// The request may succeed later.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+/// A worker's state, for status and metrics.
+#[derive(Clone, Debug, Default)]
+pub struct WorkerStatus {
+    /// The coordinator's view of the job. `None` while no coordinator is reachable.
+    pub job: Option<JobStatus>,
+    /// Number of key groups that the worker runs.
+    pub key_groups: u32,
+    /// Number of other key groups that it keeps up to date.
+    pub standby_key_groups: u32,
+    /// Whether it was asked to drain, and has nothing left that it can hand over.
+    pub is_drained: bool,
+    /// Whether backpressure has stopped its sources.
+    pub is_backpressured: bool,
+    /// The size of the state changes since the last barrier.
+    pub buffered_bytes: usize,
+    /// Its sources and sinks. Counters cover the life of the process.
+    pub connectors: ConnectorStatus,
+}

@@ -1,0 +1,117 @@
+//! The Raft state machine. Each command is a compare-and-swap on the metadata's version, so a
+//! deposed coordinator changes nothing.
+
+use bytes::Bytes;
+use prost::Message;
+use quorate_multi_raft_core::metadata::{self, Get};
+use quorate_multi_raft_core::{FIRST_LEVEL, StateMachine, Txn, undecodable};
+use quorate_store::StateError;
+
+use super::{Assignment, Checkpoint, Metadata, Segment};
+
+const KEY: &[u8] = b"metadata";
+/// The feature level of all commands.
+pub(crate) const LEVEL: u32 = FIRST_LEVEL;
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Command {
+    /// The version that the change applies to.
+    #[prost(uint64, tag = "1")]
+    pub version: u64,
+    #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6")]
+    pub change: Option<Change>,
+}
+
+#[derive(Clone, PartialEq, prost::Oneof)]
+pub(crate) enum Change {
+    /// Stores an edited job or a savepoint.
+    #[prost(message, tag = "2")]
+    Replace(Box<Metadata>),
+    /// Starts an attempt from the last checkpoint.
+    #[prost(message, tag = "3")]
+    Restart(Assignment),
+    /// Starts a checkpoint.
+    #[prost(message, tag = "4")]
+    Begin(Assignment),
+    #[prost(message, tag = "5")]
+    Complete(Completion),
+    #[prost(message, tag = "6")]
+    AddBase(Segment),
+}
+
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Completion {
+    #[prost(message, required, tag = "1")]
+    pub checkpoint: Checkpoint,
+    #[prost(message, repeated, tag = "2")]
+    pub deltas: Vec<Segment>,
+    /// The lowest epoch of the bases that are being written.
+    #[prost(uint64, tag = "3")]
+    pub min_epoch: u64,
+}
+
+fn decode(command: &[u8]) -> Result<(u64, Change), StateError> {
+    let command = Command::decode(command).map_err(|error| undecodable("a command", error))?;
+    let change = command
+        .change
+        .ok_or_else(|| undecodable("a command", "its type is unknown"))?;
+    Ok((command.version, change))
+}
+
+impl Metadata {
+    /// Applies an encoded command, unless it is for another version.
+    pub fn apply(&mut self, command: &[u8]) -> Result<(), StateError> {
+        let (version, change) = decode(command)?;
+        if version != self.version {
+            return Ok(());
+        }
+        match change {
+            Change::Replace(metadata) => *self = *metadata,
+            Change::Restart(assignment) => {
+                self.attempt += 1;
+                self.assignment = assignment;
+                self.barrier = None;
+            }
+            Change::Begin(next) => self.barrier = Some(next),
+            Change::Complete(completion) => {
+                let next = self.barrier.take();
+                self.assignment =
+                    next.ok_or_else(|| undecodable("a checkpoint", "it has no barrier"))?;
+                self.checkpoint = completion.checkpoint;
+                self.segments.extend(completion.deltas);
+                self.min_epoch = self.min_epoch.max(completion.min_epoch);
+            }
+            Change::AddBase(base) => self.add_base(base),
+        }
+        self.version = version + 1;
+        Ok(())
+    }
+}
+
+/// Stores the [`Metadata`]. Responses are empty: the proposer reads the state instead.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Machine;
+
+impl StateMachine for Machine {
+    fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
+        let mut metadata = <Self as metadata::Machine>::read(&|key| txn.get(key))?;
+        metadata.apply(&command)?;
+        txn.put(KEY, metadata.encode_to_vec().into());
+        Ok(Bytes::new())
+    }
+
+    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
+        decode(command).map(|_| LEVEL)
+    }
+}
+
+impl metadata::Machine for Machine {
+    type State = Metadata;
+
+    fn read(get: Get<'_>) -> Result<Metadata, StateError> {
+        let Some(stored) = get(KEY)? else {
+            return Ok(Metadata::default());
+        };
+        Metadata::parse(&stored).map_err(|error| undecodable("the metadata", error))
+    }
+}

@@ -1,0 +1,96 @@
+//! The segments of a checkpoint, and the rules for adding and deleting them.
+
+use std::collections::BTreeSet;
+
+use super::Metadata;
+use crate::group_set::GroupSet;
+use crate::planted::planted;
+
+/// The state of some key groups (a base), or their changes in one epoch (a delta).
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Segment {
+    /// `CLUSTER-ATTEMPT-EPOCH-WRITER`.
+    #[prost(string, tag = "1")]
+    pub name: String,
+    /// The checkpoint. A base may also contain changes of later completed ones.
+    #[prost(uint64, tag = "2")]
+    pub epoch: u64,
+    /// Whether it replaces all earlier state of its key groups.
+    #[prost(bool, tag = "3")]
+    pub is_base: bool,
+    /// The key groups that still need it.
+    #[prost(message, required, tag = "4")]
+    pub groups: GroupSet,
+    /// Number of files, which may be zero.
+    #[prost(uint32, tag = "5")]
+    pub files: u32,
+    /// The size of its records.
+    #[prost(uint64, tag = "6")]
+    pub bytes: u64,
+    /// The members that store its files. The empty name is the shared store.
+    #[prost(string, repeated, tag = "7")]
+    pub holders: Vec<String>,
+}
+
+impl Segment {
+    pub(crate) fn new(cluster_id: u64, attempt: u64, epoch: u64, writer: &str) -> Self {
+        Self {
+            name: format!("{cluster_id:016x}-{attempt}-{epoch}-{writer}"),
+            epoch,
+            ..Self::default()
+        }
+    }
+
+    /// The name of one of its files.
+    pub fn file_name(&self, file: u32) -> String {
+        format!("{}-{file}", self.name)
+    }
+}
+
+impl Metadata {
+    /// Whether the named segment or file can no longer be added. `None` if it is not this cluster's.
+    fn is_fenced(&self, name: &str) -> Option<bool> {
+        let mut fields = name.split('-');
+        let mut number = |radix| u64::from_str_radix(fields.next()?, radix).ok();
+        let (cluster_id, attempt, epoch) = (number(16)?, number(10)?, number(10)?);
+        (cluster_id == self.cluster_id).then_some(attempt < self.attempt || epoch < self.min_epoch)
+    }
+
+    /// The files that neither this nor any later version of the metadata refers to.
+    pub(crate) fn garbage<'a>(&self, files: &'a BTreeSet<String>) -> Vec<&'a String> {
+        let mut referenced: BTreeSet<&str> = self.segments.iter().map(|it| &*it.name).collect();
+        if planted!(CleanupIgnoresReferences) {
+            referenced.clear();
+        }
+        let is_referenced = |file: &str| {
+            file.rsplit_once('-')
+                .is_some_and(|(segment, _)| referenced.contains(segment))
+        };
+        files
+            .iter()
+            .filter(|file| self.is_fenced(file) == Some(true) && !is_referenced(file))
+            .collect()
+    }
+
+    /// Whether `base` is new, and may replace the older segments of its key groups.
+    pub(crate) fn accepts_base(&self, base: &Segment) -> bool {
+        let supersedes = |other: &Segment| {
+            other.name == base.name
+                || other.is_base && other.epoch > base.epoch && other.groups.intersects(base.groups)
+        };
+        self.is_fenced(&base.name) == Some(false)
+            && base.epoch <= self.checkpoint.epoch
+            && !self.segments.iter().any(supersedes)
+    }
+
+    pub(crate) fn add_base(&mut self, base: Segment) {
+        let older = self
+            .segments
+            .partition_point(|segment| segment.epoch <= base.epoch);
+        for segment in &mut self.segments[..older] {
+            segment.groups -= base.groups;
+        }
+        self.segments.insert(older, base);
+        self.segments.retain(|segment| !segment.groups.is_empty());
+    }
+}

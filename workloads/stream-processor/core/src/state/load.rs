@@ -1,0 +1,150 @@
+//! The tasks that write to the local store. No two run on the same key group at a time.
+
+use bytes::{Bytes, BytesMut};
+use quorate_store::{Batch, BatchWrite, StateError, StateStore};
+
+use super::keys;
+use crate::checkpoint::files::{ReadError, Reader};
+use crate::checkpoint::records;
+use crate::group_set::{GroupSet, KEY_GROUPS};
+use crate::metadata::{Metadata, Segment};
+use crate::planted::planted;
+
+const MAX_BATCH_WRITES: usize = 8192;
+
+/// Writes the records of `groups`. Returns an incomplete last record.
+pub fn apply(
+    store: &dyn StateStore,
+    groups: GroupSet,
+    mut input: Bytes,
+) -> Result<Bytes, StateError> {
+    loop {
+        let records = std::iter::from_fn(|| records::decode(&mut input));
+        let writes = records
+            .filter(|(key, _)| groups.contains(keys::group_of(key)))
+            .map(|record| match record {
+                (key, Some(value)) => BatchWrite::Put(key, value),
+                (key, None) => BatchWrite::Delete(key),
+            });
+        let writes: Vec<_> = writes.take(MAX_BATCH_WRITES).collect();
+        if writes.is_empty() {
+            return Ok(input);
+        }
+        store.write(Batch { writes })?;
+    }
+}
+
+/// Records that `groups` have reached a checkpoint.
+pub fn mark(
+    store: &dyn StateStore,
+    cluster_id: u64,
+    groups: GroupSet,
+    epoch: u64,
+) -> Result<(), StateError> {
+    let writes = groups
+        .iter()
+        .map(|group| keys::put_marker(cluster_id, group, epoch))
+        .collect();
+    store.write(Batch { writes })
+}
+
+/// Deletes the local copies of `groups`.
+pub fn discard(store: &dyn StateStore, groups: GroupSet) -> Result<(), StateError> {
+    let mut writes = Vec::new();
+    for group in groups.iter() {
+        writes.push(keys::delete_marker(group));
+        if planted!(BaseLoadedOverStaleState) {
+            continue;
+        }
+        writes.extend(keys::delete_range(
+            store,
+            &[group as u8],
+            &[group as u8 + 1],
+        )?);
+    }
+    store.write(Batch { writes })
+}
+
+/// Brings `groups` to the last checkpoint. Returns those that failed, and why.
+pub fn load(
+    store: &dyn StateStore,
+    reader: &mut Reader<'_>,
+    metadata: &Metadata,
+    groups: GroupSet,
+) -> Result<Vec<Unreadable>, StateError> {
+    let (cluster_id, epoch) = (metadata.cluster_id, metadata.checkpoint.epoch);
+    let mut reached = [None; KEY_GROUPS];
+    for group in groups.iter() {
+        reached[group] = keys::read_marker(store, cluster_id, group)?.filter(|it| *it <= epoch);
+    }
+    let (mut readable, mut failures) = (groups, Vec::new());
+    for segment in &metadata.segments {
+        let groups =
+            (segment.groups & readable).filter(|group| reached[group] < Some(segment.epoch));
+        if groups.is_empty() {
+            continue;
+        }
+        if let Some(error) = load_segment(store, reader, segment, groups)? {
+            readable -= groups;
+            failures.push(Unreadable {
+                groups,
+                segment: segment.name.clone(),
+                error,
+            });
+        } else {
+            mark(store, cluster_id, groups, segment.epoch)?;
+        }
+    }
+    mark(store, cluster_id, readable, epoch)?;
+    Ok(failures)
+}
+
+/// Key groups that could not be loaded.
+pub struct Unreadable {
+    pub groups: GroupSet,
+    pub segment: String,
+    pub error: ReadError,
+}
+
+fn load_segment(
+    store: &dyn StateStore,
+    reader: &mut Reader<'_>,
+    segment: &Segment,
+    groups: GroupSet,
+) -> Result<Option<ReadError>, StateError> {
+    if segment.is_base {
+        discard(store, groups)?;
+    }
+    let mut rest = Bytes::new();
+    for file in 0..segment.files {
+        let mut input = BytesMut::from(rest);
+        match reader.read(segment, file) {
+            Ok(records) => input.extend_from_slice(&records),
+            Err(error) => return Ok(Some(error)),
+        }
+        rest = apply(store, groups, input.freeze())?;
+    }
+    let message = format!("checkpoint segment {} ends inside a record", segment.name);
+    Ok((!rest.is_empty()).then_some(ReadError {
+        is_lost: true,
+        message,
+    }))
+}
+
+/// Deletes the state of the nodes that edits have removed.
+pub fn purge_dropped_slots(store: &dyn StateStore, metadata: &Metadata) -> Result<(), StateError> {
+    let mut kept: Vec<_> = metadata.slots.values().copied().collect();
+    kept.extend([keys::CONNECTOR_SLOT, metadata.last_slot + 1]);
+    kept.sort_unstable();
+    for gap in kept.windows(2).filter(|pair| pair[0] + 1 < pair[1]) {
+        for group in 0..KEY_GROUPS {
+            let (from, to) = (keys::prefix(group, gap[0] + 1), keys::prefix(group, gap[1]));
+            if let Some(write) = keys::delete_range(store, &from, &to)? {
+                store.write(Batch {
+                    writes: vec![write],
+                })?;
+            }
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,196 @@
+//! The changes that are not in the local store yet, and the operators' view of both.
+
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_store::StateStore;
+use quorate_stream_processor_operators::{Entry, State, StateError};
+
+use super::keys::{self, PREFIX_BYTES};
+use crate::checkpoint::records;
+use crate::group_set::{GroupSet, KEY_GROUPS};
+
+/// The memory of an entry beyond its key and value.
+const ENTRY_OVERHEAD: usize = 80;
+
+/// One key group's changes in one epoch. `None` is a deletion.
+pub type Delta = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
+
+/// Encodes deltas as records.
+pub fn encode(deltas: &[Arc<Delta>]) -> Bytes {
+    let mut out = Vec::new();
+    for (key, value) in deltas.iter().flat_map(|delta| delta.iter()) {
+        records::encode(key, value.as_deref(), &mut out);
+    }
+    out.into()
+}
+
+/// A worker's state. As a [`State`], it is the part chosen with [`Self::select`].
+pub struct Overlay {
+    store: Arc<dyn StateStore>,
+    /// The current epoch, by key group.
+    active: Vec<Delta>,
+    /// The previous epoch, until its checkpoint is complete and in the store.
+    sealed: Vec<Arc<Delta>>,
+    active_bytes: usize,
+    /// The selected prefix, followed by the key of the latest call.
+    key: Vec<u8>,
+    /// The cause of the latest [`StateError`], if it was the store.
+    store_error: Option<quorate_store::StateError>,
+}
+
+impl Overlay {
+    pub fn new(store: Arc<dyn StateStore>) -> Self {
+        Self {
+            store,
+            active: vec![Delta::new(); KEY_GROUPS],
+            sealed: std::iter::repeat_n(Arc::default(), KEY_GROUPS).collect(),
+            active_bytes: 0,
+            key: vec![0; PREFIX_BYTES],
+            store_error: None,
+        }
+    }
+
+    pub fn select(&mut self, group: usize, slot: u32) -> &mut Self {
+        self.key[..PREFIX_BYTES].copy_from_slice(&keys::prefix(group, slot));
+        self
+    }
+
+    pub fn active_bytes(&self) -> usize {
+        self.active_bytes
+    }
+
+    /// Ends the epoch. Returns the key groups that it changed.
+    pub fn seal(&mut self) -> GroupSet {
+        let changed = GroupSet::ALL.filter(|group| !self.active[group].is_empty());
+        for group in changed.iter() {
+            assert!(
+                self.sealed[group].is_empty(),
+                "one checkpoint is in progress at a time"
+            );
+            self.sealed[group] = Arc::new(std::mem::take(&mut self.active[group]));
+        }
+        self.active_bytes = 0;
+        changed
+    }
+
+    pub fn sealed(&self, groups: GroupSet) -> Vec<Arc<Delta>> {
+        groups
+            .iter()
+            .map(|group| Arc::clone(&self.sealed[group]))
+            .collect()
+    }
+
+    /// Adds the previous owner's changes to the sealed epoch.
+    pub fn receive(&mut self, mut records: Bytes) {
+        while let Some((key, value)) = records::decode(&mut records) {
+            let delta = Arc::make_mut(&mut self.sealed[keys::group_of(&key)]);
+            delta.insert(key.to_vec(), value.map(|value| value.to_vec()));
+        }
+    }
+
+    /// Takes the sealed epoch, once the store has it.
+    pub fn release(&mut self) -> Vec<Arc<Delta>> {
+        self.sealed
+            .iter_mut()
+            .filter(|delta| !delta.is_empty())
+            .map(std::mem::take)
+            .collect()
+    }
+
+    /// Tells a failure of the store from state that could not be decoded.
+    pub fn cause(&mut self, error: StateError) -> quorate_store::StateError {
+        self.store_error
+            .take()
+            .unwrap_or(quorate_store::StateError::Corrupt(error.0))
+    }
+
+    fn failed(&mut self, error: quorate_store::StateError) -> StateError {
+        StateError(self.store_error.insert(error).to_string())
+    }
+
+    /// Returns the selected key group.
+    fn set_key(&mut self, key: &[u8]) -> usize {
+        self.key.truncate(PREFIX_BYTES);
+        self.key.extend_from_slice(key);
+        keys::group_of(&self.key)
+    }
+
+    fn write(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let group = self.set_key(key);
+        self.active_bytes += value.map_or(0, <[u8]>::len);
+        let Some(stored) = self.active[group].get_mut(&self.key) else {
+            self.active_bytes += self.key.len() + ENTRY_OVERHEAD;
+            self.active[group].insert(self.key.clone(), value.map(<[u8]>::to_vec));
+            return;
+        };
+        self.active_bytes -= stored.as_ref().map_or(0, Vec::len);
+        match value {
+            Some(value) => value.clone_into(stored.get_or_insert_default()),
+            None => *stored = None,
+        }
+    }
+}
+
+impl State for Overlay {
+    fn get(&mut self, key: &[u8], value: &mut Vec<u8>) -> Result<bool, StateError> {
+        let group = self.set_key(key);
+        if let Some(changed) = self.active[group]
+            .get(&self.key)
+            .or_else(|| self.sealed[group].get(&self.key))
+        {
+            return Ok(changed.as_ref().map(|it| value.clone_from(it)).is_some());
+        }
+        let stored = self
+            .store
+            .get(&self.key)
+            .map_err(|error| self.failed(error))?;
+        Ok(stored.map(|it| it[..].clone_into(value)).is_some())
+    }
+
+    fn put(&mut self, key: &[u8], value: &[u8]) {
+        self.write(key, Some(value));
+    }
+
+    fn delete(&mut self, key: &[u8]) {
+        self.write(key, None);
+    }
+
+    fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>, StateError> {
+        let group = self.set_key(from);
+        let end = [&self.key[..PREFIX_BYTES], to].concat();
+        let range = (Bound::Included(&self.key[..]), Bound::Excluded(&end[..]));
+        let mut active = self.active[group].range::<[u8], _>(range).peekable();
+        let mut sealed = self.sealed[group].range::<[u8], _>(range).peekable();
+        let mut changes = std::iter::from_fn(|| {
+            let next = active.peek().map(|(key, _)| *key);
+            sealed.next_if(|(key, _)| Some(*key) == next);
+            sealed
+                .next_if(|(key, _)| next.is_none_or(|next| *key < next))
+                .or_else(|| active.next())
+        })
+        .peekable();
+        let mut entries = Vec::new();
+        // Returns whether more entries are wanted.
+        let mut push = |key: &[u8], value: Option<&[u8]>| {
+            if let Some(value) = value.filter(|_| entries.len() < limit) {
+                entries.push((key[PREFIX_BYTES..].to_vec(), value.to_vec()));
+            }
+            entries.len() < limit
+        };
+        let scanned = self.store.scan(&self.key, &end, &mut |key, value| {
+            while let Some((changed, value)) = changes.next_if(|(changed, _)| changed[..] <= *key) {
+                let wants_more = push(changed, value.as_deref());
+                if !wants_more || changed == key {
+                    return wants_more;
+                }
+            }
+            push(key, Some(value))
+        });
+        changes.all(|(key, value)| push(key, value.as_deref()));
+        scanned.map_err(|error| self.failed(error))?;
+        Ok(entries)
+    }
+}

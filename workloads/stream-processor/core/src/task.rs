@@ -1,0 +1,179 @@
+//! The blocking work that a worker hands to other threads.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_store::{StateError, StateStore};
+
+use crate::checkpoint::files::{self, Placement, Reader};
+use crate::checkpoint::store::CheckpointStore;
+use crate::group_set::GroupSet;
+use crate::metadata::{Metadata, Segment};
+use crate::state::load::{self, Unreadable};
+use crate::state::overlay::{self, Delta};
+use crate::state::snapshot::write_base;
+
+/// Work on the local store or on checkpoint files.
+pub struct Task {
+    pub(crate) metadata: Arc<Metadata>,
+    pub(crate) work: Work,
+}
+
+pub(crate) enum Work {
+    WriteDelta {
+        empty: Segment,
+        deltas: Vec<Arc<Delta>>,
+        placement: Placement,
+    },
+    WriteBase {
+        empty: Segment,
+        order: Vec<usize>,
+        placement: Placement,
+    },
+    /// Applies the worker's own part of the last checkpoint from memory.
+    Apply {
+        groups: GroupSet,
+        records: Vec<Bytes>,
+    },
+    Load {
+        groups: GroupSet,
+        preferred_holders: Vec<String>,
+    },
+    Discard(GroupSet),
+    /// Deletes the files that were garbage at `earlier`, and finds missing files of `holder`.
+    Cleanup {
+        holder: Option<String>,
+        earlier: Option<Arc<Metadata>>,
+    },
+    /// Frees memory, which would delay rows on the worker's thread.
+    Free(Vec<Arc<Delta>>),
+}
+
+/// The result of a [`Task`].
+pub struct TaskResult(pub(crate) Result<Outcome, StateError>);
+
+pub(crate) enum Outcome {
+    Delta {
+        name: String,
+        result: Result<(Segment, Bytes), String>,
+    },
+    Base(Result<Segment, String>),
+    /// The local copies of `groups` have changed.
+    Updated {
+        groups: GroupSet,
+        failures: Vec<Unreadable>,
+        damaged: Vec<String>,
+    },
+    /// The names of the segments with missing files.
+    Cleaned(io::Result<Vec<String>>),
+    Freed,
+}
+
+impl Task {
+    /// Does the work. Blocks.
+    pub fn run(self, store: &dyn StateStore, checkpoints: &dyn CheckpointStore) -> TaskResult {
+        TaskResult(self.outcome(store, checkpoints))
+    }
+
+    fn outcome(
+        self,
+        store: &dyn StateStore,
+        checkpoints: &dyn CheckpointStore,
+    ) -> Result<Outcome, StateError> {
+        let Self { metadata, work } = self;
+        let updated = |groups| Outcome::Updated {
+            groups,
+            failures: Vec::new(),
+            damaged: Vec::new(),
+        };
+        Ok(match work {
+            Work::WriteDelta {
+                empty,
+                deltas,
+                placement,
+            } => {
+                let records = overlay::encode(&deltas);
+                let written = placement.write(&empty, &mut |delta| {
+                    records
+                        .chunks(placement.file_bytes)
+                        .try_for_each(|chunk| files::append(checkpoints, delta, chunk))
+                });
+                Outcome::Delta {
+                    name: empty.name,
+                    result: written.map(|delta| (delta, records)),
+                }
+            }
+            Work::WriteBase {
+                empty,
+                order,
+                placement,
+            } => Outcome::Base(write_base(
+                &store.view()?,
+                checkpoints,
+                &placement,
+                &empty,
+                metadata.cluster_id,
+                &order,
+            )?),
+            Work::Apply { groups, records } => {
+                for records in records {
+                    load::apply(store, groups, records)?;
+                }
+                load::mark(
+                    store,
+                    metadata.cluster_id,
+                    groups,
+                    metadata.checkpoint.epoch,
+                )?;
+                updated(groups)
+            }
+            Work::Load {
+                groups,
+                preferred_holders,
+            } => {
+                let mut reader = Reader::new(checkpoints, preferred_holders);
+                let failures = load::load(store, &mut reader, &metadata, groups)?;
+                Outcome::Updated {
+                    groups,
+                    failures,
+                    damaged: reader.damaged,
+                }
+            }
+            Work::Discard(groups) => {
+                load::discard(store, groups)?;
+                updated(groups)
+            }
+            Work::Cleanup { holder, earlier } => {
+                load::purge_dropped_slots(store, &metadata)?;
+                Outcome::Cleaned(holder.map_or(Ok(Vec::new()), |holder| {
+                    clean(checkpoints, &holder, &metadata, earlier.as_deref())
+                }))
+            }
+            Work::Free(deltas) => {
+                drop(deltas);
+                Outcome::Freed
+            }
+        })
+    }
+}
+
+fn clean(
+    checkpoints: &dyn CheckpointStore,
+    holder: &String,
+    metadata: &Metadata,
+    earlier: Option<&Metadata>,
+) -> io::Result<Vec<String>> {
+    let files = BTreeSet::from_iter(checkpoints.list()?);
+    for file in earlier.iter().flat_map(|earlier| earlier.garbage(&files)) {
+        checkpoints.delete(file)?;
+    }
+    let held = metadata
+        .segments
+        .iter()
+        .filter(|segment| segment.holders.contains(holder));
+    let incomplete =
+        held.filter(|it| (0..it.files).any(|file| !files.contains(&it.file_name(file))));
+    Ok(incomplete.map(|segment| segment.name.clone()).collect())
+}

@@ -1,0 +1,123 @@
+//! The requests of clients, while they wait for the coordinator or for another worker.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_store::StateError;
+use quorate_wire::stream_processor::JobPhase;
+
+use super::Worker;
+use super::lookup::Lookup;
+use crate::checkpoint::savepoint::Savepoint;
+use crate::io::{Effect, Request, RequestError, Response};
+use crate::message::Progress;
+
+const MAX_REQUESTS: usize = 4096;
+
+#[derive(Default)]
+pub struct Requests {
+    pub lookups: BTreeMap<u64, Lookup>,
+    waiting: Vec<Waiting>,
+    /// Each [`Savepoint`] holds a reference.
+    pin: Arc<()>,
+}
+
+struct Waiting {
+    id: u64,
+    request: Request,
+    /// The first checkpoint that begins after the request.
+    epoch: u64,
+    /// The first report that mentions the request.
+    sequence: u64,
+    deadline: Duration,
+}
+
+impl Requests {
+    /// Adds what the requests need from the coordinator.
+    pub fn add_to(&self, progress: &mut Progress) {
+        progress.pins_files = Arc::strong_count(&self.pin) > 1;
+        for waiting in &self.waiting {
+            progress.pins_files |= matches!(waiting.request, Request::Savepoint);
+            if matches!(waiting.request, Request::Rebalance) {
+                progress.wants_rebalance = true;
+            } else {
+                progress.wanted_epoch = progress.wanted_epoch.max(waiting.epoch);
+            }
+        }
+    }
+}
+
+impl Worker {
+    pub(super) fn on_request(&mut self, id: u64, request: Request) {
+        if self.requests.lookups.len() + self.requests.waiting.len() >= MAX_REQUESTS {
+            return self.unavailable(id, "too many requests are waiting; try again");
+        }
+        if let Request::Lookup { node, key, limit } = &request {
+            return match self.prepare_lookup(id, node, key, *limit) {
+                Ok(lookup) => drop(self.requests.lookups.insert(id, lookup)),
+                Err(error) => self.effects.push(Effect::Response(id, Err(error))),
+            };
+        }
+        self.requests.waiting.push(Waiting {
+            id,
+            request,
+            epoch: self.metadata.checkpoint.epoch + 1 + u64::from(self.metadata.barrier.is_some()),
+            sequence: self.reporter.sequence + 1,
+            deadline: self.now.monotonic + self.config.failure_timeout() * 5,
+        });
+    }
+
+    pub(super) fn unavailable(&mut self, id: u64, message: &str) {
+        self.effects.push(Effect::Response(
+            id,
+            Err(RequestError::Unavailable(message.into())),
+        ));
+    }
+
+    pub(super) fn poll_requests(&mut self) -> Result<(), StateError> {
+        for waiting in std::mem::take(&mut self.requests.waiting) {
+            match self.response(&waiting) {
+                Some(response) => self.effects.push(Effect::Response(waiting.id, response)),
+                None if self.now.monotonic < waiting.deadline => {
+                    self.requests.waiting.push(waiting)
+                }
+                None => {
+                    self.unavailable(waiting.id, "the request timed out; check the job's status")
+                }
+            }
+        }
+        self.poll_lookups()
+    }
+
+    fn response(&self, waiting: &Waiting) -> Option<Result<Response, RequestError>> {
+        if self.directive.sequence < waiting.sequence {
+            return None;
+        }
+        let (job, checkpoint) = (self.job_status()?, self.metadata.checkpoint);
+        // A reset also raises the epoch.
+        let is_taken = checkpoint.epoch >= waiting.epoch && checkpoint.attempt > 0;
+        let is_halted =
+            self.plan.is_none() || matches!(job.phase, JobPhase::Paused | JobPhase::Stopped);
+        let is_overdue = self.now.monotonic >= waiting.deadline;
+        Some(Ok(match waiting.request {
+            Request::Rebalance => Response::Rebalance(job.moving_key_groups),
+            Request::Checkpoint if is_taken => Response::Checkpoint(checkpoint.status()),
+            Request::Savepoint if is_taken || is_halted || is_overdue => {
+                Response::Savepoint(Savepoint {
+                    metadata: Arc::clone(&self.metadata),
+                    preferred_holders: self.preferred_holders(),
+                    _pin: Arc::clone(&self.requests.pin),
+                })
+            }
+            _ if is_halted => {
+                let message = format!(
+                    "the job is {:?} and takes no checkpoints; check its status",
+                    job.phase
+                );
+                return Some(Err(RequestError::Unavailable(message)));
+            }
+            _ => return None,
+        }))
+    }
+}
