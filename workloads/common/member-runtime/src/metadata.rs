@@ -115,6 +115,11 @@ impl<M: Machine> MetadataGroup<M> {
         self.handle.group(GROUP)
     }
 
+    /// The runtime that hosts the group, for [`crate::backup::restore_route`].
+    pub fn runtime(&self) -> &Handle {
+        &self.handle
+    }
+
     /// The data directory. The workload may keep its own files there.
     pub fn disk(&self) -> &Disk {
         &self.data.disks.disk
