@@ -182,6 +182,8 @@ pub const PARTS: &[Part] = &[
         steps: &[
             Simulate(&["limits", "--seeds", "10000"]),
             FindPlantedBugs(&["limits", "--seeds", "20000", "--plant", "all"]),
+            BINARIES,
+            Cargo(PROCESSES, &["--include-ignored", "rate_limiter::policy"]),
         ],
     },
     Part {
@@ -588,6 +590,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "a_job_queue_survives",
                     "a_kv_store_survives",
+                    "a_stream_processor_survives",
                     "outside_clients_follow_a_commit_log",
                     "every_kind_is_upgraded_and_scaled_under_load",
                 ],
