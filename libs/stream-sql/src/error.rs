@@ -1,7 +1,7 @@
 //! Errors in a script, with their positions.
 
 /// A place in a script.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
     /// The line, from 1.
     pub line: u64,
@@ -27,4 +27,14 @@ impl Position {
             message: message.into(),
         }
     }
+
+    pub(crate) fn fail<T>(self, message: impl Into<String>) -> Result<T> {
+        Err(self.error(message))
+    }
+
+    pub(crate) fn unsupported<T>(self, what: &str) -> Result<T> {
+        self.fail(format!("{what} is not supported"))
+    }
 }
+
+pub(crate) type Result<T, E = SqlError> = std::result::Result<T, E>;

@@ -6,7 +6,7 @@
 //!   have the same representation.
 //! - Durations are milliseconds.
 
-use crate::connector::{Sink, Source};
+use crate::connector::{KafkaTable, Sink, SinkConnector, Source, SourceConnector};
 use crate::expr::Expr;
 use crate::function::AggregateFunction;
 use crate::types::Field;
@@ -254,7 +254,49 @@ pub struct SortKey {
     pub nulls_first: bool,
 }
 
+impl Operation {
+    /// The last part of a node's ID, before its number.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Source(_) => "source",
+            Self::Sink(_) => "sink",
+            Self::Calc(_) => "calc",
+            Self::Union => "union",
+            Self::Unnest { .. } => "unnest",
+            Self::AssignWindows(_, Window::Session { .. }) => "sessions",
+            Self::AssignWindows(..) => "windows",
+            Self::FromChangelog => "from-changelog",
+            Self::ToChangelog => "to-changelog",
+            Self::Normalize => "normalize",
+            Self::Materialize => "materialize",
+            Self::Aggregate(_) | Self::WindowAggregate(..) => "aggregate",
+            Self::Join(join) => match join.strategy {
+                JoinStrategy::Regular => "join",
+                JoinStrategy::Interval { .. } => "interval-join",
+                JoinStrategy::Window(_) => "window-join",
+                JoinStrategy::Temporal(_) => "temporal-join",
+            },
+            Self::Deduplicate { .. } => "deduplicate",
+            Self::TopN(_) => "top-n",
+        }
+    }
+}
+
 impl Plan {
+    /// The Kafka tables that are read or written.
+    pub fn kafka_tables(&self) -> Vec<&KafkaTable> {
+        let tables = self.nodes.iter().filter_map(|node| match &node.operation {
+            Operation::Source(source) if let SourceConnector::Kafka(kafka) = &source.connector => {
+                Some(&kafka.table)
+            }
+            Operation::Sink(sink) if let SinkConnector::Kafka(kafka) = &sink.connector => {
+                Some(&kafka.table)
+            }
+            _ => None,
+        });
+        tables.collect()
+    }
+
     /// The tables that are read, with the indexes of their nodes.
     pub fn sources(&self) -> impl Iterator<Item = (usize, &Source)> {
         self.nodes

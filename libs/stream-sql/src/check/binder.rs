@@ -1,0 +1,237 @@
+//! Turns terms into typed expressions, and collects their aggregates and `ROW_NUMBER()`.
+
+use super::aggregate::{self, Aggregation};
+use super::coercion::{cast, is_castable};
+use super::scalar::resolve;
+use super::scope::Scope;
+use crate::error::{Position, Result};
+use crate::expr::{Expr, intern};
+use crate::function::Function;
+use crate::limits::{MAX_DEPTH, MAX_EXPR_SIZE, MAX_WEIGHT};
+use crate::relation::Column;
+use crate::syntax::{Call, Length, Order, Term, TermKind};
+use crate::types::DataType;
+
+/// The placeholder column of `ROW_NUMBER()`.
+pub(crate) const ROW_NUMBER: usize = usize::MAX;
+
+#[derive(Clone, PartialEq)]
+pub(crate) struct SortExpr {
+    pub expr: Expr,
+    pub descending: bool,
+    pub nulls_first: bool,
+}
+
+/// The `OVER` clause of `ROW_NUMBER()`.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Ranking {
+    pub partition: Vec<Expr>,
+    pub order: Vec<SortExpr>,
+}
+
+/// A call such as `TUMBLE(ts, size)` in `GROUP BY`. The last three input columns hold its window.
+pub(crate) struct GroupWindow {
+    pub name: String,
+    pub args: Vec<Expr>,
+}
+
+pub(crate) struct Binder<'a> {
+    pub scope: &'a Scope,
+    input: &'a [Column],
+    weight: usize,
+    /// Whether aggregates are allowed. Each becomes a placeholder column after the input's.
+    pub allow_aggregates: bool,
+    pub allow_ranking: bool,
+    pub group_window: Option<GroupWindow>,
+    pub aggregates: Vec<Aggregation>,
+    pub ranking: Option<(Position, Ranking)>,
+}
+
+impl<'a> Binder<'a> {
+    pub fn new(scope: &'a Scope, input: &'a [Column]) -> Self {
+        Self {
+            scope,
+            input,
+            weight: 0,
+            allow_aggregates: false,
+            allow_ranking: false,
+            group_window: None,
+            aggregates: Vec::new(),
+            ranking: None,
+        }
+    }
+
+    pub fn bind(&mut self, term: &Term<'_>) -> Result<Expr> {
+        let position = term.position;
+        let expr = match &term.kind {
+            TermKind::Literal(literal) => literal.clone(),
+            TermKind::Name(parts) => self.scope.lookup(parts).or_else(|error| position.fail(error))?,
+            TermKind::Call(call) => self.call(call, position)?,
+            TermKind::Cast { operand, target, or_null } => {
+                let (operand, to) = (self.bind(operand)?, &target.data_type);
+                if !is_castable(&operand.data_type, to) {
+                    let advice = if operand.data_type.is_numeric() && to.is_timestamp() { "; use TO_TIMESTAMP_LTZ" } else { "" };
+                    return position.fail(format!("{} cannot be cast to {to}{advice}", operand.data_type));
+                }
+                // A cast of a time attribute to its own type gives an ordinary timestamp.
+                let converted = if *or_null || operand.data_type == *to && to.is_timestamp() {
+                    Expr::call(if *or_null { Function::TryCast } else { Function::Cast }, vec![operand], to.clone())
+                } else {
+                    cast(&operand, to)
+                };
+                let text = |function, args| Expr::call(function, args, DataType::String);
+                match target.length {
+                    Length::Any => converted,
+                    _ if *to == DataType::Bytes => return position.fail("a cast to a binary length is not supported; use BYTES"),
+                    Length::AtMost(length) => text(Function::Left, vec![converted, Expr::bigint(length.into())]),
+                    Length::Exactly(length) => text(Function::RPad, vec![converted, Expr::bigint(length.into()), Expr::string(" ")]),
+                }
+            }
+            TermKind::Subquery(..) => return position.fail("a subquery is supported only as an IN or EXISTS condition of WHERE, combined by AND"),
+        };
+        let size = expr.size();
+        self.weight += size;
+        if size > MAX_EXPR_SIZE || self.weight > MAX_WEIGHT || expr.depth() > MAX_DEPTH {
+            return position.fail("the expression is too large; split it with a view");
+        }
+        Ok(expr)
+    }
+
+    pub fn bind_all(&mut self, terms: &[Term<'_>]) -> Result<Vec<Expr>> {
+        terms.iter().map(|term| self.bind(term)).collect()
+    }
+
+    pub fn condition(&mut self, term: &Term<'_>) -> Result<Expr> {
+        let expr = self.bind(term)?;
+        match expr.data_type {
+            DataType::Boolean | DataType::Null => Ok(cast(&expr, &DataType::Boolean)),
+            other => term
+                .position
+                .fail(format!("a condition must be BOOLEAN, not {other}")),
+        }
+    }
+
+    fn call(&mut self, call: &Call<'_>, position: Position) -> Result<Expr> {
+        let name = call.name.as_str();
+        if let Some(function) = aggregate::function(name) {
+            if !self.allow_aggregates {
+                return position.fail(format!(
+                    "{name} is allowed only in SELECT and HAVING, outside other aggregates"
+                ));
+            }
+            let mut inner = Self {
+                weight: self.weight,
+                ..Self::new(self.scope, self.input)
+            };
+            let args = inner.bind_all(&call.args)?;
+            let filter = call
+                .filter
+                .as_ref()
+                .map(|filter| inner.condition(filter))
+                .transpose()?;
+            self.weight = inner.weight;
+            let aggregation = aggregate::resolve(function, &args, call.distinct, filter)
+                .or_else(|error| position.fail(error.describe(name, &args)))?;
+            let data_type = aggregation.data_type.clone();
+            return Ok(Expr::column(
+                self.input.len() + intern(&mut self.aggregates, aggregation),
+                data_type,
+            ));
+        }
+        if call.distinct || call.filter.is_some() {
+            return position.fail(format!("{name} is not a supported aggregate function"));
+        }
+        let args = self.bind_all(&call.args)?;
+        match (name, name.split_once('_')) {
+            ("ROW_NUMBER", _) => match &call.over {
+                Some((partition, order)) if args.is_empty() && !order.is_empty() => {
+                    self.row_number(partition, order, position)
+                }
+                _ => position.fail("expected ROW_NUMBER() OVER ([PARTITION BY ...] ORDER BY ...)"),
+            },
+            ("CURRENT_WATERMARK", _) => match args.as_slice() {
+                [time]
+                    if time
+                        .as_column()
+                        .and_then(|index| self.input.get(index))
+                        .is_some_and(|column| column.role.is_event_time()) =>
+                {
+                    Ok(Expr::call(
+                        Function::CurrentWatermark,
+                        Vec::new(),
+                        time.data_type.clone(),
+                    ))
+                }
+                _ => position.fail("CURRENT_WATERMARK needs a column with a WATERMARK"),
+            },
+            (
+                _,
+                Some((
+                    window @ ("TUMBLE" | "HOP" | "SESSION"),
+                    part @ ("START" | "END" | "ROWTIME" | "PROCTIME"),
+                )),
+            ) => {
+                if !self
+                    .group_window
+                    .as_ref()
+                    .is_some_and(|group| group.name == window && group.args == args)
+                {
+                    return position.fail(format!(
+                        "{name} needs {window} with the same arguments in GROUP BY"
+                    ));
+                }
+                let index = self.input.len() - 3
+                    + ["START", "END"]
+                        .iter()
+                        .position(|known| *known == part)
+                        .unwrap_or(2);
+                Ok(Expr::column(index, self.input[index].data_type.clone()))
+            }
+            _ => resolve(name, &args).or_else(|error| position.fail(error)),
+        }
+    }
+
+    fn row_number(
+        &mut self,
+        partition: &[Term<'_>],
+        order: &[Order<'_>],
+        position: Position,
+    ) -> Result<Expr> {
+        if !std::mem::take(&mut self.allow_ranking) {
+            return position.fail("ROW_NUMBER is allowed only in SELECT and QUALIFY");
+        }
+        let ranking = Ranking {
+            partition: self.bind_all(partition)?,
+            order: order
+                .iter()
+                .map(|key| SortExpr::new(self.bind(&key.term)?, key))
+                .collect::<Result<_>>()?,
+        };
+        self.allow_ranking = true;
+        if self
+            .ranking
+            .as_ref()
+            .is_some_and(|(_, other)| *other != ranking)
+        {
+            return position.fail("a SELECT can have only one ROW_NUMBER; use a subquery");
+        }
+        self.ranking = Some((position, ranking));
+        Ok(Expr::column(ROW_NUMBER, DataType::BigInt))
+    }
+}
+
+impl SortExpr {
+    pub fn new(expr: Expr, key: &Order<'_>) -> Result<Self> {
+        if expr.data_type.is_nested() {
+            return key
+                .term
+                .position
+                .unsupported(&format!("ordering by {}", expr.data_type));
+        }
+        Ok(Self {
+            expr,
+            descending: key.descending,
+            nulls_first: key.nulls_first,
+        })
+    }
+}

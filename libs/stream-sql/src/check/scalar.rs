@@ -1,0 +1,237 @@
+//! Resolves a scalar function or operator by its SQL name.
+
+use super::coercion::{cast, is_assignable, is_castable, unify, without_relabeling};
+use super::{CallError, Checked, arithmetic, constant, nested, temporal};
+use crate::expr::Expr;
+use crate::function::Function as F;
+use crate::types::DataType::{self, BigInt, Boolean, Double, Int, String as Text};
+use crate::value::Value;
+
+/// Checks a call, and inserts the implicit casts of its arguments.
+pub(crate) fn resolve(name: &str, args: &[Expr]) -> Result<Expr, String> {
+    call(name, args).map_err(|error| error.describe(name, args))
+}
+
+fn call(name: &str, args: &[Expr]) -> Checked {
+    let pair = |name, a: &Expr, b: &Expr| call(name, &[a.clone(), b.clone()]);
+    match (name, args) {
+        ("AND", [_, _, ..]) => variadic(F::And, args, Boolean),
+        ("OR", [_, _, ..]) => variadic(F::Or, args, Boolean),
+        ("=", [_, _]) => compare(F::Eq, args),
+        ("<>", [_, _]) => compare(F::NotEq, args),
+        ("<", [_, _]) => compare(F::Lt, args),
+        ("<=", [_, _]) => compare(F::LtEq, args),
+        (">", [_, _]) => compare(F::Gt, args),
+        (">=", [_, _]) => compare(F::GtEq, args),
+        ("IN", [_, _, ..]) => compare(F::In, args),
+        ("IS DISTINCT FROM", [_, _]) => compare(F::IsDistinctFrom, args),
+        ("IS NULL", [_]) => Ok(Expr::predicate(F::IsNull, args.to_vec())),
+        ("IS NOT TRUE" | "IS NOT FALSE", [value]) => pair(
+            "IS DISTINCT FROM",
+            value,
+            &Expr::boolean(name == "IS NOT TRUE"),
+        ),
+        ("BETWEEN", [value, low, high]) => {
+            call("AND", &[pair(">=", value, low)?, pair("<=", value, high)?])
+        }
+        ("CASE WHEN", [_, _, ..]) | ("IF", [_, _, _]) => case(args.to_vec()),
+        ("CASE", [value, _, _, ..]) => {
+            let mut branches = args[1..].to_vec();
+            if value.size() * branches.len() / 2 > crate::limits::MAX_EXPR_SIZE {
+                return Err(CallError::Other(
+                    "the CASE is too large; compute its operand in a view".to_owned(),
+                ));
+            }
+            for branch in branches.chunks_exact_mut(2) {
+                branch[0] = pair("=", value, &branch[0])?;
+            }
+            case(branches)
+        }
+        ("NULLIF", [value, _]) => case(vec![
+            call("=", args)?,
+            Expr::null(DataType::Null),
+            value.clone(),
+        ]),
+        ("COALESCE", [_, ..]) | ("IFNULL", [_, _]) => choose(F::Coalesce, args),
+        ("GREATEST", [first, ..]) if !first.data_type.is_nested() => choose(F::Greatest, args),
+        ("LEAST", [first, ..]) if !first.data_type.is_nested() => choose(F::Least, args),
+        ("+", [number]) if number.data_type.is_numeric() => Ok(number.clone()),
+        ("-", [_]) => arithmetic::unary(F::Negate, args),
+        ("+", _) => arithmetic::binary(F::Add, args),
+        ("-", _) => arithmetic::binary(F::Subtract, args),
+        ("*", _) => arithmetic::binary(F::Multiply, args),
+        ("/", _) => arithmetic::binary(F::Divide, args),
+        ("%" | "MOD", _) => arithmetic::binary(F::Modulo, args),
+        ("ABS", _) => arithmetic::unary(F::Abs, args),
+        ("SIGN", _) => arithmetic::unary(F::Sign, args),
+        ("FLOOR", [_]) => arithmetic::unary(F::Floor, args),
+        ("CEIL", [_]) | ("CEILING", _) => arithmetic::unary(F::Ceil, args),
+        ("ROUND", _) => arithmetic::round(F::Round, args),
+        ("TRUNCATE", _) => arithmetic::round(F::Truncate, args),
+        ("PI", []) => Ok(double(std::f64::consts::PI)),
+        ("RADIANS", [angle]) => pair("*", angle, &double(1_f64.to_radians())),
+        ("DEGREES", [angle]) => pair("*", angle, &double(1_f64.to_degrees())),
+        ("LOG", [_]) => call("LN", args),
+        ("LOG", [_, _]) => call("/", &[call("LN", &args[1..])?, call("LN", &args[..1])?]),
+        ("LOG2", [number]) => pair("LOG", &double(2.0), number),
+        ("||", [_, ..])
+            if args.iter().all(|arg| {
+                !arg.data_type.is_nested()
+                    && arg.data_type != DataType::Bytes
+                    && is_castable(&arg.data_type, &Text)
+            }) =>
+        {
+            Ok(Expr::call(
+                F::Concat,
+                args.iter().map(|arg| cast(arg, &Text)).collect(),
+                Text,
+            ))
+        }
+        ("CONCAT", [_, ..]) => variadic(F::Concat, args, Text),
+        ("CONCAT_WS", [_, _, ..]) => variadic(F::ConcatWs, args, Text),
+        ("INSTR", [text, needle]) => pair("LOCATE", needle, text),
+        ("BTRIM" | "LTRIM" | "RTRIM", [text]) => pair(name, text, &Expr::string(" ")),
+        ("REGEXP_EXTRACT", [text, pattern]) => {
+            call(name, &[text.clone(), pattern.clone(), Expr::bigint(0)])
+        }
+        (
+            "ROW" | "ARRAY" | "MAP" | "." | "[]" | "CARDINALITY" | "ARRAY_CONTAINS" | "JSON_VALUE",
+            _,
+        ) => nested::resolve(name, args),
+        (
+            "IF" | "NULLIF" | "COALESCE" | "IFNULL" | "GREATEST" | "LEAST" | "PI" | "RADIANS"
+            | "DEGREES" | "LOG" | "LOG2" | "||" | "CONCAT" | "CONCAT_WS" | "INSTR",
+            _,
+        ) => Err(CallError::Arguments),
+        _ => fixed(name, args),
+    }
+}
+
+/// Functions with one signature: the parameters, how many of them are required, and the result.
+fn fixed(name: &str, args: &[Expr]) -> Checked {
+    let (function, parameters, required, result): (_, &[DataType], _, _) = match name {
+        "NOT" => (F::Not, &[Boolean], 1, Boolean),
+        "SQRT" => (F::Sqrt, &[Double], 1, Double),
+        "EXP" => (F::Exp, &[Double], 1, Double),
+        "LN" => (F::Ln, &[Double], 1, Double),
+        "LOG10" => (F::Log10, &[Double], 1, Double),
+        "SIN" => (F::Sin, &[Double], 1, Double),
+        "COS" => (F::Cos, &[Double], 1, Double),
+        "TAN" => (F::Tan, &[Double], 1, Double),
+        "ASIN" => (F::Asin, &[Double], 1, Double),
+        "ACOS" => (F::Acos, &[Double], 1, Double),
+        "ATAN" => (F::Atan, &[Double], 1, Double),
+        "POWER" | "POW" => (F::Power, &[Double, Double], 2, Double),
+        "ATAN2" => (F::Atan2, &[Double, Double], 2, Double),
+        "UPPER" => (F::Upper, &[Text], 1, Text),
+        "LOWER" => (F::Lower, &[Text], 1, Text),
+        "INITCAP" => (F::InitCap, &[Text], 1, Text),
+        "REVERSE" => (F::Reverse, &[Text], 1, Text),
+        "MD5" => (F::Md5, &[Text], 1, Text),
+        "SHA256" => (F::Sha256, &[Text], 1, Text),
+        "CHAR_LENGTH" | "CHARACTER_LENGTH" => (F::CharLength, &[Text], 1, Int),
+        "BTRIM" => (F::Trim, &[Text, Text], 2, Text),
+        "LTRIM" => (F::LTrim, &[Text, Text], 2, Text),
+        "RTRIM" => (F::RTrim, &[Text, Text], 2, Text),
+        "SUBSTRING" | "SUBSTR" => (F::Substring, &[Text, BigInt, BigInt], 2, Text),
+        "LEFT" => (F::Left, &[Text, BigInt], 2, Text),
+        "RIGHT" => (F::Right, &[Text, BigInt], 2, Text),
+        "REPEAT" => (F::Repeat, &[Text, BigInt], 2, Text),
+        "LPAD" => (F::LPad, &[Text, BigInt, Text], 3, Text),
+        "RPAD" => (F::RPad, &[Text, BigInt, Text], 3, Text),
+        "REPLACE" => (F::Replace, &[Text, Text, Text], 3, Text),
+        "LOCATE" => (F::Position, &[Text, Text, BigInt], 2, Int),
+        "SPLIT_INDEX" => (F::SplitIndex, &[Text, Text, BigInt], 3, Text),
+        "SPLIT" => (F::Split, &[Text, Text], 2, DataType::Array(Text.into())),
+        "STARTSWITH" => (F::StartsWith, &[Text, Text], 2, Boolean),
+        "ENDSWITH" => (F::EndsWith, &[Text, Text], 2, Boolean),
+        "LIKE" => (F::Like, &[Text, Text, Text], 2, Boolean),
+        "REGEXP" => (F::Regexp, &[Text, Text], 2, Boolean),
+        "REGEXP_EXTRACT" => (F::RegexpExtract, &[Text, Text, BigInt], 3, Text),
+        "REGEXP_REPLACE" => (F::RegexpReplace, &[Text, Text, Text], 3, Text),
+        _ => return temporal::resolve(name, args),
+    };
+    if !(required..=parameters.len()).contains(&args.len()) {
+        return Err(CallError::Arguments);
+    }
+    if name.starts_with("REGEXP") {
+        regex_lite::Regex::new(constant(&args[1], "regular expression")?)
+            .map_err(|error| CallError::Other(format!("invalid regular expression: {error}")))?;
+    }
+    let args = args
+        .iter()
+        .zip(parameters)
+        .map(|(arg, parameter)| coerce(arg, parameter));
+    Ok(Expr::call(function, args.collect::<Checked<_>>()?, result))
+}
+
+fn double(value: f64) -> Expr {
+    Expr::literal(Value::Double(value), Double)
+}
+
+fn coerce(arg: &Expr, to: &DataType) -> Checked {
+    is_assignable(&arg.data_type, to)
+        .then(|| cast(arg, to))
+        .ok_or(CallError::Arguments)
+}
+
+fn variadic(function: F, args: &[Expr], data_type: DataType) -> Checked {
+    let args = args
+        .iter()
+        .map(|arg| coerce(arg, &data_type))
+        .collect::<Checked<_>>()?;
+    Ok(Expr::call(function, args, data_type))
+}
+
+fn choose(function: F, args: &[Expr]) -> Checked {
+    let (args, result) = unify(args).ok_or(CallError::Arguments)?;
+    Ok(Expr::call(function, args, result))
+}
+
+fn compare(function: F, args: &[Expr]) -> Checked {
+    let mut args = args.to_vec();
+    let temporal = args.iter().find_map(|arg| match arg.data_type {
+        DataType::Date => Some(DataType::Date),
+        DataType::Time(_) => Some(DataType::Time(6)),
+        _ => arg
+            .data_type
+            .is_timestamp()
+            .then_some(DataType::Timestamp(6)),
+    });
+    for arg in &mut args {
+        if let (Some(temporal), Text) = (&temporal, &arg.data_type) {
+            let converted = cast(arg, temporal);
+            if let (Some(text), None) = (arg.as_str(), converted.as_literal()) {
+                return Err(CallError::Other(format!(
+                    "'{text}' is not a valid {temporal}"
+                )));
+            }
+            *arg = converted;
+        }
+    }
+    let (args, common) = unify(&args).ok_or(CallError::Arguments)?;
+    let ordered = matches!(function, F::Lt | F::LtEq | F::Gt | F::GtEq);
+    if matches!(common, DataType::Map(..)) || ordered && common.is_nested() {
+        return Err(CallError::Arguments);
+    }
+    Ok(Expr::predicate(
+        function,
+        args.iter().map(without_relabeling).cloned().collect(),
+    ))
+}
+
+/// Pairs of condition and result, and an optional `ELSE` result.
+fn case(mut args: Vec<Expr>) -> Checked {
+    if args.len().is_multiple_of(2) {
+        args.push(Expr::null(DataType::Null));
+    }
+    let results: Vec<_> = args.chunks(2).filter_map(<[Expr]>::last).cloned().collect();
+    let (results, data_type) = unify(&results).ok_or(CallError::Arguments)?;
+    for (branch, result) in args.chunks_mut(2).zip(results) {
+        if let [condition, _] = branch {
+            *condition = coerce(condition, &Boolean)?;
+        }
+        branch[branch.len() - 1] = result;
+    }
+    Ok(Expr::call(F::Case, args, data_type))
+}

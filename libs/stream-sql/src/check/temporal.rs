@@ -1,0 +1,260 @@
+//! Date and time functions.
+
+use super::coercion::cast;
+use super::{CallError, Checked, arithmetic, constant};
+use crate::expr::Expr;
+use crate::function::{Function, TimeUnit};
+use crate::syntax::interval_unit;
+use crate::time::{DAY, Pattern, SECOND};
+use crate::types::DataType;
+
+const DEFAULT_PATTERN: &str = "yyyy-MM-dd HH:mm:ss";
+const INSTANT: DataType = DataType::TimestampLtz(3);
+
+pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
+    let now = Expr::call(Function::Now, Vec::new(), INSTANT);
+    let clock = |data_type| {
+        args.is_empty()
+            .then(|| cast(&now, &data_type))
+            .ok_or(CallError::Arguments)
+    };
+    Ok(match (name, args) {
+        ("NOW" | "CURRENT_TIMESTAMP" | "CURRENT_ROW_TIMESTAMP" | "PROCTIME", _) => clock(INSTANT)?,
+        ("LOCALTIMESTAMP", _) => clock(DataType::Timestamp(3))?,
+        ("CURRENT_DATE", _) => clock(DataType::Date)?,
+        ("CURRENT_TIME" | "LOCALTIME", _) => clock(DataType::Time(0))?,
+        ("EXTRACT", [unit, time]) => extract(constant(unit, "unit")?, time)?,
+        ("FLOOR" | "CEIL", [unit, time]) if time.data_type != DataType::String => {
+            let unit = time_unit(constant(unit, "unit")?).filter(|unit| {
+                !matches!(
+                    unit,
+                    TimeUnit::Week | TimeUnit::DayOfWeek | TimeUnit::DayOfYear
+                )
+            });
+            let unit = unit.ok_or_else(|| {
+                CallError::Other(format!(
+                    "{name} supports YEAR, QUARTER, MONTH, DAY, HOUR, MINUTE and SECOND"
+                ))
+            })?;
+            let function = if name == "FLOOR" {
+                Function::FloorTime(unit)
+            } else {
+                Function::CeilTime(unit)
+            };
+            on_timestamp(function, time, None)?
+        }
+        ("TIMESTAMPADD", [unit, count, time]) if count.data_type.is_integer() => {
+            let (length, interval) = unit_length(unit)?;
+            let needs_time =
+                interval == DataType::Interval && length < DAY && time.data_type == DataType::Date;
+            let time = if needs_time {
+                timestamp(time)?
+            } else {
+                time.clone()
+            };
+            arithmetic(
+                Function::Add,
+                &time,
+                &scale(Function::Multiply, count.clone(), length, interval),
+            )?
+        }
+        ("TIMESTAMPDIFF", [unit, from, to]) => {
+            let ((length, interval), from, to) =
+                (unit_length(unit)?, timestamp(from)?, timestamp(to)?);
+            let distance = match interval {
+                DataType::Interval => {
+                    Expr::call(Function::Subtract, vec![to, from], DataType::BigInt)
+                }
+                _ => Expr::call(Function::MonthsBetween, vec![from, to], DataType::BigInt),
+            };
+            scale(Function::Divide, distance, length, DataType::Int)
+        }
+        ("DATE_FORMAT", [time, pattern]) => format(timestamp(time)?, pattern)?,
+        ("FROM_UNIXTIME", [seconds]) => {
+            format(from_epoch(seconds, 1000)?, &Expr::string(DEFAULT_PATTERN))?
+        }
+        ("FROM_UNIXTIME", [seconds, pattern]) => format(from_epoch(seconds, 1000)?, pattern)?,
+        ("UNIX_TIMESTAMP", []) => extract("EPOCH", &now)?,
+        ("UNIX_TIMESTAMP", _) => extract("EPOCH", &parse(args)?)?,
+        ("TO_TIMESTAMP", _) => parse(args)?,
+        ("TO_DATE", _) => cast(&parse(args)?, &DataType::Date),
+        ("TO_TIMESTAMP_LTZ", [text, ..]) if text.data_type == DataType::String => {
+            cast(&parse(args)?, &INSTANT)
+        }
+        ("TO_TIMESTAMP_LTZ", [millis]) => from_epoch(millis, 1)?,
+        ("TO_TIMESTAMP_LTZ", [number, precision]) => match precision.as_int() {
+            Some(0) => from_epoch(number, 1000)?,
+            Some(3) => from_epoch(number, 1)?,
+            _ => {
+                return Err(CallError::Other(
+                    "the precision must be 0 (seconds) or 3 (milliseconds)".to_owned(),
+                ));
+            }
+        },
+        (
+            "FLOOR" | "CEIL" | "TIMESTAMPADD" | "TIMESTAMPDIFF" | "DATE_FORMAT" | "FROM_UNIXTIME"
+            | "TO_TIMESTAMP_LTZ",
+            _,
+        ) => return Err(CallError::Arguments),
+        _ if time_unit(name).is_none() => return Err(CallError::UnknownFunction),
+        (_, [time]) => extract(name, time)?,
+        _ => return Err(CallError::Arguments),
+    })
+}
+
+/// Arithmetic with an interval.
+pub(super) fn arithmetic(function: Function, left: &Expr, right: &Expr) -> Checked {
+    use DataType::{Date, Interval, IntervalMonths, Timestamp, TimestampLtz};
+    use Function::{Add, Divide, Multiply, Subtract};
+    let direct = |result: &DataType| {
+        Ok(Expr::call(
+            function,
+            vec![left.clone(), right.clone()],
+            result.clone(),
+        ))
+    };
+    match (function, &left.data_type, &right.data_type) {
+        (Add, Interval | IntervalMonths, Date | Timestamp(_) | TimestampLtz(_)) => {
+            arithmetic(Add, right, left)
+        }
+        (Add | Subtract, time @ (Timestamp(_) | TimestampLtz(_)), Interval) => direct(time),
+        (Add | Subtract, Date, Interval) => {
+            let days = scale(Divide, right.clone(), DAY, DataType::BigInt);
+            Ok(Expr::call(function, vec![left.clone(), days], Date))
+        }
+        (Add, Date | Timestamp(_) | TimestampLtz(_), IntervalMonths) => {
+            on_timestamp(Function::AddMonths, left, Some(right))
+        }
+        (Subtract, Date | Timestamp(_) | TimestampLtz(_), IntervalMonths) => arithmetic(
+            Add,
+            left,
+            &arithmetic::unary(Function::Negate, std::slice::from_ref(right))?,
+        ),
+        (Add | Subtract, a @ (Interval | IntervalMonths), b) if a == b => direct(a),
+        (Multiply, interval @ (Interval | IntervalMonths), count)
+        | (Multiply, count, interval @ (Interval | IntervalMonths))
+            if count.is_integer() =>
+        {
+            direct(interval)
+        }
+        (Subtract, Timestamp(_) | TimestampLtz(_), Timestamp(_) | TimestampLtz(_)) => Err(
+            CallError::Other("timestamps cannot be subtracted; use TIMESTAMPDIFF".to_owned()),
+        ),
+        _ => Err(CallError::Arguments),
+    }
+}
+
+fn scale(function: Function, value: Expr, factor: i64, result: DataType) -> Expr {
+    Expr::call(function, vec![value, Expr::bigint(factor)], result)
+}
+
+fn timestamp(time: &Expr) -> Checked {
+    match time.data_type {
+        DataType::Timestamp(_) | DataType::TimestampLtz(_) => Ok(time.clone()),
+        DataType::Date | DataType::String => Ok(cast(time, &DataType::Timestamp(6))),
+        _ => Err(CallError::Arguments),
+    }
+}
+
+/// Applies a function on timestamps to a timestamp or a date, and keeps the type.
+fn on_timestamp(function: Function, time: &Expr, operand: Option<&Expr>) -> Checked {
+    let mut args = vec![timestamp(time)?];
+    let result = args[0].data_type.clone();
+    args.extend(operand.cloned());
+    Ok(cast(&Expr::call(function, args, result), &time.data_type))
+}
+
+fn time_unit(name: &str) -> Option<TimeUnit> {
+    Some(match name {
+        "YEAR" => TimeUnit::Year,
+        "QUARTER" => TimeUnit::Quarter,
+        "MONTH" => TimeUnit::Month,
+        "WEEK" => TimeUnit::Week,
+        "DAY" | "DAYOFMONTH" => TimeUnit::Day,
+        "DOW" | "DAYOFWEEK" => TimeUnit::DayOfWeek,
+        "DOY" | "DAYOFYEAR" => TimeUnit::DayOfYear,
+        "HOUR" => TimeUnit::Hour,
+        "MINUTE" => TimeUnit::Minute,
+        "SECOND" => TimeUnit::Second,
+        _ => return None,
+    })
+}
+
+fn unknown_unit(name: &str) -> CallError {
+    CallError::Other(format!("the unit {name} is not supported"))
+}
+
+fn unit_length(unit: &Expr) -> Checked<(i64, DataType)> {
+    let name = constant(unit, "unit")?;
+    interval_unit(name).ok_or_else(|| unknown_unit(name))
+}
+
+fn extract(name: &str, time: &Expr) -> Checked {
+    if name == "EPOCH" {
+        return Ok(scale(
+            Function::Divide,
+            timestamp(time)?,
+            SECOND,
+            DataType::BigInt,
+        ));
+    }
+    let unit = time_unit(name).ok_or_else(|| unknown_unit(name))?;
+    let time = match (&time.data_type, unit) {
+        (DataType::Time(_), TimeUnit::Hour | TimeUnit::Minute | TimeUnit::Second) => time.clone(),
+        _ => timestamp(time)?,
+    };
+    Ok(Expr::call(
+        Function::Extract(unit),
+        vec![time],
+        DataType::BigInt,
+    ))
+}
+
+fn from_epoch(number: &Expr, millis_per_unit: i64) -> Checked {
+    if number.data_type.is_integer() {
+        return Ok(scale(
+            Function::Multiply,
+            number.clone(),
+            millis_per_unit * 1000,
+            INSTANT,
+        ));
+    }
+    if !number.data_type.is_numeric() {
+        return Err(CallError::Arguments);
+    }
+    let millis = arithmetic::binary(
+        Function::Multiply,
+        &[number.clone(), Expr::bigint(millis_per_unit)],
+    )?;
+    from_epoch(&cast(&millis, &DataType::BigInt), 1)
+}
+
+fn checked_pattern(pattern: &Expr) -> Checked {
+    Pattern::new(constant(pattern, "date pattern")?).map_err(CallError::Other)?;
+    Ok(pattern.clone())
+}
+
+fn format(time: Expr, pattern: &Expr) -> Checked {
+    Ok(Expr::call(
+        Function::DateFormat,
+        vec![time, checked_pattern(pattern)?],
+        DataType::String,
+    ))
+}
+
+fn parse(args: &[Expr]) -> Checked {
+    let result = DataType::Timestamp(3);
+    match args {
+        [text, ..] if text.data_type != DataType::String => Err(CallError::Arguments),
+        [_] => Ok(Expr::call(Function::TryCast, args.to_vec(), result)),
+        [text, pattern] => Ok(cast(
+            &Expr::call(
+                Function::ToTimestamp,
+                vec![text.clone(), checked_pattern(pattern)?],
+                DataType::Timestamp(6),
+            ),
+            &result,
+        )),
+        _ => Err(CallError::Arguments),
+    }
+}

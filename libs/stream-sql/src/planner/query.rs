@@ -1,0 +1,244 @@
+//! Queries: `WITH`, `UNION`, `VALUES` and `ORDER BY ... LIMIT`.
+
+use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned};
+
+use super::grouping::distinct;
+use super::{Definition, Planner, alias_columns, rename};
+use crate::check::coercion::{cast, common_type};
+use crate::check::{Binder, Ranking, Scope, SortExpr, resolve};
+use crate::error::Result;
+use crate::expr::Expr;
+use crate::function::Function;
+use crate::limits::MAX_NODES;
+use crate::relation::{RankSpec, Rel, Relation};
+use crate::syntax::TermKind;
+
+/// The `SELECT` of a query that has no other clause.
+pub(super) fn plain_select(query: &ast::Query) -> Option<&ast::Select> {
+    let plain = query.with.is_none()
+        && query.order_by.is_none()
+        && query.limit_clause.is_none()
+        && query.fetch.is_none()
+        && !has_foreign_clause(query);
+    query.body.as_select().filter(|_| plain)
+}
+
+/// Whether the query has a clause from another SQL dialect.
+fn has_foreign_clause(query: &ast::Query) -> bool {
+    !query.locks.is_empty()
+        || query.for_clause.is_some()
+        || query.settings.is_some()
+        || query.format_clause.is_some()
+        || !query.pipe_operators.is_empty()
+}
+
+impl Planner<'_> {
+    pub(super) fn query(&mut self, query: &ast::Query) -> Result<Rel> {
+        let (declared, outer) = (self.catalog.len(), self.position);
+        if has_foreign_clause(query) {
+            return outer.unsupported("the clause at the end of this query");
+        }
+        if let Some(with) = &query.with {
+            if with.recursive {
+                return outer
+                    .narrow(with.with_token.0.span)
+                    .unsupported("WITH RECURSIVE");
+            }
+            for table in &with.cte_tables {
+                let view = rename(self.query(&table.query)?, alias_columns(&table.alias)?)?;
+                self.catalog
+                    .push((table.alias.name.value.clone(), Definition::View(view)));
+            }
+        }
+        let rel = self.body(&query.body, 0)?;
+        let rel = self.order_and_limit(rel, query)?;
+        self.catalog.truncate(declared);
+        self.position = outer;
+        Ok(rel)
+    }
+
+    fn body(&mut self, body: &SetExpr, depth: usize) -> Result<Rel> {
+        let rel = match body {
+            _ if depth > MAX_NODES / 4 => {
+                return self.position.fail("the UNION has too many branches");
+            }
+            SetExpr::Select(select) => self.select(select)?,
+            SetExpr::Query(query) => return self.query(query),
+            SetExpr::Values(values) => self.values(values)?,
+            SetExpr::SetOperation {
+                left,
+                op,
+                set_quantifier,
+                right,
+            } => {
+                let inputs = [self.body(left, depth + 1)?, self.body(right, depth + 1)?];
+                let union = match (op, set_quantifier) {
+                    (SetOperator::Union, SetQuantifier::All) => self.union(inputs)?,
+                    (SetOperator::Union, SetQuantifier::None | SetQuantifier::Distinct) => {
+                        distinct(self.union(inputs)?, self.position, None)
+                    }
+                    _ => {
+                        return self
+                            .position
+                            .unsupported(format!("{op} {set_quantifier}").trim());
+                    }
+                };
+                return union.within_limits(self.position);
+            }
+            _ => return self.position.fail("expected SELECT or VALUES"),
+        };
+        self.charge(rel.weight)?;
+        rel.within_limits(self.position)
+    }
+
+    fn union(&self, inputs: [Rel; 2]) -> Result<Rel> {
+        let (left, right) = (&inputs[0].columns, &inputs[1].columns);
+        if left.len() != right.len() {
+            return self.position.fail(format!(
+                "the branches of the UNION have {} and {} columns",
+                left.len(),
+                right.len()
+            ));
+        }
+        let mut types = Vec::new();
+        for (a, b) in left.iter().zip(right) {
+            let mismatch = || {
+                self.position.error(format!(
+                    "the UNION combines {} and {} in `{}`; add a CAST",
+                    a.data_type, b.data_type, a.name
+                ))
+            };
+            types.push(common_type(&a.data_type, &b.data_type).ok_or_else(mismatch)?);
+        }
+        let convert = |input: Rel| {
+            let items = input.named(
+                input
+                    .all_columns()
+                    .iter()
+                    .zip(&types)
+                    .map(|(column, to)| cast(column, to)),
+            );
+            input.project(items)
+        };
+        Ok(Relation::union(inputs.map(convert).into()))
+    }
+
+    /// Generates the row numbers, and picks each value with a `CASE`.
+    fn values(&self, values: &ast::Values) -> Result<Rel> {
+        let position = self.position.narrow(values.span());
+        let (rel, scope) = (
+            Relation::sequence(values.rows.len() as u64),
+            Scope::default(),
+        );
+        let mut binder = Binder::new(&scope, &[]);
+        let mut cases = vec![Vec::new(); values.rows[0].len()];
+        for (number, row) in values.rows.iter().enumerate() {
+            if row.len() != cases.len() {
+                return position.fail("the rows of VALUES differ in length");
+            }
+            for (case, value) in cases.iter_mut().zip(row.iter()) {
+                case.push(Expr::predicate(
+                    Function::Eq,
+                    vec![rel.column(0), Expr::bigint(number as i64)],
+                ));
+                case.push(binder.bind(&self.term(value)?)?);
+            }
+        }
+        let items =
+            cases
+                .iter()
+                .enumerate()
+                .map(|(index, case)| match resolve("CASE WHEN", case) {
+                    Ok(value) => Ok((format!("EXPR${index}"), value)),
+                    Err(_) => position.fail(format!(
+                        "column {} of VALUES mixes types; add a CAST",
+                        index + 1
+                    )),
+                });
+        Ok(rel.project(items.collect::<Result<_>>()?))
+    }
+
+    fn count(&self, expr: &ast::Expr) -> Result<i64> {
+        let term = self.term(expr)?;
+        match &term.kind {
+            TermKind::Literal(literal)
+                if literal.data_type.is_integer()
+                    && let Some(count @ 0..) = literal.as_int() =>
+            {
+                Ok(count)
+            }
+            _ => term.position.fail("expected a number of rows"),
+        }
+    }
+
+    fn order_and_limit(&self, rel: Rel, query: &ast::Query) -> Result<Rel> {
+        let position = query
+            .order_by
+            .as_ref()
+            .map_or(self.position, |order| self.position.narrow(order.span()));
+        let (limit, offset) = match (&query.limit_clause, &query.fetch) {
+            (None, None) if query.order_by.is_none() => return Ok(rel),
+            (None, None) => return position.unsupported("ORDER BY without LIMIT"),
+            (
+                Some(ast::LimitClause::LimitOffset {
+                    limit: Some(limit),
+                    offset,
+                    limit_by,
+                }),
+                None,
+            ) if limit_by.is_empty() => (limit, offset.as_ref()),
+            (
+                None,
+                Some(ast::Fetch {
+                    with_ties: false,
+                    percent: false,
+                    quantity: Some(limit),
+                }),
+            ) => (limit, None),
+            _ => return position.fail("expected LIMIT count [OFFSET count]"),
+        };
+        let offset = offset.map_or(Ok(0), |offset| self.count(&offset.value))?;
+        let keys = match query.order_by.as_ref().map(|order| &order.kind) {
+            None => Vec::new(),
+            Some(ast::OrderByKind::Expressions(keys)) => self.dialect.order(keys, position)?,
+            Some(ast::OrderByKind::All(_)) => return position.unsupported("ORDER BY ALL"),
+        };
+        let (scope, width) = (Scope::new(None, &rel.columns), rel.columns.len());
+        let (mut binder, mut order) = (Binder::new(&scope, &rel.columns), Vec::new());
+        for key in &keys {
+            let expr = binder.bind(&key.term).map_err(|error| {
+                error.position.error(format!(
+                    "ORDER BY can use only the selected columns: {}",
+                    error.message
+                ))
+            })?;
+            let expr = match expr.as_int() {
+                Some(ordinal) if (1..=width as i64).contains(&ordinal) => {
+                    rel.column(ordinal as usize - 1)
+                }
+                Some(ordinal) => {
+                    return key
+                        .term
+                        .position
+                        .fail(format!("the query has no column {ordinal}"));
+                }
+                None => expr,
+            };
+            order.push(SortExpr::new(expr, key)?);
+        }
+        let items = rel.named(rel.all_columns());
+        let ranked = rel.rank(RankSpec {
+            position,
+            ranking: Ranking {
+                partition: Vec::new(),
+                order,
+            },
+            limit: Some(self.count(limit)?.saturating_add(offset)),
+        });
+        let after_offset = Expr::predicate(
+            Function::Gt,
+            vec![ranked.column(width), Expr::bigint(offset)],
+        );
+        Ok(ranked.filter(vec![after_offset]).project(items))
+    }
+}
