@@ -59,6 +59,21 @@ impl Kafka {
     /// # Errors
     /// They do not start serving.
     pub fn start(&self, folder: &Path, brokers: usize) -> Result<Brokers> {
+        self.start_with(folder, brokers, "", &[])
+    }
+
+    /// Like [`Self::start`], with properties that override the defaults, and further arguments for
+    /// formatting the storage. `{host}` in the properties stands for the broker's address.
+    ///
+    /// # Errors
+    /// They do not start serving.
+    pub fn start_with(
+        &self,
+        folder: &Path,
+        brokers: usize,
+        properties: &str,
+        format: &[&str],
+    ) -> Result<Brokers> {
         let host = |number: usize| format!("127.0.78.{}", 10 + number);
         let voters = (0..brokers).map(|number| format!("{number}@{}:9093", host(number)));
         let voters = voters.collect::<Vec<_>>().join(",");
@@ -74,11 +89,11 @@ impl Kafka {
                 folder.join(&host).display()
             );
             let file = folder.join(format!("{host}.properties"));
-            std::fs::write(&file, settings)?;
+            std::fs::write(&file, settings + &properties.replace("{host}", &host))?;
             let file = file.to_str().context("the path is not UTF-8")?;
             self.run(
                 "kafka.tools.StorageTool",
-                &["format", "-t", CLUSTER, "-c", file],
+                &[&["format", "-t", CLUSTER, "-c", file], format].concat(),
             )?;
             commands.push((format!("{host}:9092"), self.java("kafka.Kafka", &[file])));
         }

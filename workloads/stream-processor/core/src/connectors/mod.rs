@@ -11,6 +11,8 @@ mod sink;
 mod snapshot;
 mod source;
 mod status;
+#[cfg(test)]
+mod tests;
 
 use bytes::Bytes;
 use prost::Message;

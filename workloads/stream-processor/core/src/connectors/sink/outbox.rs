@@ -12,7 +12,6 @@ use super::progress::{self, Session};
 use super::publish;
 use crate::connectors::snapshot::{Destination, StoredChunk};
 use crate::connectors::status::Halt;
-use crate::planted::planted;
 
 /// The epoch of chunks that no barrier has followed yet.
 pub(super) const OPEN: u64 = u64::MAX;
@@ -138,10 +137,7 @@ impl Outbox {
         )))
     }
 
-    fn next_transaction(&self, mut completed: u64) -> Vec<StoredChunk> {
-        if planted!(PublishesBeforeCheckpoint) {
-            completed = OPEN - 1;
-        }
+    fn next_transaction(&self, completed: u64) -> Vec<StoredChunk> {
         let (mut chunks, mut bytes) = (Vec::<StoredChunk>::new(), 0);
         for chunk in self.chunks.iter().take_while(|it| it.epoch <= completed) {
             if bytes >= TRANSACTION_BYTES

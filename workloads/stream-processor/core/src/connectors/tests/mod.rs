@@ -1,0 +1,7 @@
+//! Tests of the connectors, and ten situations from the issue trackers of Flink, Arroyo and ksqlDB.
+//! Each of those is named after its report.
+
+mod fixture;
+mod jobs;
+mod sinks;
+mod sources;
