@@ -1,0 +1,164 @@
+//! The StreamProcessor server's command-line settings. The job itself arrives on the admin port.
+
+use std::path::PathBuf;
+
+use quorate_member_runtime::backup::BackupSettings;
+use quorate_member_runtime::{CommonSettings, RaftSettings};
+use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
+use quorate_wire::BackupLocation;
+use quorate_wire::stream_processor as limits;
+use serde::Serialize;
+
+/// The member's settings: identity, listeners, checkpoint storage and limits.
+#[derive(Clone, Debug, clap::Args, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberSettings {
+    /// The settings of every member.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub common: CommonSettings,
+    /// The Raft ports.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub raft: RaftSettings,
+    /// The backup settings.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub backup: BackupSettings,
+    /// Directory for the metadata group, keyed state and this member's checkpoint files
+    #[arg(long)]
+    pub data_dir: PathBuf,
+    /// Name of the job in transactional IDs and in the progress topic, such as NAMESPACE.NAME
+    #[arg(long)]
+    pub job_name: String,
+    /// Port for HTTP clients
+    #[arg(long, default_value_t = 7070)]
+    pub client_port: u16,
+    /// Port for rows, barriers and checkpoint files; the same on all members
+    #[arg(long, default_value_t = 7074)]
+    pub bus_port: u16,
+    /// File with the password that HTTP clients must send; reloaded when it changes
+    #[arg(long)]
+    pub password_file: Option<PathBuf>,
+    /// JSON that binds the files with certificates and passwords to brokers and schema registries: {"kafka": [...], "registries": [...]}
+    #[arg(long, default_value = "{}")]
+    pub connections: String,
+    /// Age in milliseconds of the oldest unpublished input beyond which a freshness check fails
+    #[arg(long, default_value_t = 30_000)]
+    pub freshness_objective_ms: u64,
+    /// Shared checkpoint storage as JSON, {"prefix": ..., "s3": ...}; without it, the members replicate checkpoints on their own volumes
+    #[arg(long)]
+    pub checkpoint_location: Option<String>,
+    /// Directory of the shared volume for checkpoints
+    #[arg(long)]
+    pub checkpoint_dir: Option<PathBuf>,
+    /// Directory with the S3 credentials for checkpoints
+    #[arg(long)]
+    pub checkpoint_credentials_dir: Option<PathBuf>,
+    /// Maximum number of client connections
+    #[arg(long, default_value_t = limits::MAX_CONNECTIONS.default as usize)]
+    pub max_connections: usize,
+    /// Size in bytes of RocksDB's block cache
+    #[arg(long, default_value_t = limits::STATE_CACHE_BYTES.default as usize)]
+    pub state_cache_bytes: usize,
+    /// Bytes of state changes and output that start a checkpoint early
+    #[arg(long, default_value_t = limits::STATE_BUFFER_BYTES.default as usize)]
+    pub state_buffer_bytes: usize,
+}
+
+impl MemberSettings {
+    pub(crate) fn checkpoint_location(&self) -> serde_json::Result<Option<BackupLocation>> {
+        self.checkpoint_location
+            .as_deref()
+            .map(serde_json::from_str)
+            .transpose()
+    }
+
+    /// The pool's name and this member's ordinal.
+    fn pool_and_ordinal(&self) -> Option<(&str, u32)> {
+        let (pool, ordinal) = self.common.name.rsplit_once('-')?;
+        Some((pool, ordinal.parse().ok()?))
+    }
+}
+
+impl Settings for MemberSettings {
+    fn check(&self, errors: &mut ConfigErrors) {
+        let ports = [
+            ("client_port", self.client_port),
+            ("peer_port", self.raft.peer_port),
+            ("admin_port", self.raft.admin_port),
+            ("bus_port", self.bus_port),
+        ];
+        self.common.check(&ports, errors);
+        self.common.check_peer_address(errors);
+        check_limits(self, &limits::LIMITS, &[], errors);
+        if self.pool_and_ordinal().is_none()
+            || !self.common.peer_address.starts_with(&self.common.name)
+        {
+            errors.add(
+                "name",
+                "must end in the member's ordinal, as demo-0, and peer-address must start with it",
+            );
+        }
+        if let Err(error) = serde_json::from_str::<limits::Connections>(&self.connections) {
+            errors.add("connections", error);
+        }
+        let is_s3 = match self.checkpoint_location() {
+            Ok(location) => location.map(|it| it.s3.is_some()),
+            Err(error) => return errors.add("checkpoint_location", error),
+        };
+        if self.checkpoint_dir.is_some() != (is_s3 == Some(false)) {
+            errors.add(
+                "checkpoint_dir",
+                "must be set together with a checkpoint-location without s3",
+            );
+        }
+        if self.checkpoint_credentials_dir.is_some() != (is_s3 == Some(true)) {
+            errors.add(
+                "checkpoint_credentials_dir",
+                "must be set together with a checkpoint-location with s3",
+            );
+        }
+    }
+
+    /// Only the driver, the blocking pool and Raft's own threads read the disk.
+    fn reads_disk(&self) -> bool {
+        false
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_server_base::test_settings::{assert_default_limits, load_member};
+
+    use super::*;
+
+    fn load(flag: &str) -> Result<MemberSettings, String> {
+        load_member(&[
+            "--data-dir=data",
+            "--job-name=a",
+            "--peer-address=a-0.peers:7071",
+            flag,
+        ])
+    }
+
+    #[test]
+    fn defaults_match_the_limits_table() {
+        assert_default_limits(&load("--client-port=80").unwrap(), &limits::LIMITS);
+    }
+
+    #[test]
+    fn invalid_settings_are_refused() {
+        for (flag, expected) in [
+            ("--bus-port=7070", "another listener"),
+            ("--state-cache-bytes=1", "at least"),
+            ("--checkpoint-location=s3://a", "--checkpoint-location"),
+            (r#"--checkpoint-location={"prefix":"p"}"#, "without s3"),
+            ("--checkpoint-dir=shared", "without s3"),
+            ("--checkpoint-credentials-dir=secret", "with s3"),
+        ] {
+            let error = load(flag).unwrap_err();
+            assert!(error.contains(expected), "{flag}: {error}");
+        }
+    }
+}

@@ -1,0 +1,116 @@
+//! The bus port: messages between workers and coordinators, and requests for checkpoint files.
+
+use std::collections::HashMap;
+use std::future::{pending, ready};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_member_runtime::link::Link;
+use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
+use quorate_stream_processor_core::MAX_MESSAGE_BYTES;
+use quorate_wire::stream_processor::MAX_MEMBERS;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
+
+use crate::checkpoints::{Checkpoints, remote};
+use crate::handle::{Event, Handle};
+
+/// Short, so that the next attempt starts soon after a partition ends.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// Inbound connections: from each member's worker, coordinator and checkpoint tasks.
+pub const MAX_CONNECTIONS: usize = 8 * MAX_MEMBERS;
+/// The bytes queued per peer. Beyond them messages are dropped.
+const MAX_OUTBOUND_BYTES: usize = 64 << 20;
+/// The received bytes that may wait for the worker. Beyond them TCP slows the peers down.
+const MAX_INBOUND_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
+const LIMITS: PeerLimits = PeerLimits {
+    max_frame_bytes: MAX_MESSAGE_BYTES,
+    buffer_bytes: 64 << 10,
+    write_timeout: Duration::from_secs(10),
+};
+
+/// Outbound links by member name, which are opened on demand.
+pub struct Links {
+    config: PeerConfig,
+    links: HashMap<String, Link>,
+}
+
+impl Links {
+    pub fn new(config: PeerConfig) -> Self {
+        Self {
+            config,
+            links: HashMap::new(),
+        }
+    }
+
+    /// Queues a message. It is lost if the peer is unreachable or does not keep up.
+    pub fn send(&mut self, to: String, message: Bytes) {
+        assert_ne!(message.first(), Some(&remote::REQUEST_PREFIX));
+        let link = self.links.entry(to).or_insert_with_key(|to| {
+            let address = format!("{to}{}:{}", self.config.domain, self.config.port);
+            Link::spawn(self.config.clone(), address, MAX_OUTBOUND_BYTES, || {
+                ready(())
+            })
+        });
+        link.send(message);
+    }
+}
+
+/// Serves the bus port until the process exits.
+pub fn listen(
+    config: PeerConfig,
+    listener: TcpListener,
+    max_connections: usize,
+    worker: Handle,
+    checkpoints: Arc<Checkpoints>,
+) {
+    let receiver = Receiver {
+        worker,
+        checkpoints,
+        budget: Semaphore::new(MAX_INBOUND_BYTES).into(),
+    };
+    let acceptor = config.acceptor(listener, max_connections);
+    tokio::spawn(acceptor.run(pending(), move |incoming| {
+        let (config, receiver) = (config.clone(), receiver.clone());
+        async move {
+            receiver
+                .serve(config.handshake(incoming, LIMITS).await?)
+                .await
+        }
+    }));
+}
+
+#[derive(Clone)]
+struct Receiver {
+    worker: Handle,
+    checkpoints: Arc<Checkpoints>,
+    budget: Arc<Semaphore>,
+}
+
+impl Receiver {
+    async fn serve(self, mut stream: PeerStream) -> io::Result<()> {
+        loop {
+            let mut frame = stream.recv().await?;
+            if frame.first() == Some(&remote::REQUEST_PREFIX) {
+                let checkpoints = Arc::clone(&self.checkpoints);
+                stream
+                    .send(&spawn_blocking(move || checkpoints.serve(&frame)).await??)
+                    .await?;
+                continue;
+            }
+            if frame.len() <= LIMITS.buffer_bytes {
+                // The worker may keep the message, which must not pin the whole read buffer.
+                frame = Bytes::copy_from_slice(&frame);
+            }
+            let permit = Arc::clone(&self.budget)
+                .acquire_many_owned((frame.len() + size_of::<Event>()) as u32);
+            self.worker.send(Event::Message(
+                frame,
+                permit.await.map_err(io::Error::other)?,
+            ));
+        }
+    }
+}
