@@ -19,6 +19,7 @@ FORWARDS = {
     'geo-store': [port_forward(8082, 8082, name='client')],
     'job-queue': [],
     'kv-store': [port_forward(8083, 7070, name='client'), port_forward(8000, 8000, name='dynamodb')],
+    'stream-processor': [port_forward(8084, 7070, name='client')],
 }
 
 config.define_string_list('kinds', args=True, usage=', '.join(FORWARDS))
@@ -56,8 +57,9 @@ k8s_resource(
 resource_names = {}
 for kind in kinds:
     path = 'examples/%s.yaml' % kind
-    example = read_yaml(path)
-    resource_names[example['kind']] = kind
+    # The resources that an example needs come first.
+    example = read_yaml_stream(path)[-1]
+    resource_names[(example['kind'], example['metadata']['name'])] = kind
     k8s_kind(example['kind'], api_version=example['apiVersion'], pod_readiness='wait')
     k8s_yaml(path)
     k8s_resource(
@@ -69,4 +71,4 @@ for kind in kinds:
         port_forwards=FORWARDS[kind],
         resource_deps=['quorate-operator'],
     )
-workload_to_resource_function(lambda id: resource_names.get(id.kind, id.name))
+workload_to_resource_function(lambda id: resource_names.get((id.kind, id.name), id.name))

@@ -46,3 +46,4 @@ data:
   resource.customizations.health.quorate.dev_GeoStore: *health
   resource.customizations.health.quorate.dev_JobQueue: *health
   resource.customizations.health.quorate.dev_KvStore: *health
+  resource.customizations.health.quorate.dev_StreamProcessor: *health

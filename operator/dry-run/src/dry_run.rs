@@ -169,6 +169,7 @@ mod tests {
     mod job_queue;
     mod kubernetes;
     mod kv_store;
+    mod stream_processor;
 
     use quorate_plan::testing::all;
     use quorate_plan::{ErrorBudget, Observed};

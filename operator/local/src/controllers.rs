@@ -239,7 +239,7 @@ fn finalize_claims(node: &Node) {
     }
 }
 
-/// `IP NAME` lines for the pods behind each headless Service, as the cluster's DNS would answer.
+/// `IP NAME` lines for each Service, or for the pods behind a headless one, as the cluster's DNS would answer.
 fn publish_names(node: &Node) -> anyhow::Result<()> {
     let pods: Vec<Pod> = node.store.list_as("pods", None);
     let mut names = BTreeMap::new();
@@ -261,11 +261,7 @@ fn publish_names(node: &Node) -> anyhow::Result<()> {
 }
 
 fn names_of(service: &Service, pods: &[Pod]) -> Vec<(String, std::net::Ipv4Addr)> {
-    let Some(spec) = service
-        .spec
-        .as_ref()
-        .filter(|spec| spec.cluster_ip.as_deref() == Some("None"))
-    else {
+    let Some(spec) = &service.spec else {
         return Vec::new();
     };
     let (Some(name), Some(namespace), Some(selector)) = (
@@ -276,7 +272,8 @@ fn names_of(service: &Service, pods: &[Pod]) -> Vec<(String, std::net::Ipv4Addr)
         return Vec::new();
     };
     let domain = format!("{name}.{namespace}.svc.{CLUSTER_DOMAIN}");
-    let all = spec.publish_not_ready_addresses == Some(true);
+    let is_headless = spec.cluster_ip.as_deref() == Some("None");
+    let all = !is_headless || spec.publish_not_ready_addresses == Some(true);
     let behind = pods.iter().filter(|pod| {
         let labels = pod.metadata.labels.as_ref();
         let selected = selector
@@ -286,6 +283,12 @@ fn names_of(service: &Service, pods: &[Pod]) -> Vec<(String, std::net::Ipv4Addr)
             && pod.metadata.namespace.as_ref() == Some(namespace)
             && (all || quorate_statefulset_model::is_ready(pod))
     });
+    if !is_headless {
+        // There is no Service proxy, so the name leads to one pod: a Ready one if possible.
+        let ranked = behind
+            .filter_map(|pod| Some((!quorate_statefulset_model::is_ready(pod), address(pod)?)));
+        return Vec::from_iter(ranked.min().map(|(_, address)| (domain, address)));
+    }
     let named = behind.filter(|pod| {
         pod.spec
             .as_ref()

@@ -10,7 +10,7 @@ use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
 use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, Env, Event, INSTANCE, ManagedCertificate, Object, Observed,
+    APP, Action, AnyKind, Env, Event, INSTANCE, ManagedCertificate, Object, Observed, Reference,
     StoredObjects, TokenSecret, admin_address, certificate_names, co_owner_reference, is_analysed,
     is_pod_of, owner_reference,
 };
@@ -63,6 +63,20 @@ impl LocalHost {
     /// The objects that earlier resources of the same name left behind.
     pub fn leftovers(&self, kind: &dyn AnyKind, key: &Key) -> Observed {
         self.members_of(kind.kind_names().app, &key.namespace, "", &key.name)
+    }
+
+    /// The resource's reference, if its spec has one, and the resource that it names, if that exists.
+    pub fn referenced(
+        &self,
+        kind: &dyn AnyKind,
+        resource: &Value,
+    ) -> Option<(Reference, Option<Value>)> {
+        let (reference, namespace) = (
+            kind.reference()?,
+            resource["metadata"]["namespace"].as_str()?,
+        );
+        let key = ObjectKey::new(reference.plural, namespace, reference.name(resource)?);
+        Some((reference, self.node.store.get(&key)))
     }
 
     fn members_of(&self, app: &str, namespace: &str, uid: &str, name: &str) -> Observed {
@@ -218,6 +232,9 @@ impl Host for LocalHost {
             claims: &observed.claims,
         };
         kind.migrate(&mut resource, stored);
+        if let Some((reference, other)) = self.referenced(kind, &resource) {
+            (reference.resolve)(&mut resource, other.as_ref());
+        }
         let owner_kind = &kind.names().kind;
         let objectives = &self.node.objectives;
         observed.budget = objectives.read(|results, is_complete| {

@@ -72,7 +72,12 @@ pub(crate) async fn predict_on_node(
         revisions: revisions.collect::<BTreeMap<_, _>>(),
         observed,
     };
-    let resource = with_server_fields(desired_object(types, document, old.as_ref())?, old.as_ref());
+    let mut resource =
+        with_server_fields(desired_object(types, document, old.as_ref())?, old.as_ref());
+    // A resource that is missing may be in the same manifest.
+    if let Some((reference, Some(other))) = LocalHost::new(node).referenced(kind, &resource) {
+        (reference.resolve)(&mut resource, Some(&other));
+    }
     // This takes as long as hundreds of reconciles, and must not block the operator.
     let prediction = tokio::task::spawn_blocking(move || predict(kind, resource, before));
     prediction

@@ -64,6 +64,13 @@ impl std::fmt::Debug for ResourceType {
 }
 
 impl ResourceType {
+    /// The spec field whose `name` may refer to another resource, and the type of that resource.
+    #[must_use]
+    pub fn dependency(&self) -> Option<(&'static str, &'static ResourceType)> {
+        let reference = self.custom?.reference()?;
+        Some((reference.field, resource_types().named(reference.plural)?))
+    }
+
     /// Whether an object has this type's `apiVersion` and `kind`.
     pub(crate) fn matches(&self, object: &Value) -> bool {
         object["apiVersion"] == self.api_version.as_str() && object["kind"] == self.kind.as_str()

@@ -46,6 +46,8 @@ const ANNOTATION_PREFIX: &str = "quorate.dev/";
 pub(crate) struct SharedContext {
     pub client: Client,
     pub caches: Caches,
+    /// The cached resources of each kind, by its plural.
+    pub resources: BTreeMap<String, (Store<DynamicObject>, ApiResource)>,
     pub member_metrics: quorate_client::Client,
     pub reporter: Reporter,
     pub metrics: Metrics,
@@ -182,6 +184,9 @@ impl KubeHost {
         let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
         if let Some(resource) = self.resources.get(&at) {
             resource.metadata.resource_version.hash(&mut hasher);
+            if let Some(other) = self.referenced(kind, &resource) {
+                other.metadata.resource_version.hash(&mut hasher);
+            }
         }
         let owner = Owner {
             app: kind.kind_names().app.to_owned(),
@@ -192,6 +197,18 @@ impl KubeHost {
             versions: hasher.finish(),
             budget: self.shared.budgets.of(&kind.names().kind, key),
         }
+    }
+
+    /// The other resource that this one names. The periodic poll notices its changes.
+    fn referenced(
+        &self,
+        kind: &dyn AnyKind,
+        resource: &DynamicObject,
+    ) -> Option<Arc<DynamicObject>> {
+        let reference = kind.reference()?;
+        let (store, api) = self.shared.resources.get(reference.plural)?;
+        let at = ObjectRef::new_with(reference.name(&resource.data)?, api.clone());
+        store.get(&at.within(resource.metadata.namespace.as_deref()?))
     }
 
     /// Reads the TLS Secret again if that is due. A failed read counts as a change.
@@ -458,6 +475,10 @@ impl Host for KubeHost {
             claims: &claims,
         };
         kind.migrate(&mut resource, stored);
+        if let Some(reference) = kind.reference() {
+            let other = self.referenced(kind, &found).map(|other| json!(*other));
+            (reference.resolve)(&mut resource, other.as_ref());
+        }
         let mut objects = caches.objects(&owner);
         objects.retain(|object| is_owned_by(object.metadata(), &uid));
         self.members.set_pods(&pods);

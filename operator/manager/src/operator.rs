@@ -295,12 +295,20 @@ impl Controllers<'_> {
     /// Runs in one namespace, or in all, until stopped.
     async fn run_in(&self, namespace: Option<&str>) -> anyhow::Result<()> {
         let (caches, touched) = Caches::start(&self.client, namespace, self.integrations);
-        let shared = Arc::new(self.shared_context(caches)?);
+        let (mut shared, mut watches) = (self.shared_context(caches)?, Vec::new());
+        for (kind, _) in &self.kinds {
+            let (store, resource, changed) = resources(&self.client, namespace, *kind);
+            shared
+                .resources
+                .insert(kind.names().plural.clone(), (store, resource));
+            watches.push(changed);
+        }
+        let shared = Arc::new(shared);
         let (mut queues, mut controllers) = (BTreeMap::new(), Vec::new());
-        for (kind, permits) in &self.kinds {
+        for ((kind, permits), changed) in self.kinds.iter().zip(watches) {
             let (queue, mut names) = mpsc::channel(QUEUE_CAPACITY);
             queues.insert(kind.kind_names().app, queue);
-            let (store, resource, changed) = resources(&self.client, namespace, *kind);
+            let (store, resource) = shared.resources[&kind.names().plural].clone();
             let names = stream::poll_fn(move |context| names.poll_recv(context));
             let kind_controller = Arc::new(KindController {
                 kind: *kind,
@@ -333,6 +341,7 @@ impl Controllers<'_> {
             },
             client: self.client.clone(),
             caches,
+            resources: BTreeMap::new(),
             member_metrics: quorate_client::Client::plain(members::TIMEOUT)?,
             metrics: self.metrics.clone(),
             env: settings.env(self.platform),

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 18] = [
+const UNVERSIONED: [&str; 27] = [
     "backup",
     "restoreFrom",
     "members",
@@ -24,6 +24,15 @@ const UNVERSIONED: [&str; 18] = [
     "regions",
     "remoteRegions",
     "memberService",
+    "sql",
+    "reset",
+    "commitLog",
+    "kafka",
+    "schemaRegistries",
+    "guarantee",
+    "standbyCopies",
+    "stateTtlSeconds",
+    "deadLetter",
 ];
 
 /// Records a spec with which the resource is Ready. If it is a new revision, the former one becomes the previous one.

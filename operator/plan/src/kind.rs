@@ -8,6 +8,7 @@ pub mod job_queue;
 pub mod kv_store;
 pub mod raft_cluster;
 pub mod rate_limiter;
+pub mod stream_processor;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -39,7 +40,9 @@ use crate::pool::{
     RemovedTokens, SourceState, TokenSecret, revision,
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
-use crate::{Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Refusal, Stage, Voters};
+use crate::{
+    Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Reference, Refusal, Stage, Voters,
+};
 
 /// One kind of resource.
 pub trait Kind: Send + Sync + 'static {
@@ -72,6 +75,8 @@ pub trait Kind: Send + Sync + 'static {
     const REFUSALS: &'static [Refusal] = Refusal::ALL;
     /// The names of requests to members.
     const REQUESTS: &'static [&'static str];
+    /// The other resource that its spec may name.
+    const REFERENCE: Option<Reference> = None;
     /// The fixture for tests that run over all kinds.
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
@@ -89,6 +94,11 @@ pub trait Kind: Send + Sync + 'static {
     fn migrate(_resource: &mut Value, _objects: StoredObjects<'_>) {}
     /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
+    /// Checks a transition that no CEL rule can express. `old` has its status. An API server admits
+    /// the change, so [`Kind::validate`] must refuse it too.
+    fn validate_update(_old: &Self::Resource, _new: &Self::Resource) -> Result<(), Invalid> {
+        Ok(())
+    }
     /// The pools that a spec asks for, in the order of [`Kind::pool_names`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
@@ -393,6 +403,10 @@ pub trait AnyKind: Send + Sync {
     /// Records the cluster ID of adopted claims in the status, then calls [`Kind::migrate`]. The claims decide, so a lost
     /// status loses nothing.
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
+    /// See [`Kind::REFERENCE`].
+    fn reference(&self) -> Option<Reference> {
+        None
+    }
     /// Reads and checks a resource.
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected>;
     /// The status of an invalid resource, whose pods keep running. `None` if it does not match the schema.
@@ -524,6 +538,10 @@ where
         self.crd.get_or_init(generate).clone()
     }
 
+    fn reference(&self) -> Option<Reference> {
+        K::REFERENCE
+    }
+
     fn serving_pools(&self) -> usize {
         K::SERVING_POOLS
     }
@@ -616,7 +634,10 @@ where
 
     fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>> {
         match (read::<K>(old), read::<K>(new)) {
-            (Some(old), Some(new)) => K::RULES.validate_update(&old, &new),
+            (Some(old), Some(new)) => {
+                K::RULES.validate_update(&old, &new)?;
+                K::validate_update(&old, &new).map_err(|error| vec![error])
+            }
             // Allow any update of a resource that only an older schema accepted, so that it can be fixed.
             _ => Ok(()),
         }

@@ -2,6 +2,7 @@
 
 use crate::kind::{
     AnyKind, Erased, cache, commit_log, geo_store, job_queue, kv_store, raft_cluster, rate_limiter,
+    stream_processor,
 };
 
 /// A list of kinds, as passed to a host or a test.
@@ -16,7 +17,8 @@ pub fn kinds() -> Registry {
     static GEO_STORES: Erased<geo_store::GeoStores> = Erased::new();
     static JOB_QUEUES: Erased<job_queue::JobQueues> = Erased::new();
     static KV_STORES: Erased<kv_store::KvStores> = Erased::new();
-    static ALL: [&dyn AnyKind; 7] = [
+    static STREAM_PROCESSORS: Erased<stream_processor::StreamProcessors> = Erased::new();
+    static ALL: [&dyn AnyKind; 8] = [
         &RAFT_CLUSTERS,
         &CACHES,
         &RATE_LIMITERS,
@@ -24,6 +26,7 @@ pub fn kinds() -> Registry {
         &GEO_STORES,
         &JOB_QUEUES,
         &KV_STORES,
+        &STREAM_PROCESSORS,
     ];
     &ALL
 }

@@ -150,6 +150,16 @@ fn clients_apply_to_the_dynamodb_port() {
 }
 
 #[test]
+fn a_stream_processor_reaches_the_brokers_and_the_registry_of_its_commit_log() {
+    let spec = json!({ "commitLog": { "name": "events" }, "networkPolicy": { "egress": [] } });
+    let rules = &policies(kind("StreamProcessor"), spec)[0]["spec"]["egress"];
+    for (rule, port) in [(&rules[2], 9092), (&rules[3], 7070)] {
+        assert_eq!(rule["ports"][0]["port"], port);
+        assert!(rule["to"].to_string().contains("shop"), "{rule}");
+    }
+}
+
+#[test]
 fn egress_always_includes_members_and_dns() {
     let s3 = json!({ "ports": [{ "port": 443 }] });
     let dns =

@@ -342,7 +342,9 @@ fn the_example_says_what_the_defaults_are() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
         let file = format!("{root}/{}.yaml", kind.kind_names().app);
         let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
-        let read = |yaml: &str| -> Value { serde_saphyr::from_str(yaml).unwrap() };
+        // The resources that it needs come first.
+        let read =
+            |yaml: &str| -> Value { serde_saphyr::from_multiple(yaml).unwrap().pop().unwrap() };
         let mut example = read(&text);
         example["metadata"]["uid"] = json!(UID);
         assert_eq!(example["metadata"]["name"], "demo");
@@ -351,6 +353,12 @@ fn the_example_says_what_the_defaults_are() {
         // A kind that was released without the host check turns it on in its example.
         if example["spec"].get("allowedHosts").is_some() {
             defaults["allowedHosts"] = json!([]);
+        }
+        // A job has no default.
+        for field in ["sql", "commitLog"] {
+            if let Some(value) = example["spec"].get(field) {
+                defaults[field] = value.clone();
+            }
         }
         // The released default capacity of a worker is too large to request on a small node.
         let capacity = "/workerPools/0/capacity";

@@ -14,7 +14,7 @@ pub fn check(root: &Path, crates: &[Crate]) -> Result<Vec<String>> {
         .filter(|ours| ours.layer.is_entry_points_only());
     let restricted: Vec<&str> = restricted.map(|ours| ours.name.as_str()).collect();
     let mut violations = Vec::new();
-    for file in names::sources(&root.join("cli/src"), "bin")? {
+    for file in names::sources(&root.join("cli/src"), &["bin".into()])? {
         let text = std::fs::read_to_string(&file)
             .with_context(|| format!("cannot read {}", file.display()))?;
         let file = file.strip_prefix(root).unwrap_or(&file).display();

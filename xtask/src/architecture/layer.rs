@@ -3,9 +3,9 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History, Lab,
-    LabPlan, Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans, Server, Shell, Sim,
-    StatefulSetModel, Telemetry, Tooling, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History,
+    KafkaDriver, Lab, LabPlan, Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans,
+    Server, Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -21,6 +21,10 @@ pub enum Layer {
     Telemetry,
     /// `libs/net-client`
     NetClient,
+    /// `libs/stream-sql`
+    StreamSql,
+    /// `workloads/common/kafka-driver`: the sockets of the Kafka client, for servers and the CLI.
+    KafkaDriver,
     /// `operator/api`
     Api,
     /// `operator/plan`
@@ -45,7 +49,7 @@ pub enum Layer {
     Sans(String),
     /// `workloads/common/*`, with a runtime, sockets or RocksDB.
     Shell(String),
-    /// `workloads/KIND/core`
+    /// `workloads/KIND/core`, and its stream operators if it has any
     Core(String),
     /// `workloads/KIND/files`: the file transfers that its server and the CLI share
     Files(String),
@@ -70,13 +74,16 @@ pub enum Layer {
 }
 
 /// The sans-io crates of `workloads/common`, which the simulator runs.
-const SANS_IO: [&str; 7] = [
+const SANS_IO: &[&str] = &[
     "store",
     "raft",
     "multi-raft-core",
     "ring",
     "resp",
     "kafka",
+    "kafka-client",
+    "avro",
+    "breaker",
     "replication",
 ];
 const SHELLS: [&str; 5] = [
@@ -101,6 +108,8 @@ impl Layer {
             ["libs", "telemetry"] => Telemetry,
             ["libs", "net-client"] => NetClient,
             ["libs", "planted"] => Planted,
+            ["libs", "stream-sql"] => StreamSql,
+            ["workloads", "common", "kafka-driver"] => KafkaDriver,
             ["operator", "api"] => Api,
             ["operator", "plan"] => Plan,
             ["operator", "statefulset-model"] => StatefulSetModel,
@@ -113,7 +122,7 @@ impl Layer {
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
-            ["workloads", kind, "core"] => Core(kind.into()),
+            ["workloads", kind, "core" | "operators"] => Core(kind.into()),
             ["workloads", kind, "files"] => Files(kind.into()),
             ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
             ["lab", "history"] => History,
@@ -134,22 +143,25 @@ impl Layer {
         match self {
             Xtask => true,
             _ if *used == Planted => self.is_simulated(),
-            Planted | Wire | StatefulSetModel | History => false,
+            Planted | Wire | StreamSql | StatefulSetModel | History => false,
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry | NetClient => matches!(used, Wire | Certificates),
             Client => reaches(&Telemetry, used),
-            Plan => matches!(used, Api | Wire),
-            Engine => matches!(used, Plan | Api | Wire),
+            Plan => matches!(used, Api | Wire | StreamSql),
+            Engine => reaches(&Plan, used),
             DryRun => matches!(used, StatefulSetModel) || reaches(&Engine, used),
             Manager => reaches(&Client, used) || reaches(&Engine, used),
             Local => reaches(&Client, used) || reaches(&DryRun, used),
             ResourceClient => reaches(&Local, used),
-            Sans(_) | Core(_) => matches!(used, Sans(_) | Wire),
+            Sans(_) => matches!(used, Sans(_) | Wire),
+            Core(_) => used == self || matches!(used, Sans(_) | Wire | StreamSql),
+            KafkaDriver => matches!(used, Sans(_)) || reaches(&Certificates, used),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
             Files(kind) => *used == Certificates || reaches(&Core(kind.clone()), used),
             // One workload uses another by its protocol only.
             Server(kind) => {
                 matches!(used, Core(other) | Files(other) | Server(other) if other == kind)
+                    || matches!(used, StreamSql | KafkaDriver)
                     || reaches(&Shell(String::new()), used)
             }
             Check => matches!(used, History),
@@ -164,14 +176,14 @@ impl Layer {
                 false
             }
             Lab(_) => {
-                matches!(used, Lab(_) | Manager | NetClient)
+                matches!(used, Lab(_) | Manager | NetClient | KafkaDriver)
                     || reaches(&Sim, used)
                     || reaches(&ResourceClient, used)
             }
             Tooling(_) => matches!(used, Tooling(_)) || Lab(String::new()).may_use(used),
             Cli => {
                 used.is_entry_points_only()
-                    || matches!(used, Lab(_) | Files(_) | Backup | NetClient)
+                    || matches!(used, Lab(_) | Files(_) | Backup | NetClient | KafkaDriver)
                     || reaches(&Sim, used)
                     || reaches(&ResourceClient, used)
             }
@@ -184,6 +196,7 @@ impl Layer {
             self,
             Sim | Planted
                 | Wire
+                | StreamSql
                 | Api
                 | Plan
                 | StatefulSetModel
@@ -218,6 +231,8 @@ impl fmt::Display for Layer {
             Backup => f.write_str("libs/backup"),
             Telemetry => f.write_str("libs/telemetry"),
             NetClient => f.write_str("libs/net-client"),
+            StreamSql => f.write_str("libs/stream-sql"),
+            KafkaDriver => f.write_str("workloads/common/kafka-driver"),
             Api => f.write_str("operator/api"),
             Plan => f.write_str("operator/plan"),
             StatefulSetModel => f.write_str("operator/statefulset-model"),

@@ -50,8 +50,17 @@ pub fn check(root: &Path, kinds: &[&dyn AnyKind]) -> Result<Vec<String>> {
     for kind in kinds {
         let app = kind.kind_names().app;
         let (folder, names) = (app.replace('-', "_"), spellings(kind.names(), app));
+        // A kind whose spec refers to this one may name it in its own modules.
+        let dependents = kinds.iter().filter(|it| {
+            it.reference()
+                .is_some_and(|it| it.plural == kind.names().plural)
+        });
+        let mut own: Vec<_> = dependents
+            .map(|it| it.kind_names().app.replace('-', "_"))
+            .collect();
+        own.push(folder.clone());
         for shared in SHARED {
-            for file in sources(&root.join(shared), &folder)? {
+            for file in sources(&root.join(shared), &own)? {
                 if file.ends_with(format!("cli/src/bin/quorate-{app}.rs"))
                     || REGISTRIES.iter().any(|registry| file.ends_with(registry))
                     || KIND_SPECIFIC
@@ -143,7 +152,7 @@ fn shipped(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// The Rust files below a folder, except tests, vendored sources and the kind's own modules.
-pub(super) fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
+pub(super) fn sources(folder: &Path, own: &[String]) -> Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     let entries =
         std::fs::read_dir(folder).with_context(|| format!("cannot list {}", folder.display()))?;
@@ -151,7 +160,7 @@ pub(super) fn sources(folder: &Path, own: &str) -> Result<Vec<PathBuf>> {
         let path = entry?.path();
         let name = path.file_stem().and_then(|name| name.to_str());
         let name = name.unwrap_or_default();
-        if name == own || ["tests", "testing"].contains(&name) {
+        if own.iter().any(|it| it == name) || ["tests", "testing"].contains(&name) {
             continue;
         }
         if path.is_dir() {

@@ -11,13 +11,13 @@ use crate::pool::{self, Independent, MemberSet, PhaseResult, Pool, Step, View};
 use crate::{Decision, Desired, Kind, KindStatus, Observed};
 
 /// Kind-specific hooks into the reconcile of a Raft group.
-pub(crate) struct GroupHooks<R> {
+pub(crate) struct GroupHooks<K: Kind> {
     /// Adjusts the pool, for example to keep a leaving member that still holds data.
-    pub pool: fn(&R, &Pool, &View<'_>) -> Pool,
+    pub pool: fn(&Desired<K>, &Pool, &View<'_>) -> Pool,
     /// Runs after the common phases, and receives their step.
-    pub after_phases: fn(&R, &Group<'_>, &Step) -> Step,
+    pub after_phases: fn(&Desired<K>, &Group<'_>, &Step) -> Step,
     /// Replaces the default, [`RestartRules::wait_for_silent_members`].
-    pub restarts: Option<fn(&R, &View<'_>) -> RestartRules>,
+    pub restarts: Option<fn(&Desired<K>, &View<'_>) -> RestartRules>,
 }
 
 /// Decides one step towards the desired state. `spec` describes the group, if there is one. `record` selects the status
@@ -27,7 +27,7 @@ pub(crate) fn decide<K: Kind>(
     observed: &Observed,
     now: Timestamp,
     spec: Option<GroupSpec>,
-    hooks: Option<GroupHooks<K::Resource>>,
+    hooks: Option<GroupHooks<K>>,
     record: fn(&mut K::Status) -> &mut Option<GroupBootstrap>,
 ) -> Decision<K::Status> {
     let resource = &desired.resource;
@@ -53,20 +53,20 @@ pub(crate) fn decide<K: Kind>(
             let view = match &hooks {
                 None => view,
                 Some(hooks) => {
-                    needed = (hooks.pool)(resource, pool, &view);
+                    needed = (hooks.pool)(desired, pool, &view);
                     View::of(&needed, &desired.env, common, observed, now)
                 }
             };
             let mut group = Group::of(view, spec, formed.clone());
             group.restarts = match hooks.as_ref().and_then(|hooks| hooks.restarts) {
-                Some(restarts) => restarts(resource, &group.view),
+                Some(restarts) => restarts(desired, &group.view),
                 None => RestartRules::wait_for_silent_members(&group.view),
             };
             let result = pool::run_phases(&[&group], deleting, || {
                 let step = phases(&group);
                 let then = hooks
                     .as_ref()
-                    .map(|hooks| (hooks.after_phases)(resource, &group, &step));
+                    .map(|hooks| (hooks.after_phases)(desired, &group, &step));
                 step.and(then.unwrap_or_default())
             });
             let group = group.after(&result.step);

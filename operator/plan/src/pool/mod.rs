@@ -57,7 +57,7 @@ pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,
     Secret,
 };
-pub(crate) use spec::{Mount, MountSource};
+pub(crate) use spec::{Mount, MountSource, SecretKey};
 pub(crate) use step::refuse;
 pub use step::{Phase, Reason, ReasonMessage, RefusalMessage, SetChange, Step};
 pub use view::View;

@@ -7,9 +7,11 @@ use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::spec::CommonFields;
 use quorate_api::{Release, Resources, Storage, quantity};
+use quorate_wire::BackupLocation;
+use serde_json::json;
 
 use super::rollout_plan::RolloutPlan;
-use crate::common::backup::BackupPlan;
+use crate::common::backup::{BackupMount, BackupPlan};
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::claim_owner::ADOPT_CLAIMS;
 use crate::common::hosts::pod_host;
@@ -200,8 +202,17 @@ pub(crate) enum MountSource {
     /// The folder is empty while the Secret is missing.
     OptionalSecret(String),
     Secret(String),
+    SecretKeys(Vec<SecretKey>),
     Claim(String),
     EmptyDir,
+}
+
+/// One key of a Secret, mounted as a file.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct SecretKey {
+    pub secret: String,
+    pub key: String,
+    pub file: &'static str,
 }
 
 /// A port on which other resources or outside clients reach individual members.
@@ -287,6 +298,28 @@ impl Pool {
             survivor: None,
             rollout_plan: None,
         }
+    }
+
+    /// Gives the members a bucket or a shared volume, through flags that start with `name`.
+    pub(crate) fn add_object_store(
+        &mut self,
+        name: &str,
+        location: &BackupLocation,
+        mount: &BackupMount,
+    ) {
+        let (flag, parent, source) = match mount.clone() {
+            BackupMount::Claim(claim) => ("dir", "/var", MountSource::Claim(claim)),
+            BackupMount::Credentials(secret) => {
+                ("credentials-dir", "/etc", MountSource::Secret(secret))
+            }
+        };
+        let path = format!("{parent}/quorate-{name}");
+        self.flags
+            .push(format!("--{name}-location={}", json!(location)));
+        self.flags.push(format!("--{name}-{flag}={path}"));
+        self.mounts.push(Mount { path, source });
+        self.egress_urls
+            .extend(location.s3.as_ref().and_then(|bucket| bucket.url()));
     }
 
     /// The steady-state stage.

@@ -136,10 +136,10 @@ impl Kind for Caches {
             CacheMode::Standalone => None,
             CacheMode::Cluster => Some(GROUP),
         };
-        let own = group::GroupHooks {
-            pool: resharding::pool,
-            after_phases: resharding::reshard,
-            restarts: Some(restarts::rules),
+        let own = group::GroupHooks::<Self> {
+            pool: |it, pool, view| resharding::pool(&it.resource, pool, view),
+            after_phases: |it, group, before| resharding::reshard(&it.resource, group, before),
+            restarts: Some(|it, view| restarts::rules(&it.resource, view)),
         };
         group::decide(desired, observed, now, group, Some(own), |status| {
             &mut status.group

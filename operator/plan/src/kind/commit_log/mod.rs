@@ -190,9 +190,9 @@ impl Kind for CommitLogs {
         let set = observed.stateful_sets.get(&desired.pools[0].set);
         let current_replicas = set.and_then(|set| set.spec.as_ref()?.replicas);
         let spec = group_of(&desired.valid, current_replicas.unwrap_or(0));
-        let own = group::GroupHooks {
-            pool: drain::pool,
-            after_phases: drain::drain,
+        let own = group::GroupHooks::<Self> {
+            pool: |it, pool, view| drain::pool(&it.resource, pool, view),
+            after_phases: |it, group, before| drain::drain(&it.resource, group, before),
             restarts: None,
         };
         let mut decision = group::decide(desired, observed, now, spec, Some(own), |status| {

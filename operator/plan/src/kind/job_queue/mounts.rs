@@ -1,11 +1,7 @@
-//! Mounts a tenant's grants in its workers, and webhook Secrets and the file store in the schedulers.
+//! Mounts a tenant's grants in its workers, and webhook Secrets in the schedulers.
 //!
 //! The folders are passed as flags, so that an older image refuses them instead of ignoring them.
 
-use quorate_wire::BackupLocation;
-use serde_json::json;
-
-use crate::common::backup::BackupMount;
 use crate::pool::{Mount, MountSource, Pool};
 use crate::{Env, Platform};
 
@@ -55,24 +51,4 @@ fn add_folder(
         path: format!("{folder}/{name}"),
         source: source(name.clone()),
     }));
-}
-
-pub(super) fn add_file_store(pool: &mut Pool, location: &BackupLocation, mount: &BackupMount) {
-    let (flag, path, source) = match mount.clone() {
-        BackupMount::Claim(name) => ("files-dir", "/var/quorate-files", MountSource::Claim(name)),
-        BackupMount::Credentials(name) => (
-            "files-credentials-dir",
-            "/etc/quorate-files",
-            MountSource::Secret(name),
-        ),
-    };
-    pool.flags
-        .push(format!("--files-location={}", json!(location)));
-    pool.flags.push(format!("--{flag}={path}"));
-    pool.mounts.push(Mount {
-        path: path.into(),
-        source,
-    });
-    pool.egress_urls
-        .extend(location.s3.as_ref().and_then(|bucket| bucket.url()));
 }

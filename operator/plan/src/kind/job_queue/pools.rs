@@ -102,7 +102,7 @@ fn schedulers(valid: &ValidJobQueue) -> Pool {
     mounts::add_secrets(&mut pool, &canonical::set(&secrets), &valid.env);
     pool.egress_urls = webhooks().filter_map(|it| it.url.clone()).collect();
     if let Some((location, mount)) = &valid.files {
-        mounts::add_file_store(&mut pool, location, mount);
+        pool.add_object_store("files", location, mount);
     }
     pool
 }

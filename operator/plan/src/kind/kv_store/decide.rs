@@ -23,14 +23,14 @@ pub(super) fn decide(
         salvage_hint: "GET /kv?consistency=local lists its keys without a leader, at the addresses in status.endpoints",
         other_data: Some("ranges"),
     };
-    let hooks = GroupHooks::<KvStore> {
-        pool: |resource, pool, view| drain(resource).pool(pool, view),
-        after_phases: |resource, group, before| {
+    let hooks = GroupHooks::<KvStores> {
+        pool: |Desired { resource, .. }, pool, view| drain(resource).pool(pool, view),
+        after_phases: |Desired { resource, .. }, group, before| {
             drain(resource)
                 .step(group, before)
                 .and(await_placement(resource, group))
         },
-        restarts: Some(restart_rules),
+        restarts: Some(|it, view| restart_rules(&it.resource, view)),
     };
     group::decide(desired, observed, now, Some(spec), Some(hooks), |status| {
         &mut status.group

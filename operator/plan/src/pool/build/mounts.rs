@@ -1,8 +1,9 @@
 //! Adds a pool's kind-specific Secrets and claims to a pod.
 
 use k8s_openapi::api::core::v1::{
-    EmptyDirVolumeSource, PersistentVolumeClaimVolumeSource, PodSpec, SecretVolumeSource, Volume,
-    VolumeMount,
+    EmptyDirVolumeSource, KeyToPath, PersistentVolumeClaimVolumeSource, PodSpec,
+    ProjectedVolumeSource, SecretProjection, SecretVolumeSource, Volume, VolumeMount,
+    VolumeProjection,
 };
 
 use crate::pool::{Mount, MountSource};
@@ -21,7 +22,7 @@ pub(super) fn add_to(pod: &mut PodSpec, mounts: &[Mount]) {
         volume_mounts.push(VolumeMount {
             name: shared.unwrap_or(&volume).name.clone(),
             mount_path: mount.path.clone(),
-            read_only: volume.secret.is_some().then_some(true),
+            read_only: (volume.secret.is_some() || volume.projected.is_some()).then_some(true),
             ..VolumeMount::default()
         });
         if shared.is_none() {
@@ -44,6 +45,11 @@ fn volume(name: String, source: &MountSource) -> Volume {
     match source {
         MountSource::OptionalSecret(name) => volume.secret = Some(secret(name, Some(true))),
         MountSource::Secret(name) => volume.secret = Some(secret(name, None)),
+        MountSource::SecretKeys(keys) => {
+            volume.projected = Some(projection(
+                keys.iter().map(|it| (it.secret.clone(), &*it.key, it.file)),
+            ));
+        }
         MountSource::Claim(name) => {
             volume.persistent_volume_claim = Some(PersistentVolumeClaimVolumeSource {
                 claim_name: name.clone(),
@@ -53,4 +59,26 @@ fn volume(name: String, source: &MountSource) -> Volume {
         MountSource::EmptyDir => volume.empty_dir = Some(EmptyDirVolumeSource::default()),
     }
     volume
+}
+
+/// A volume with single keys of Secrets. Each item is a Secret's name, a key and a file name.
+pub(super) fn projection<'a>(
+    items: impl Iterator<Item = (String, &'a str, &'a str)>,
+) -> ProjectedVolumeSource {
+    let sources = items.map(|(name, key, file)| VolumeProjection {
+        secret: Some(SecretProjection {
+            name,
+            items: Some(vec![KeyToPath {
+                key: key.into(),
+                path: file.into(),
+                mode: None,
+            }]),
+            optional: None,
+        }),
+        ..VolumeProjection::default()
+    });
+    ProjectedVolumeSource {
+        default_mode: Some(0o440),
+        sources: Some(sources.collect()),
+    }
 }

@@ -1,11 +1,10 @@
 //! Bearer tokens that the operator generates: one Secret for each, and a volume that has a pool's tokens as files.
 
 use k8s_openapi::ByteString;
-use k8s_openapi::api::core::v1::{
-    KeyToPath, PodSpec, ProjectedVolumeSource, Secret, SecretProjection, Volume, VolumeProjection,
-};
+use k8s_openapi::api::core::v1::{PodSpec, Secret, Volume};
 use kube::core::ObjectMeta;
 
+use super::mounts::projection;
 use crate::pool::Pool;
 
 pub(super) const VOLUME: &str = "quorate-tokens";
@@ -63,24 +62,12 @@ fn secret_name(pool: &Pool, token: &str) -> String {
 /// `None` if the pool has no tokens.
 pub(super) fn volume(pool: &Pool) -> Option<Volume> {
     let tokens = &pool.credentials.tokens;
-    let sources = tokens.iter().map(|token| VolumeProjection {
-        secret: Some(SecretProjection {
-            name: secret_name(pool, token),
-            items: Some(vec![KeyToPath {
-                key: KEY.into(),
-                path: token.clone(),
-                mode: None,
-            }]),
-            optional: None,
-        }),
-        ..VolumeProjection::default()
-    });
+    let items = tokens
+        .iter()
+        .map(|token| (secret_name(pool, token), KEY, token.as_str()));
     (!tokens.is_empty()).then(|| Volume {
         name: VOLUME.into(),
-        projected: Some(ProjectedVolumeSource {
-            default_mode: Some(0o440),
-            sources: Some(sources.collect()),
-        }),
+        projected: Some(projection(items)),
         ..Volume::default()
     })
 }

@@ -1,0 +1,182 @@
+//! The operator's support for StreamProcessor resources: one StatefulSet, whose first members form
+//! the metadata Raft group.
+
+mod commit_log;
+mod connections;
+mod constants;
+mod decide;
+mod edit;
+#[cfg(feature = "testing")]
+mod example;
+mod monitoring;
+mod status;
+mod validate;
+
+use std::fmt::Write as _;
+
+use jiff::Timestamp;
+use quorate_api::{StreamProcessor, StreamProcessorStatus};
+use quorate_wire::GroupRequest;
+use quorate_wire::stream_processor::{self as wire, Job};
+use serde_json::{Value, json};
+
+use crate::common::auth::{export, with_password};
+use crate::common::curl::curl;
+use crate::group::Voters;
+use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
+use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
+use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Reference, Rules};
+
+use constants::{GROUP, NAMES, PORTS};
+pub use constants::{POOL, StreamProcessors};
+pub use validate::{ValidStreamProcessor, validate};
+
+/// Startup opens the state store, which is slow on a slow disk.
+const STARTUP_TIMEOUT_SECONDS: i32 = 600;
+
+/// The most severe first.
+const PROBLEMS: [Problem; 5] = [
+    problem(wire::OUTPUT_AHEAD),
+    problem(wire::INCOMPATIBLE_SQL),
+    problem(wire::BAD_RECORD),
+    problem(wire::CHECKPOINT_FAILED),
+    // A job may be deployed before its topic exists.
+    Problem {
+        code: wire::CONNECTOR_FAILED,
+        affects_readiness: false,
+    },
+];
+
+const fn problem(code: &'static str) -> Problem {
+    Problem {
+        code,
+        affects_readiness: true,
+    }
+}
+
+/// The admin requests to the metadata group and to the coordinator.
+const REQUESTS: [&str; 8] = {
+    let [a, b, c, d, e, f, g] = GroupRequest::NAMES;
+    [a, b, c, d, e, f, g, Job::NAME]
+};
+
+impl Kind for StreamProcessors {
+    type Resource = StreamProcessor;
+    type Valid = ValidStreamProcessor;
+    type Status = StreamProcessorStatus;
+    const RULES: &'static Rules<StreamProcessor> = &validate::RULES;
+    const NAMES: KindNames = NAMES;
+    const BINARY: &'static str = "quorate-stream-processor";
+    const POOLS: &'static [PoolName] = &[POOL];
+    const VOLATILE: &'static [&'static str] = &[
+        "lagRecords",
+        "lateRecords",
+        "undecodableRecords",
+        "lastCheckpoint",
+        "watermark",
+        "watermarkHeldBy",
+    ];
+    const REQUESTS: &'static [&'static str] = &REQUESTS;
+    const REFERENCE: Option<Reference> = Some(commit_log::REFERENCE);
+    #[cfg(feature = "testing")]
+    const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;
+
+    fn validate(
+        resource: &StreamProcessor,
+        env: &Env,
+    ) -> Result<ValidStreamProcessor, Vec<Invalid>> {
+        validate(resource, env)
+    }
+
+    fn validate_update(old: &StreamProcessor, new: &StreamProcessor) -> Result<(), Invalid> {
+        edit::check(edit::accepted(old), &new.spec).map(drop)
+    }
+
+    fn pools(valid: &ValidStreamProcessor) -> Vec<Pool> {
+        let owner = &valid.common.owner;
+        let mut config = format!(
+            "jobName: \"{}.{}\"\nfreshnessObjectiveMs: {}\n",
+            owner.namespace(),
+            owner.name(),
+            valid.freshness_objective_ms
+        );
+        let numbers = json!(*valid.limits);
+        for limit in wire::LIMITS {
+            let _ = writeln!(config, "{}: {}", limit.key(), numbers[limit.key()]);
+        }
+        let program = Program {
+            binary: Self::BINARY,
+            ports: PORTS.to_vec(),
+            is_zone_aware: false,
+            environment: Vec::new(),
+            secrets: Vec::new(),
+            config,
+            live_file: None,
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
+            problems: &PROBLEMS,
+        };
+        let program = with_password(program, valid.auth.as_ref());
+        let mut pool = Pool::new(&valid.common, POOL, valid.replicas, program);
+        valid.bindings.add_to(&mut pool);
+        if let Some((location, mount)) = &valid.checkpoints {
+            pool.add_object_store("checkpoint", location, mount);
+        }
+        vec![pool]
+    }
+
+    fn voters(_: &ValidStreamProcessor) -> Option<Voters> {
+        Some(GROUP.voters)
+    }
+
+    fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
+        status::fake(request)
+    }
+
+    fn classes() -> Vec<RequestClass> {
+        monitoring::classes()
+    }
+
+    fn indicators() -> Vec<Indicator> {
+        vec![monitoring::freshness()]
+    }
+
+    fn panels() -> KindPanels {
+        monitoring::panels()
+    }
+
+    fn disk_reserve(_: &ValidStreamProcessor) -> Option<DiskReserve> {
+        Some(DiskReserve::GROUP)
+    }
+
+    fn alerts(_: &ValidStreamProcessor) -> Vec<AlertSpec> {
+        monitoring::alerts()
+    }
+
+    fn decide(
+        desired: &Desired<Self>,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Decision<StreamProcessorStatus> {
+        decide::decide(desired, observed, now)
+    }
+
+    fn report_status(
+        resource: &StreamProcessor,
+        pools: &[&ObservedMembers<'_>],
+        status: &mut StreamProcessorStatus,
+    ) {
+        status::report(resource, pools, status);
+    }
+
+    /// The job's status and its stateful operators, by curl.
+    fn example_commands(resource: &StreamProcessor, endpoint: &str) -> Vec<String> {
+        let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
+        let mut lines = Vec::new();
+        if let Some(auth) = &resource.spec.auth {
+            lines.push(export("PASSWORD", auth, &resource.metadata));
+            curl += r#" --oauth2-bearer "$PASSWORD""#;
+        }
+        lines.extend(["job", "state"].map(|path| format!("{curl} {url}/v1/{path}")));
+        lines
+    }
+}
