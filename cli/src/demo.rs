@@ -31,7 +31,7 @@ async fn run_plan(demo: &PlanDemo, is_brief: bool) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let folder = tempfile::Builder::new().prefix("quorate-demo-").tempdir()?;
-    let mut command = Command::from(crate::lab::command()?);
+    let mut command = Command::from(crate::sibling::command(crate::lab::BINARY)?);
     command.args(["run", demo.plan, "--out"]).arg(folder.path());
     if is_brief {
         command.arg(format!("--duration={}s", demo.brief_seconds));

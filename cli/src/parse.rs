@@ -161,6 +161,7 @@ mod tests {
             "backup create a/b",
             "rebuild a/b --from=c",
             "kv get a",
+            "stream explain",
             "kafka topics",
             "jobs top",
         ] {

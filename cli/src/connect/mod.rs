@@ -37,6 +37,18 @@ const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves until a signal arrives, or until the command exits.
 pub(crate) async fn connect(client: &ResourceClient, args: ConnectArgs) -> Result<()> {
+    connect_with(client, args, &|_, _| Ok(Vec::new())).await
+}
+
+/// Computes further arguments of the command from each protocol's local `HOST:PORT`, and from the
+/// user and the password.
+type ExtraArguments<'a> = &'a dyn Fn(&[String], Option<(&str, &str)>) -> Result<Vec<String>>;
+
+pub(crate) async fn connect_with(
+    client: &ResourceClient,
+    args: ConnectArgs,
+    extra: ExtraArguments<'_>,
+) -> Result<()> {
     let (resource_type, name) = crate::selection::named_target(&args.kind, args.name.as_deref())?;
     let profile = kinds::profile(&resource_type.kind)?;
     profile.validate(&args)?;
@@ -84,8 +96,17 @@ pub(crate) async fn connect(client: &ResourceClient, args: ConnectArgs) -> Resul
     let mut signals = Signals::new()?;
     let config = ClientConfig::write(profile, &ports, upstream.is_cluster(), credentials.as_ref())?;
     if let Some((program, arguments)) = args.command.split_first() {
+        let addresses: Vec<_> = ports
+            .iter()
+            .map(|port| format!("{LOOPBACK}:{port}"))
+            .collect();
+        let login = credentials
+            .as_ref()
+            .and_then(|it| Some((it.user.as_deref()?, &*it.secret)));
+        let mut command = config.command(program, arguments);
+        command.args(extra(&addresses, login)?);
         let code = tokio::select! {
-            code = child::run(config.command(program, arguments), &mut signals) => code?,
+            code = child::run(command, &mut signals) => code?,
             () = async { loop { update_members(&mut pods, &access, &upstream).await } } => unreachable!(),
         };
         drop(config);

@@ -113,7 +113,7 @@ fn ordinary_inputs_give_the_documents_of_a_clean_file() {
     for resource_type in kinds() {
         let text = example(resource_type) + "# größer 🙂\n";
         let clean = documents(&text);
-        assert_eq!(clean[0]["kind"], resource_type.kind.as_str());
+        assert_eq!(clean.last().unwrap()["kind"], resource_type.kind.as_str());
         let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let namespace = "apiVersion: v1\nkind: Namespace\nmetadata: {name: prod}\n";
         let list = json!({ "apiVersion": "v1", "kind": "List", "items": clean });

@@ -39,6 +39,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateOperatorFails",
     // No operator holds the leader lease.
     "QuorateOperatorGone",
+    "QuorateOutputStale",
     // A consumer group has unassigned partitions.
     "QuoratePartitionsUnread",
     // Tombstones cannot be pruned, because a member is unreachable.
@@ -54,6 +55,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateRequestsSlow",
     // A canary rollout awaits a manual decision.
     "QuorateRolloutAsks",
+    "QuorateStreamHalted",
     // Prometheus scrapes no member of the resource.
     "QuorateUnseen",
     // An upgrade has been incomplete for 6 hours.

@@ -9,7 +9,7 @@ use http::Method;
 use jiff::Timestamp;
 use quorate_client::ClientCertificate;
 use quorate_dry_run::{DryRunResult, LiveState, OperatorSettings, dry_run_on_kubernetes};
-use quorate_local::{Difference, ResourceType, predict_data_change};
+use quorate_local::{Difference, ResourceType, predict_data_change, resource_types};
 use quorate_plan::slo::RulesFormat;
 use quorate_plan::{APP, AnyKind, Env, INSTANCE, Platform, StatusResponse, certificate_names};
 use quorate_resource_client::{Member, Query, ResourceClient};
@@ -34,7 +34,7 @@ pub(super) async fn predict(
     client: &ResourceClient,
     document: &Value,
 ) -> anyhow::Result<DryRunResult> {
-    let (old, new) = client.preview(document).await?;
+    let (old, mut new) = client.preview(document).await?;
     let resource_type = client.writable_type(document)?;
     let Some(kind) = resource_type.custom else {
         return Ok(predict_data_change(resource_type, old.as_ref(), &new));
@@ -70,8 +70,35 @@ pub(super) async fn predict(
     live.state.observed.certificate_problem =
         certificate_problem(client, kind, &live, namespace, &env).await;
     live.state.observed.members = poll_members(client, &live).await?;
+    resolve_reference(client, kind, &mut new).await?;
     dry_run_on_kubernetes(kind, new, live, &env, rules_format, Timestamp::now())
         .map_err(|rejected| anyhow!("{rejected}"))
+}
+
+async fn resolve_reference(
+    client: &ResourceClient,
+    kind: &dyn AnyKind,
+    resource: &mut Value,
+) -> anyhow::Result<()> {
+    let Some(reference) = kind.reference().filter(|it| it.name(resource).is_some()) else {
+        return Ok(());
+    };
+    let other_type = resource_types()
+        .named(reference.plural)
+        .expect("a reference names a kind");
+    match client
+        .get(
+            other_type,
+            resource["metadata"]["namespace"].as_str(),
+            reference.name(resource),
+        )
+        .await
+    {
+        // It may be in the same manifest.
+        Err(error) if error.is_not_found() => {}
+        other => (reference.resolve)(resource, Some(&other?)),
+    }
+    Ok(())
 }
 
 /// An apply keeps the fields that another tool has set, while that tool would remove them.

@@ -7,6 +7,7 @@ mod job_queue;
 mod kv_store;
 mod raft_cluster;
 mod rate_limiter;
+mod stream_processor;
 
 use anyhow::{Context, Result};
 
@@ -20,6 +21,7 @@ const PROFILES: [&Profile; 7] = [
     &kv_store::PROFILE,
     &raft_cluster::PROFILE,
     &rate_limiter::PROFILE,
+    &stream_processor::PROFILE,
 ];
 
 pub(super) fn profile(kind: &str) -> Result<&'static Profile> {

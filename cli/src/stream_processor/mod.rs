@@ -1,0 +1,50 @@
+//! `quorate stream`: explains and tries the scripts of a StreamProcessor.
+
+mod args;
+mod run;
+
+use std::path::Path;
+
+use anyhow::{Context, Result};
+use quorate_resource_client::Access;
+use quorate_stream_sql::{Mode, Plan, compile, compile_with};
+
+pub(crate) use args::StreamArgs;
+use args::StreamCommand;
+
+use crate::host::HostArgs;
+use crate::output::print;
+
+pub(crate) async fn stream(host: &HostArgs, args: StreamArgs) -> Result<()> {
+    match args.command {
+        StreamCommand::Explain {
+            file: Some(file), ..
+        } => print(&read_script(&file)?.1.explain()),
+        StreamCommand::Explain { file: None, of } => {
+            let access =
+                Access::find(&host.client().await?, "streamprocessors", of.as_deref()).await?;
+            let sql = access.resource()["spec"]["sql"]
+                .as_str()
+                .context("the StreamProcessor has no spec.sql")?;
+            print(&compile(sql).context("spec.sql")?.explain())
+        }
+        StreamCommand::Run(args) => {
+            let (sql, plan) = read_script(&args.file)?;
+            run::run(host, &args, &sql, &plan).await
+        }
+    }
+}
+
+fn read_script(file: &Path) -> Result<(String, Plan)> {
+    let (name, sql) = if file == Path::new("-") {
+        (
+            "standard input".into(),
+            std::io::read_to_string(std::io::stdin()),
+        )
+    } else {
+        (file.display().to_string(), std::fs::read_to_string(file))
+    };
+    let sql = sql.with_context(|| format!("cannot read {name}"))?;
+    let plan = compile_with(&sql, Mode::Interactive).context(name)?;
+    Ok((sql, plan))
+}
