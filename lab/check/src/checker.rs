@@ -49,6 +49,8 @@ pub enum Checker {
     Jobs,
     /// A rate limiter admits no more than its limit.
     Rate,
+    /// A stream job's output reflects each input record exactly once.
+    Pipeline,
     /// A shell command that gets the history and answers with its exit code.
     Command(String),
 }

@@ -10,7 +10,7 @@ use crate::checker::Checker;
 use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
 use crate::{
     bank, command, convergence, counter, jobs, linearizable, lock, log, mixed_levels, ordering,
-    queue, rate, serializable, set,
+    pipeline, queue, rate, serializable, set,
 };
 
 /// Checks a history. An operation that the checker cannot interpret is an error.
@@ -55,6 +55,7 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
         Checker::Queue => queue::check(history, meter),
         Checker::Jobs => jobs::check(history, meter),
         Checker::Rate => rate::check(history, meter),
+        Checker::Pipeline => pipeline::check(history),
         Checker::Command(line) => command::check(line, history, meter),
     }
 }
@@ -87,6 +88,7 @@ pub fn infer(history: &History) -> Result<Vec<Checker>> {
             Checker::Queue,
         ),
         (has("submit"), Checker::Jobs),
+        (has("produce"), Checker::Pipeline),
         (has("take"), Checker::Rate),
         (any("acquire", |o| o.result.is_number()), Checker::Lock),
         (

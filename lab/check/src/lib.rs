@@ -22,6 +22,7 @@ mod minimize;
 mod mixed_levels;
 mod model;
 mod ordering;
+mod pipeline;
 mod queue;
 mod rate;
 mod select;

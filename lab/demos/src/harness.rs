@@ -146,13 +146,18 @@ pub(crate) struct Harness {
 }
 
 impl Harness {
-    /// Starts the resource. The caller must always call [`Harness::shutdown`] afterwards.
+    /// Starts the resource, and the one that it refers to. The caller must always call [`Harness::shutdown`] afterwards.
     pub fn open(resource: Value, images: Images, brief: bool) -> anyhow::Result<Self> {
         let resource_type = resource_types()
             .of_object(&resource)
             .context("a known resource")?;
         let name = resource["metadata"]["name"].as_str().context("its name")?;
         let name = name.to_owned();
+        let dependency = resource_type.dependency().map(|(field, other)| {
+            let mut document = manifest(&other.kind, json!({}));
+            document["metadata"]["name"] = resource["spec"][field]["name"].clone();
+            document
+        });
         let folder = tempfile::Builder::new().prefix("quorate-demo-").tempdir()?;
         let dir = StateDir::create(folder.path())?;
         let itself = std::env::current_exe().context("cannot find the path of this executable")?;
@@ -161,7 +166,7 @@ impl Harness {
             dir: dir.clone(),
             images,
             launcher: vec![itself, "__launch".into()],
-            documents: vec![resource],
+            documents: dependency.into_iter().chain([resource]).collect(),
             allow_copy: false,
         })?;
         Ok(Self {
@@ -237,7 +242,7 @@ impl Harness {
         let ready = self.wait("the resource is Ready", async || {
             let resource = self.resource().await?;
             let rows = resource_rows(self.up.node());
-            let why = rows.first().map_or("", |row| row.message.as_str());
+            let why = rows.last().map_or("", |row| row.message.as_str());
             ensure!(is_ready(&resource), "{why}");
             Ok(Some(resource))
         });

@@ -11,6 +11,7 @@ mod job_queue;
 mod kv_store;
 mod raft_cluster;
 mod rate_limiter;
+mod stream_processor;
 
 use anyhow::{Context, anyhow, ensure};
 use quorate_local::{Images, resource_types};
@@ -24,7 +25,7 @@ use harness::{Demo, Harness, Kind};
 use job_queue::KIND as JOB_QUEUES;
 use rate_limiter::KIND as RATE_LIMITERS;
 
-const KINDS: [&Kind; 7] = [
+const KINDS: [&Kind; 8] = [
     &CACHES,
     &LOGS,
     &GEO_STORES,
@@ -32,6 +33,7 @@ const KINDS: [&Kind; 7] = [
     &kv_store::KIND,
     &raft_cluster::KIND,
     &RATE_LIMITERS,
+    &stream_processor::KIND,
 ];
 
 /// A table of the demos of one kind, or of all. Its columns are kind, name and description, and its

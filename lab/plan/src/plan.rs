@@ -178,6 +178,7 @@ fn applies(checker: &Checker, workload: WorkloadName) -> bool {
         Checker::Queue => workload == Queue,
         Checker::Jobs => workload == Jobs,
         Checker::Rate => workload == Rate,
+        Checker::Pipeline => workload == WorkloadName::Pipeline,
         Checker::Convergence | Checker::Command(_) => true,
     }
 }

@@ -15,6 +15,8 @@ pub enum Target {
         kind: String,
         /// The `spec` of the manifest. Always an object.
         spec: Value,
+        /// The `spec` of the resource that this kind needs, such as its brokers.
+        dependency: Option<Value>,
     },
     /// Another system, whose nodes the lab starts as local processes.
     External {
@@ -59,6 +61,7 @@ impl Target {
 struct Fields {
     kind: Option<String>,
     spec: Option<Map<String, Value>>,
+    dependency: Option<Map<String, Value>>,
     protocol: Option<Protocol>,
     nodes: Option<Vec<ExternalNode>>,
 }
@@ -70,9 +73,15 @@ impl TryFrom<Fields> for Target {
         match (fields.kind, fields.spec, fields.protocol, fields.nodes) {
             (Some(kind), spec, None, None) => {
                 let spec = Value::Object(spec.unwrap_or_default());
-                Ok(Self::Resource { kind, spec })
+                Ok(Self::Resource {
+                    kind,
+                    spec,
+                    dependency: fields.dependency.map(Value::Object),
+                })
             }
-            (None, None, Some(protocol), Some(nodes)) if !nodes.is_empty() => {
+            (None, None, Some(protocol), Some(nodes))
+                if !nodes.is_empty() && fields.dependency.is_none() =>
+            {
                 Ok(Self::External { protocol, nodes })
             }
             _ => Err("give either `kind` with an optional `spec`, or `protocol` with `nodes`"),

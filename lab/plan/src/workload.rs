@@ -88,6 +88,8 @@ pub enum WorkloadName {
     Jobs,
     /// Requests against a rate limit.
     Rate,
+    /// Records that a stream job copies and aggregates.
+    Pipeline,
 }
 
 /// A consistency level of reads.

@@ -101,6 +101,12 @@ pub(crate) async fn delete_resource(
             .await
     };
     delete(plural, name).await?;
+    if let Some((_, dependency)) = resource_types()
+        .named(plural)
+        .and_then(|it| it.dependency())
+    {
+        delete(&dependency.plural, name).await?;
+    }
     // A StatefulSet would create its claims again.
     retry(async || {
         ensure!(

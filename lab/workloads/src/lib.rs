@@ -26,9 +26,11 @@ mod registry;
 mod request;
 mod retry;
 mod running;
+mod stream_processor;
 mod system;
 
 pub use config::Config;
 pub use endpoints::{Credentials, Endpoints, Node, Trust};
-pub use registry::{default_checkers, start, supports};
+pub use registry::{complete_spec, default_checkers, start, supports};
 pub use running::Running;
+pub use stream_processor::PIPELINE_SQL;

@@ -14,6 +14,7 @@ use crate::running::Running;
 use crate::system::System;
 use crate::{
     cache, commit_log, etcd, geo_store, job_queue, kv_store, raft_cluster, rate_limiter, redis,
+    stream_processor,
 };
 
 const SYSTEMS: &[System] = &[
@@ -24,6 +25,7 @@ const SYSTEMS: &[System] = &[
     geo_store::SYSTEM,
     job_queue::SYSTEM,
     kv_store::SYSTEM,
+    stream_processor::SYSTEM,
     etcd::SYSTEM,
     redis::SYSTEM,
     commit_log::KAFKA,
@@ -48,6 +50,13 @@ fn driver(config: &Config) -> Result<Box<dyn Driver>> {
 /// Refuses a workload or an option that the system cannot express.
 pub fn supports(config: &Config) -> Result<()> {
     driver(config).map(drop)
+}
+
+/// Adds the spec fields that a kind's workload needs.
+pub fn complete_spec(kind: &str, spec: &mut serde_json::Value) {
+    if kind == stream_processor::SYSTEM.name && spec["sql"].is_null() {
+        spec["sql"] = stream_processor::PIPELINE_SQL.into();
+    }
 }
 
 /// The checkers of a plan that names none.

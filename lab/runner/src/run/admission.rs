@@ -36,17 +36,31 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
             );
             Value::Null
         }
-        Target::Resource { spec, .. } if is_existing => {
+        Target::Resource {
+            kind,
+            spec,
+            dependency,
+        } if is_existing => {
+            ensure!(
+                Manifest::new(kind, spec, dependency.as_ref())?
+                    .dependency
+                    .is_none(),
+                "the workload of a {kind} needs its own spec and topics; remove --break-existing"
+            );
             admit_existing(plan, spec)?;
             Value::Null
         }
-        Target::Resource { kind, spec } => {
+        Target::Resource {
+            kind,
+            spec,
+            dependency,
+        } => {
             ensure!(
-                host.is_kubernetes() || !names_secret(spec),
+                host.is_kubernetes() || !dependency.iter().chain([spec]).any(names_secret),
                 "target.spec names a Secret, and the lab's private host has none; remove it, or \
                  start the resource with `quorate up` and add --break-existing NAME"
             );
-            Manifest::new(kind, spec)?.admitted_spec()?
+            Manifest::new(kind, spec, dependency.as_ref())?.admitted_spec()?
         }
     };
     let config = Config {

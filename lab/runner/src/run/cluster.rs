@@ -12,6 +12,8 @@ use serde_json::Value;
 pub(super) struct ResourceRef {
     pub client: ResourceClient,
     pub plural: &'static str,
+    /// The plural of the resource that it refers to, which serves the clients.
+    pub dependency: Option<&'static str>,
     pub name: String,
 }
 
@@ -20,9 +22,25 @@ impl ResourceRef {
         Ok(Access::find(&self.client, self.plural, Some(&self.name)).await?)
     }
 
-    /// Fails with the reason unless the resource and all its pods are ready.
+    /// The resource that the clients connect to.
+    async fn read_serving(&self) -> Result<Access> {
+        Ok(Access::find(
+            &self.client,
+            self.dependency.unwrap_or(self.plural),
+            Some(&self.name),
+        )
+        .await?)
+    }
+
+    /// Fails with the reason unless the resource, its dependency and all their pods are ready.
     pub async fn ensure_ready(&self) -> Result<()> {
-        let access = self.read().await?;
+        if self.dependency.is_some() {
+            Self::check_ready(&self.read_serving().await?).await?;
+        }
+        Self::check_ready(&self.read().await?).await
+    }
+
+    async fn check_ready(access: &Access) -> Result<()> {
         if !is_ready(access.resource()) {
             let mut conditions = access.resource()["status"]["conditions"]
                 .as_array()
@@ -65,7 +83,9 @@ impl Cluster {
 
     pub async fn endpoints(&self) -> Result<Endpoints> {
         match self {
-            Self::Resource(resource, _) => Endpoints::discover(&resource.read().await?).await,
+            Self::Resource(resource, _) => {
+                Endpoints::discover(&resource.read_serving().await?).await
+            }
             Self::External(cluster) => {
                 let nodes = cluster.endpoints().into_iter();
                 let nodes = nodes.map(|(name, address)| Node {
@@ -92,6 +112,10 @@ impl Cluster {
                     } else {
                         nodes.workers.push(member.name);
                     }
+                }
+                if resource.dependency.is_some() {
+                    let members = resource.read_serving().await?.members().await?;
+                    nodes.workers.extend(members.into_iter().map(|it| it.name));
                 }
                 let status = &access.resource()["status"];
                 let members = status["members"].as_array().into_iter().flatten();

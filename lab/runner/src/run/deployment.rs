@@ -50,10 +50,18 @@ impl<'a> Deployment<'a> {
     /// Returns when the target is ready, and its host has accepted every fault.
     pub async fn start(&mut self, args: &RunArgs) -> Result<Cluster> {
         let manifest = match &self.plan.target {
-            Target::Resource { kind, spec } => Manifest::new(kind, spec)?,
+            Target::Resource {
+                kind,
+                spec,
+                dependency,
+            } => Manifest::new(kind, spec, dependency.as_ref())?,
             Target::External { nodes, .. } => return self.start_external(nodes).await,
         };
         let plural = manifest.resource_type.plural.as_str();
+        let dependency = manifest
+            .dependency
+            .as_ref()
+            .map(|it| it.resource_type.plural.as_str());
         let (client, name) = match &args.break_existing {
             Some(name) => (self.host.client().await?, name.clone()),
             None if self.host.is_kubernetes() => self.create_on_kubernetes(manifest).await?,
@@ -68,6 +76,7 @@ impl<'a> Deployment<'a> {
         let resource = ResourceRef {
             client,
             plural,
+            dependency,
             name,
         };
         let access = resource.read().await?;
@@ -114,6 +123,7 @@ impl<'a> Deployment<'a> {
         let Manifest {
             resource_type,
             mut document,
+            dependency,
         } = manifest;
         let client = self.host.client().await?;
         let name = format!("{NAME}{:09}", fastrand::u32(..1_000_000_000));
@@ -134,6 +144,11 @@ impl<'a> Deployment<'a> {
             plural: resource_type.plural.clone(),
             name: name.clone(),
         })?;
+        if let Some(((field, _), mut dependency)) = resource_type.dependency().zip(dependency) {
+            document["spec"][field]["name"] = json!(name);
+            dependency.document["metadata"] = document["metadata"].clone();
+            client.apply(&dependency.document).await?;
+        }
         client.apply(&document).await?;
         Ok((client, name))
     }

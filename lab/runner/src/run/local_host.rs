@@ -62,7 +62,7 @@ impl LocalHost {
             dir,
             images,
             launcher: vec![itself, "__launch".into()],
-            documents: vec![manifest.document.clone()],
+            documents: manifest.documents(),
             allow_copy: false,
         })?;
         tokio::spawn(async move {

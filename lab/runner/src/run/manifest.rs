@@ -1,6 +1,6 @@
 //! The resource that a plan's target describes.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use quorate_local::{ResourceType, desired_object, resource_types};
 use serde_json::{Value, json};
 
@@ -10,10 +10,12 @@ pub(super) const NAME: &str = "lab";
 pub(super) struct Manifest {
     pub resource_type: &'static ResourceType,
     pub document: Value,
+    /// The resource that it refers to. Both have the same name.
+    pub dependency: Option<Box<Manifest>>,
 }
 
 impl Manifest {
-    pub fn new(kind: &str, spec: &Value) -> Result<Self> {
+    pub fn new(kind: &str, spec: &Value, dependency: Option<&Value>) -> Result<Self> {
         let kinds = || resource_types().iter().filter(|it| it.custom.is_some());
         let resource_type = kinds().find(|it| it.kind == kind).with_context(|| {
             let names: Vec<_> = kinds().map(|it| it.kind.as_str()).collect();
@@ -22,6 +24,27 @@ impl Manifest {
                 names.join(", ")
             )
         })?;
+        let mut spec = spec.clone();
+        quorate_lab_workloads::complete_spec(kind, &mut spec);
+        let dependency = if let Some((field, other)) = resource_type.dependency() {
+            ensure!(
+                spec[field].is_null(),
+                "the lab sets target.spec.{field}; put the spec of the {} in target.dependency",
+                other.kind
+            );
+            spec[field] = json!({ "name": NAME });
+            Some(Box::new(Self::new(
+                &other.kind,
+                dependency.unwrap_or(&json!({})),
+                None,
+            )?))
+        } else {
+            ensure!(
+                dependency.is_none(),
+                "target.dependency: a {kind} needs no other resource"
+            );
+            None
+        };
         let document = json!({
             "apiVersion": resource_type.api_version,
             "kind": kind,
@@ -31,11 +54,26 @@ impl Manifest {
         Ok(Self {
             resource_type,
             document,
+            dependency,
         })
+    }
+
+    /// The dependency's document, and then the target's.
+    pub fn documents(&self) -> Vec<Value> {
+        self.dependency
+            .as_deref()
+            .into_iter()
+            .chain([self])
+            .map(|it| it.document.clone())
+            .collect()
     }
 
     /// Validates the spec as the API server would, and fills in its defaults.
     pub fn admitted_spec(&self) -> Result<Value> {
+        if let Some(dependency) = &self.dependency {
+            desired_object(resource_types(), &dependency.document, None)
+                .context("target.dependency")?;
+        }
         let mut object =
             desired_object(resource_types(), &self.document, None).context("target")?;
         Ok(object["spec"].take())
