@@ -12,6 +12,7 @@ pub fn of_running(kind: &str) -> impl Iterator<Item = &'static Row> {
         "geostore" => &[GEO_STORE],
         "jobqueue" => &[JOB_QUEUE],
         "kvstore" => &[KV_STORE],
+        "streamprocessor" => &[STREAM_PROCESSOR],
         _ => panic!("the command table has no rows for {kind}"),
     };
     EVERY_KIND.iter().chain(own.iter().copied().flatten())
@@ -63,6 +64,19 @@ const RAFT_CLUSTER: &[Row] = &[
     Prints("connect_curl /kv/table/a", "one"),
     Prints("quorate kv delete table/a", ""),
     Fails("quorate rebuild $R --from demo-rcl-0", "--accept-data-loss"),
+];
+
+const STREAM_PROCESSOR: &[Row] = &[
+    Prints("quorate stream explain", "totals"),
+    Prints("connect_curl /v1/job", "lagRecords"),
+    Prints(
+        r#"quorate stream run - --limit 1 <<<"CREATE TABLE t (n INT) WITH ('connector' = 'datagen'); SELECT 6 * 7 FROM t""#,
+        "42",
+    ),
+    Fails(
+        "quorate stream explain - <<<'SELECT n FROM absent'",
+        "line 1, column 15",
+    ),
 ];
 
 const KV_STORE: &[Row] = &[

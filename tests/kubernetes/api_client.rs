@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 27] = [
+const KINDS: [(&str, &str, &str, bool); 28] = [
     (
         "application",
         "applications",
@@ -79,6 +79,12 @@ const KINDS: [(&str, &str, &str, bool); 27] = [
     ),
     ("commitlog", "commitlogs", "apis/quorate.dev/v1alpha1", true),
     ("kvstore", "kvstores", "apis/quorate.dev/v1alpha1", true),
+    (
+        "streamprocessor",
+        "streamprocessors",
+        "apis/quorate.dev/v1alpha1",
+        true,
+    ),
     ("geostore", "geostores", "apis/quorate.dev/v1alpha1", true),
     ("jobqueue", "jobqueues", "apis/quorate.dev/v1alpha1", true),
 ];

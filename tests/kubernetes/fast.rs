@@ -30,6 +30,7 @@ use crate::node_faults::{FaultTarget, run_node_faults};
 use crate::raft_cluster::{self, RaftCluster};
 use crate::recovery;
 use crate::stages::{Scenario, in_parallel, stage};
+use crate::stream_processor;
 use crate::validation::check_validation_cases;
 use crate::web::Web;
 
@@ -93,6 +94,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         (geo_store::NAMESPACE, "demo"),
         (job_queue::NAMESPACE, "demo"),
         (kv_store::NAMESPACE, "demo"),
+        (stream_processor::NAMESPACE, "demo"),
     ];
     targets.extend(web.map(|web| Box::new(web) as Box<dyn FaultTarget>));
     if !skipped("a node is cut off, killed and drained") {
@@ -114,6 +116,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         (
             "verified and deleted",
             Box::new(move || raft_cluster.finish()),
+        ),
+        (
+            "a StreamProcessor matches DuckDB",
+            Box::new(|| stream_processor::check(&cluster)),
         ),
         (
             "certificates are issued, and a backup is restored",
@@ -158,6 +164,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         geo_store::NAMESPACE,
         job_queue::NAMESPACE,
         kv_store::NAMESPACE,
+        stream_processor::NAMESPACE,
         recovery::NAMESPACE,
         "mistakes",
     ];

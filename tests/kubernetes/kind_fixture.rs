@@ -132,7 +132,9 @@ impl FaultTarget for KindFixture {
     }
 
     fn leader_pod(&self) -> Result<Option<String>> {
-        Ok(None)
+        Ok(self.resource.resource()?["status"]["leader"]
+            .as_str()
+            .map(Into::into))
     }
 
     fn wait_ready(&self) -> Result<()> {

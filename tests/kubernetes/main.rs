@@ -54,6 +54,7 @@ mod service_load;
 mod simulated;
 mod soak;
 mod stages;
+mod stream_processor;
 mod traces;
 mod upgrades;
 mod validation;

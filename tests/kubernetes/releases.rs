@@ -18,6 +18,7 @@ use crate::install::{SYSTEM, path, wait_for_crds};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
 use crate::stages::{Scenario, in_parallel, stage};
+use crate::stream_processor::start_pipeline;
 
 const NEW_IMAGE: &str = "quorate.local/quorate:dev";
 const OLD_IMAGE: &str = "quorate.local/quorate:released";
@@ -138,8 +139,20 @@ fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Lo
         )?,
         start(at, ("geostore", "geo-store"), json!({}), geo_clients)?,
         start(at, ("kvstore", "kv-store"), json!({}), kv_clients)?,
+        start_stream_processor(at)?,
     ];
     Ok(started.into_iter().flatten().collect())
+}
+
+fn start_stream_processor(
+    (cluster, build): (&Cluster, &Build),
+) -> Result<Option<(Resource, Load)>> {
+    if !build.binary("quorate-stream-processor").is_file() {
+        return Ok(None);
+    }
+    let (resource, clients) = start_pipeline(cluster, Some(OLD_IMAGE))?;
+    let load = Load::start(resource.kind, resource.endpoints()?, clients)?;
+    Ok(Some((resource, load)))
 }
 
 fn start(

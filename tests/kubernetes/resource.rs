@@ -25,7 +25,13 @@ impl Resource {
     /// Creates the resource from an example file with these spec fields overridden, and waits until it is Ready.
     pub fn create_from_example(self, file: &str, spec: Value) -> Result<Self> {
         let text = std::fs::read_to_string(path(file))?;
-        let mut example: Value = serde_saphyr::from_str(&text)?;
+        let mut documents = serde_saphyr::from_multiple::<Value>(&text)?.into_iter();
+        let example = documents.find(|it| {
+            it["kind"]
+                .as_str()
+                .is_some_and(|kind| kind.eq_ignore_ascii_case(self.kind))
+        });
+        let mut example = example.with_context(|| format!("{file} has no {}", self.kind))?;
         example["metadata"]["name"] = json!(self.name);
         example["metadata"]["namespace"] = json!(self.cluster.namespace);
         for (field, value) in spec.as_object().into_iter().flatten() {

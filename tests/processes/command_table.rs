@@ -1,6 +1,7 @@
 //! Runs the command table between `quorate up -d` and `quorate down`.
 
 use anyhow::{Context, Result};
+use quorate_testkit::stream_processor::COUNTING_SQL;
 use serde_json::{Value, json};
 
 use crate::commands::runner::Row::{self, Fails, Prints};
@@ -34,7 +35,12 @@ fn every_command_works_locally() -> Result<()> {
         let threads = [
             scope.spawn(|| {
                 check("RateLimiter", json!({}), Some(canary))?;
-                check("KvStore", json!({}), None)
+                check("KvStore", json!({}), None)?;
+                check(
+                    "StreamProcessor",
+                    json!({ "replicas": 1, "sql": COUNTING_SQL }),
+                    None,
+                )
             }),
             scope.spawn(|| {
                 check(

@@ -85,6 +85,7 @@ fn every_other_kind_forms_its_cluster_with_issued_certificates() -> Result<()> {
         ("GeoStore", json!({})),
         ("JobQueue", json!({})),
         ("KvStore", json!({})),
+        ("StreamProcessor", json!({})),
     ] {
         let host = LocalHost::start(kind)?;
         spec["tls"] = json!({ "issuer": "Operator" });

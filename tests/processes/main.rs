@@ -32,5 +32,6 @@ mod releases;
 mod rollouts;
 mod shared_ca;
 mod shell;
+mod stream_processor;
 mod test_lock;
 mod traces;

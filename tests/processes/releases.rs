@@ -1,6 +1,7 @@
 //! Upgrade tests: the current `quorate up` opens the data, and takes over the running resources, of earlier releases.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -9,10 +10,12 @@ use quorate_testkit::job_queue::{self, JobWorkload};
 use quorate_testkit::kv_store::KvWorkload;
 use quorate_testkit::raft_cluster::ClientOptions;
 use quorate_testkit::release::{Build, Fixture, Host, Release, Upgrade};
+use quorate_testkit::stream_processor::PipelineWorkload;
 use quorate_testkit::{Expect, Load, Up, Workload, cache, commit_log, rate_limiter};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 
+use crate::shell::write_documents;
 use crate::test_lock::{lock_machine, quorate};
 
 const NAME: &str = "demo";
@@ -205,6 +208,25 @@ fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
     )
 }
 
+#[test]
+#[ignore = "builds earlier releases: make soak PART=upgrades"]
+fn a_stream_processor_is_upgraded_from_every_release() -> Result<()> {
+    let spec = json!({ "sql": PipelineWorkload::SQL, "commitLog": { "name": "events" } });
+    upgrade("StreamProcessor", "quorate-stream-processor", &spec, |up| {
+        let broker = up
+            .members()?
+            .into_iter()
+            .find(|it| it.name == "events-clg-0")
+            .context("no broker")?;
+        Ok(PipelineWorkload {
+            pause: CLIENT_PAUSE,
+            brokers: Arc::new(move || {
+                Ok([(broker.name.clone(), broker.address.to_string())].into())
+            }),
+        })
+    })
+}
+
 /// From every release that has the kind. If there is none yet, from a copy of the working tree's binaries.
 fn upgrade<W: Workload>(
     kind: &str,
@@ -256,7 +278,16 @@ fn upgrade_from<W: Workload>(
     // Any other image is the binary beside `quorate`.
     let image = format!("--image={OLD_IMAGE}={}", build.binary(binary).display());
 
-    let mut old = Up::start(&build.binary("quorate"), &state, &[&image, "-f", file])?;
+    let brokers = resource["spec"].get("commitLog").map(|metadata| {
+        json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog", "metadata": metadata, "spec": {} })
+    });
+    let documents: Vec<_> = brokers.into_iter().chain([resource.clone()]).collect();
+    let documents = write_documents(folder.path(), &documents)?;
+    let mut old = Up::start(
+        &build.binary("quorate"),
+        &state,
+        &[&image, "-f", &documents],
+    )?;
     old.wait_ready(&kind, NAME, DEADLINE)?;
     let members = old.members()?.len();
     let load = Load::start(name, old.endpoints(&kind, NAME)?, clients(&old)?)?;
@@ -276,21 +307,21 @@ fn upgrade_from<W: Workload>(
         host: &host,
         old_image: OLD_IMAGE,
         new_image: NEW_IMAGE,
-        members,
+        members: host.pods()?.len(),
         canaries: 1 + resource["spec"]["workerPools"]
             .as_array()
             .map_or(0, Vec::len),
     };
     upgrade.run(|step, run| load.measure_fault(step, Expect::Service, run).map(drop))?;
     let current = quorate().with_file_name(binary).canonicalize()?;
-    for member in up.members()? {
+    for member in up.members()?.iter().filter(|it| it.name.starts_with(NAME)) {
         let runs = std::fs::read_link(format!("/proc/{}/exe", member.pid))?;
         ensure!(runs == current, "{} runs {}", member.name, runs.display());
     }
     load.finish(&up.endpoints(&kind, NAME)?)
 }
 
-/// The only resource of an `up`, and its manifest.
+/// The resource under test, and its manifest.
 struct Local<'a> {
     up: &'a Up,
     kind: &'a str,
@@ -299,7 +330,12 @@ struct Local<'a> {
 
 impl Local<'_> {
     fn list(&self, plural: &str) -> Result<Vec<Value>> {
-        let mut list: Value = serde_json::from_str(&self.up.run(&["get", plural, "-o", "json"])?)?;
+        let selector = format!("app.kubernetes.io/instance={NAME}");
+        let mut list: Value = serde_json::from_str(
+            &self
+                .up
+                .run(&["get", plural, "-l", &selector, "-o", "json"])?,
+        )?;
         Ok(serde_json::from_value(list["items"].take())?)
     }
 }

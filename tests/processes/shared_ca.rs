@@ -107,6 +107,7 @@ fn every_peer_and_admin_port_refuses_another_workload() -> Result<()> {
         ),
         ("JobQueue", "demo-job", json!({})),
         ("KvStore", "demo-kvs", json!({})),
+        ("StreamProcessor", "demo-stp", json!({})),
     ] {
         let host = LocalHost::start(kind)?;
         host.apply_document(issuer.secret("tls", set, &[&issuer])?)?;

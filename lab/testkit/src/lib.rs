@@ -20,6 +20,7 @@ mod python;
 pub mod raft_cluster;
 pub mod rate_limiter;
 pub mod release;
+pub mod stream_processor;
 mod trust;
 mod up;
 mod workload;

@@ -98,7 +98,7 @@ fn credentials_reach_only_the_users_own_clients() -> Result<()> {
 }
 
 #[test]
-#[ignore = "runs 14 members: make soak PART=connect"]
+#[ignore = "runs 15 members: make soak PART=connect"]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
     for kind in kinds() {

@@ -75,3 +75,10 @@ spec:
   replicationFactor: 1
   tls: { issuer: Operator }
   auth: { secretName: passwords }
+---
+apiVersion: quorate.dev/v1alpha1
+kind: StreamProcessor
+metadata: { name: demo }
+spec:
+  replicas: 1
+  tls: { issuer: Operator }

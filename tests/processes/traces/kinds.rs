@@ -4,6 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::release::Release;
+use quorate_testkit::stream_processor::COUNTING_SQL;
 use serde_json::{Value, json};
 
 use super::collector::{Collector, Span};
@@ -18,7 +19,7 @@ struct Case {
     /// Writes `$KEY` through the member at `$IP`.
     script: &'static str,
     spans: &'static [&'static str],
-    /// False if a member redirects the client instead.
+    /// False if a member redirects the client instead, or the trace ends at the first member.
     forwards: bool,
 }
 
@@ -74,13 +75,18 @@ fn case(kind: &str) -> Result<Case> {
             "send -X PUT -d v $IP:7070/kv/$KEY",
             &["PUT /kv/{*key}", "kv_store.request", "kv_store.execute"],
         ),
+        "StreamProcessor" => (
+            json!({ "replicas": 1, "sql": COUNTING_SQL, "checkpoints": { "intervalMs": 100 } }),
+            "send -X POST $IP:7070/v1/checkpoints",
+            &["POST /v1/checkpoints"],
+        ),
         _ => bail!("add a traced request for {kind}"),
     };
     Ok(Case {
         spec,
         script,
         spans,
-        forwards: kind != "Cache",
+        forwards: !["Cache", "StreamProcessor"].contains(&kind),
     })
 }
 

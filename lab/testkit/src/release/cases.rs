@@ -1,7 +1,9 @@
 //! Lists the resources in the upgrade tests' fixtures (data written by earlier releases). Each resource kind adds its own here.
 
 use crate::fixture_case::Case;
-use crate::{cache, commit_log, geo_store, job_queue, kv_store, raft_cluster, rate_limiter};
+use crate::{
+    cache, commit_log, geo_store, job_queue, kv_store, raft_cluster, rate_limiter, stream_processor,
+};
 
 /// Of every kind, standalone and clustered.
 pub(super) fn all() -> Vec<Case> {
@@ -14,6 +16,7 @@ pub(super) fn all() -> Vec<Case> {
         geo_store::fixture::cases(),
         job_queue::fixture::cases(),
         kv_store::fixture::cases(),
+        stream_processor::fixture::cases(),
     ];
     kinds.into_iter().flatten().collect()
 }

@@ -1,0 +1,151 @@
+//! StreamProcessor scenarios on Kubernetes: the example against DuckDB, and faults under load.
+
+use std::process::Command;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::stream_processor::{PipelineWorkload, check_example};
+use quorate_testkit::{condition, signal};
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::cluster::{Cluster, lock_machine, run, skipped, wait};
+use crate::command_table;
+use crate::install::{delete_with_data, start_cluster};
+use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::node_faults::{FaultTarget, kill_node};
+use crate::pods::process;
+use crate::resource::Resource;
+
+pub const NAMESPACE: &str = "stream-processor";
+const EXAMPLE: &str = "examples/stream-processor.yaml";
+const PROGRAM: &str = "quorate-stream-processor";
+
+/// Runs the example on brokers with TLS and users, and kills a worker while orders arrive.
+pub fn check(cluster: &Cluster) -> Result<()> {
+    let cluster = cluster.create_namespace(NAMESPACE)?;
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users" }, "stringData": { "admin": "the-password" },
+    }))?;
+    let auth = json!({ "usersSecretName": "users", "superUsers": ["User:admin"] });
+    let demo = create(
+        &cluster,
+        json!({ "tls": { "issuer": "Operator" }, "auth": auth }),
+        json!({}),
+    )?;
+    let kafka = |arguments: &str| {
+        let mut shell = Command::new("sh");
+        shell
+            .args([
+                "-c",
+                &format!("quorate -k -n {NAMESPACE} kafka {arguments}"),
+            ])
+            .envs(cluster.environment());
+        run(shell)
+    };
+    check_example(&kafka, &|| {
+        if skipped("a worker's process is killed") {
+            return demo.replace("demo-stp-1");
+        }
+        signal(
+            process(PROGRAM, "QUORATE_NAME=demo-stp-1")?.context("no process")?,
+            Signal::KILL,
+        )
+    })?;
+    command_table::check_running(&cluster, demo.kind)?;
+
+    // The API server admits this edit, so the operator must refuse it.
+    let sql = demo.resource()?["spec"]["sql"]
+        .as_str()
+        .context("no script")?
+        .replace("'1' MINUTE", "'2' MINUTE");
+    demo.patch(&json!({ "sql": sql }))?;
+    wait("the edit is refused", || {
+        let degraded = format!("{:?}", condition(&demo.resource()?, "Degraded"));
+        ensure!(degraded.contains("spec.reset"), "{degraded}");
+        Ok(Some(()))
+    })?;
+    delete(&demo)?;
+    demo.wait_gone()?;
+    brokers(&cluster).wait_gone()
+}
+
+#[test]
+#[ignore = "the long tier"]
+fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = start_cluster()?;
+    check(&cluster)?;
+    let namespace = cluster.create_namespace("pipeline")?;
+    let (demo, workload) = start_pipeline(&namespace, None)?;
+    let hooks = KindHooks {
+        program: Some(PROGRAM),
+        sizes: [(5, 5), (3, 3)],
+        run_own_faults: |_| Ok(()),
+        delete,
+    };
+    let fixture = KindFixture::start(demo, hooks, workload)?;
+    fixture.upgrade_after_missing_image()?;
+    fixture.scale_out_and_in()?;
+    if !skipped("a node is killed") {
+        kill_node(&[&fixture])?;
+    }
+    Box::new(fixture).finish()
+}
+
+/// Creates the lab's job on three brokers.
+pub fn start_pipeline(
+    cluster: &Cluster,
+    image: Option<&str>,
+) -> Result<(Resource, PipelineWorkload)> {
+    let demo = create(
+        cluster,
+        json!({ "brokers": 3, "image": image }),
+        json!({ "sql": PipelineWorkload::SQL, "image": image }),
+    )?;
+    let log = brokers(cluster);
+    let workload = PipelineWorkload {
+        // The clients share two cores with the cluster.
+        pause: Duration::from_millis(120),
+        brokers: Arc::new(move || {
+            Ok(log
+                .members()?
+                .into_iter()
+                .map(|(pod, it)| (pod, it.address))
+                .collect())
+        }),
+    };
+    Ok((demo, workload))
+}
+
+fn brokers(cluster: &Cluster) -> Resource {
+    Resource {
+        cluster: cluster.clone(),
+        kind: "commitlog",
+        name: "events",
+    }
+}
+
+/// Creates both resources of the example with these spec fields.
+fn create(cluster: &Cluster, log: Value, processor: Value) -> Result<Resource> {
+    let small = |mut spec: Value| {
+        spec["resources"] = json!({ "requests": { "cpu": "10m", "memory": "128Mi" } });
+        spec["storage"] =
+            json!({ "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } });
+        spec
+    };
+    brokers(cluster).create_from_example(EXAMPLE, small(log))?;
+    Resource {
+        cluster: cluster.clone(),
+        kind: "streamprocessor",
+        name: "demo",
+    }
+    .create_from_example(EXAMPLE, small(processor))
+}
+
+fn delete(demo: &Resource) -> Result<()> {
+    [demo, &brokers(&demo.cluster)]
+        .iter()
+        .try_for_each(|it| delete_with_data(&it.cluster, it.kind, it.name))
+}

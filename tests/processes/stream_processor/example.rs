@@ -1,0 +1,35 @@
+//! The example's totals equal DuckDB's although a worker is killed.
+
+use anyhow::{Context, Result};
+use quorate_testkit::signal;
+use quorate_testkit::stream_processor::check_example;
+use rustix::process::Signal;
+
+use crate::local_host::{DEADLINE, LocalHost};
+
+#[test]
+fn the_example_matches_duckdb_after_a_kill() -> Result<()> {
+    let host = LocalHost::start("StreamProcessor")?;
+    host.sh("quorate example streamprocessor | quorate apply -f -")?;
+    host.up.wait_ready("commitlog", "events", DEADLINE)?;
+    host.up.wait_ready(host.kind, "demo", DEADLINE)?;
+    let attempt = || {
+        host.resource()?["status"]["job"]["attempt"]
+            .as_u64()
+            .context("no attempt")
+    };
+    let first = attempt()?;
+    let worker = host
+        .up
+        .members()?
+        .into_iter()
+        .find(|it| it.name == "demo-stp-1")
+        .context("no worker")?;
+    check_example(
+        &|arguments| host.sh(&format!("quorate kafka {arguments}")),
+        &|| signal(worker.pid, Signal::KILL),
+    )?;
+    host.up.wait("the status shows the recovery", DEADLINE, || {
+        Ok(attempt()? > first)
+    })
+}

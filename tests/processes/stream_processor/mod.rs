@@ -1,0 +1,5 @@
+//! Tests of StreamProcessor.
+
+mod apache_kafka;
+mod edits;
+mod example;
