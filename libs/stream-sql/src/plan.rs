@@ -332,6 +332,7 @@ impl Node {
         match self.operation {
             // An unmatched row is emitted once the watermark has passed its last possible match.
             Operation::Join(Join {
+                kind,
                 strategy:
                     JoinStrategy::Interval {
                         times: [Time::Event(_), _],
@@ -339,7 +340,7 @@ impl Node {
                         upper,
                     },
                 ..
-            }) => upper.max(-lower).max(0),
+            }) => upper.max(-lower).max(0) + i64::from(kind != JoinKind::Inner),
             _ => 0,
         }
     }

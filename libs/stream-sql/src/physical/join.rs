@@ -71,7 +71,9 @@ impl Builder {
                 .collect();
             let node = self.fulfil(request)?;
             inputs.push(match strategy {
-                JoinStrategy::Regular => self.expiring(node, key, spec.state_ttl_ms[side]),
+                JoinStrategy::Regular | JoinStrategy::Temporal(_) => {
+                    self.expiring(node, key, spec.state_ttl_ms[side])
+                }
                 _ => Input::new(node, Some(key)),
             });
             layout.extend(

@@ -121,13 +121,13 @@ pub(super) fn window_spec(
         millis.push(0);
     }
     let window = match (name, millis.as_slice()) {
-        ("HOP" | "CUMULATE", &[step @ 1.., size, _]) if size / step > MAX_WINDOWS_PER_ROW => return position.fail(format!("a row would belong to more than {MAX_WINDOWS_PER_ROW} windows; use a larger slide or step")),
-        ("CUMULATE", &[step @ 1.., size, _]) if size % step != 0 => return position.fail("the size of CUMULATE must be a multiple of its step"),
-        ("HOP", &[slide, size @ 1.., _]) if slide > size => return position.fail("the slide of HOP comes first, and must not exceed the size"),
-        ("TUMBLE", &[size @ 1.., offset]) => Window::Hop { size, slide: size, offset },
-        ("HOP", &[slide @ 1.., size @ 1.., offset]) => Window::Hop { size, slide, offset },
-        ("CUMULATE", &[step @ 1.., size @ 1.., offset]) => Window::Cumulate { size, step, offset },
-        ("SESSION", &[gap @ 1..]) => Window::Session { gap },
+        ("HOP" | "CUMULATE", &[step @ (1..), size, _]) if size / step > MAX_WINDOWS_PER_ROW => return position.fail(format!("a row would belong to more than {MAX_WINDOWS_PER_ROW} windows; use a larger slide or step")),
+        ("CUMULATE", &[step @ (1..), size, _]) if size % step != 0 => return position.fail("the size of CUMULATE must be a multiple of its step"),
+        ("HOP", &[slide, size @ (1..), _]) if slide > size => return position.fail("the slide of HOP comes first, and must not exceed the size"),
+        ("TUMBLE", &[size @ (1..), offset]) => Window::Hop { size, slide: size, offset },
+        ("HOP", &[slide @ (1..), size @ (1..), offset]) => Window::Hop { size, slide, offset },
+        ("CUMULATE", &[step @ (1..), size @ (1..), offset]) => Window::Cumulate { size, step, offset },
+        ("SESSION", &[gap @ (1..)]) => Window::Session { gap },
         _ => return position.fail(format!("{name} takes positive intervals: {}", expected.join(", ").replace("OFFSET", "and an optional offset").to_lowercase())),
     };
     Ok(WindowSpec {
