@@ -34,8 +34,6 @@ pub struct Config {
     pub incarnation: u64,
     /// Whether all members share one checkpoint store. Otherwise files are replicated.
     pub shared_checkpoints: bool,
-    /// Whether a new cluster accepts no job until a savepoint has been restored.
-    pub awaits_restore: bool,
     /// The size of the state changes that request an early checkpoint.
     pub state_buffer_bytes: usize,
     /// The SQL that is accepted.
@@ -58,7 +56,6 @@ impl Config {
             job_name,
             incarnation,
             shared_checkpoints: false,
-            awaits_restore: false,
             state_buffer_bytes: STATE_BUFFER_BYTES.default as usize,
             mode: Mode::Resource,
             capture_sinks: false,

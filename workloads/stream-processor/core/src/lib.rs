@@ -17,6 +17,8 @@ pub mod metadata;
 mod planted;
 mod state;
 mod task;
+#[cfg(test)]
+mod tests;
 mod worker;
 
 pub use checkpoint::savepoint;
@@ -24,9 +26,10 @@ pub use checkpoint::store::{CheckpointStore, MAX_FILE_BYTES, MemoryCheckpoints};
 pub use coordinator::Coordinator;
 pub use group_set::{GroupSet, KEY_GROUPS};
 pub use io::*;
-pub use message::{MAX_MESSAGE_BYTES, Report};
+pub use message::{MAX_MESSAGE_BYTES, Report, describe_message};
 pub use metadata::{Machine, Metadata};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
+pub use state::keys as state_keys;
 pub use task::{Task, TaskResult};
 pub use worker::Worker;

@@ -35,6 +35,14 @@ impl Body {
     }
 }
 
+/// A message as text, for the simulator's traces. It may contain users' data.
+pub fn describe_message(message: &[u8]) -> String {
+    format!(
+        "{:?}",
+        Envelope::decode(message).map(|envelope| envelope.body)
+    )
+}
+
 /// A worker's heartbeat. It repeats everything that a new coordinator needs.
 #[derive(Clone, PartialEq, Message)]
 pub struct Report {

@@ -5,12 +5,13 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use prost::Message;
 
 use super::files::{self, Reader};
 use super::store::CheckpointStore;
 use crate::io::Config;
-use crate::metadata::{Metadata, Segment};
+use crate::metadata::{Metadata, STATE_KEY, Segment};
 
 const METADATA_KEY: &[u8] = b"checkpoint";
 
@@ -110,14 +111,15 @@ impl Import {
         pairs.position(|(imported, exported)| imported.files < exported.files)
     }
 
-    /// The metadata for [`crate::coordinator::Event::Restore`].
-    pub fn finish(self) -> io::Result<Box<Metadata>> {
+    /// The keys and values with which the metadata group starts.
+    pub fn finish(self) -> io::Result<Vec<(Bytes, Bytes)>> {
         let (None, Some(exported)) = (self.incomplete_segment(), self.exported) else {
             return Err(invalid("it is incomplete"));
         };
         let mut checkpoint = exported.checkpoint;
         checkpoint.attempt = 0;
-        Ok(Box::new(Metadata {
+        let metadata = Metadata {
+            version: 1,
             cluster_id: self.cluster_id,
             job: exported.job,
             slots: exported.slots,
@@ -125,6 +127,7 @@ impl Import {
             checkpoint,
             segments: self.segments,
             ..Metadata::default()
-        }))
+        };
+        Ok(vec![(STATE_KEY.into(), metadata.encode_to_vec().into())])
     }
 }

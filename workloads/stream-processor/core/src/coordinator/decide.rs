@@ -35,7 +35,9 @@ impl Coordinator {
             .members
             .live()
             .filter_map(|report| report.base.as_ref());
-        let base = bases.find(|base| self.metadata.accepts_base(base));
+        // A base may finish after its holders were reported as no longer needed.
+        let base = bases
+            .find(|base| self.metadata.accepts_base(base) && base.is_held_by(&self.holders("")));
         base.cloned()
             .map(Change::AddBase)
             .or_else(|| self.barrier(now))
@@ -60,11 +62,6 @@ impl Coordinator {
     }
 
     fn requested_change(&mut self) -> Option<Change> {
-        if self.metadata.version > 0 {
-            self.requested_restore = None;
-        } else if self.config.awaits_restore || self.requested_restore.is_some() {
-            return self.requested_restore.clone().map(Change::Replace);
-        }
         let edited = edit::apply(&self.metadata, self.requested_job.as_ref()?, &self.config);
         if edited == *self.metadata {
             self.requested_job = None;

@@ -31,8 +31,6 @@ pub enum Event {
     Report(Box<Report>),
     /// Stores a job, unless its generation is older than the stored one.
     Configure(Box<Job>),
-    /// Stores an imported savepoint, if the metadata is still at version 0.
-    Restore(Box<Metadata>),
 }
 
 /// An effect of the coordinator.
@@ -56,7 +54,6 @@ pub struct Coordinator {
     group_size: usize,
     members: Members,
     requested_job: Option<Box<Job>>,
-    requested_restore: Option<Box<Metadata>>,
     /// No command is proposed before this time, unless the metadata changes.
     next_proposal: Duration,
     /// When the latest checkpoint of this attempt began.
@@ -78,7 +75,6 @@ impl Coordinator {
             leader: None,
             group_size: 1,
             requested_job: None,
-            requested_restore: None,
             next_proposal: Duration::ZERO,
             begun_at: None,
             completed_at: Duration::ZERO,
@@ -126,7 +122,6 @@ impl Coordinator {
                 }
             }
             Event::Configure(job) => self.requested_job = Some(job),
-            Event::Restore(metadata) => self.requested_restore = Some(metadata),
         }
     }
 
@@ -251,7 +246,7 @@ impl Controller for Coordinator {
         if self.is_leader() {
             self.lead(now, out);
         } else {
-            (self.requested_job, self.requested_restore) = (None, None);
+            self.requested_job = None;
             self.deadline = now + self.config.failure_timeout();
             self.set_status(None, out);
         }

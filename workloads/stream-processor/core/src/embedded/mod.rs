@@ -4,6 +4,7 @@
 mod test_cluster;
 
 use std::collections::VecDeque;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,6 +16,7 @@ pub use test_cluster::TestCluster;
 
 use crate::coordinator::{Coordinator, Event, Output};
 use crate::metadata::{Metadata, ordinal};
+use crate::savepoint::{Import, Savepoint};
 use crate::{Config, Effect, Input, MemoryCheckpoints, Now, Worker};
 
 #[derive(Default)]
@@ -66,8 +68,19 @@ impl Cluster {
         self.notify(Event::Configure(Box::new(job)));
     }
 
-    /// Gives the coordinator an event.
-    pub fn notify(&mut self, event: Event) {
+    /// Starts from a savepoint. It must precede the first poll.
+    pub fn restore(&mut self, savepoint: &Savepoint, from: &MemoryCheckpoints) -> io::Result<()> {
+        let mut import = Import::new(&self.config);
+        savepoint.export(from, &mut |key, value| {
+            import.add(&self.checkpoints, key, value)
+        })?;
+        self.metadata = Metadata::parse(&import.finish()?[0].1).map_err(io::Error::other)?;
+        self.coordinator_inputs
+            .push_front(metadata::Input::State(Arc::new(self.metadata.clone())));
+        Ok(())
+    }
+
+    fn notify(&mut self, event: Event) {
         self.coordinator_inputs
             .push_back(metadata::Input::Event(event));
     }

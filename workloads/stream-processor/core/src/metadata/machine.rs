@@ -9,7 +9,7 @@ use quorate_store::StateError;
 
 use super::{Assignment, Checkpoint, Metadata, Segment};
 
-const KEY: &[u8] = b"metadata";
+pub(crate) const STATE_KEY: &[u8] = b"metadata";
 /// The feature level of all commands.
 pub(crate) const LEVEL: u32 = FIRST_LEVEL;
 
@@ -24,7 +24,7 @@ pub(crate) struct Command {
 
 #[derive(Clone, PartialEq, prost::Oneof)]
 pub(crate) enum Change {
-    /// Stores an edited job or a savepoint.
+    /// Stores an edited job.
     #[prost(message, tag = "2")]
     Replace(Box<Metadata>),
     /// Starts an attempt from the last checkpoint.
@@ -96,7 +96,7 @@ impl StateMachine for Machine {
     fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
         let mut metadata = <Self as metadata::Machine>::read(&|key| txn.get(key))?;
         metadata.apply(&command)?;
-        txn.put(KEY, metadata.encode_to_vec().into());
+        txn.put(STATE_KEY, metadata.encode_to_vec().into());
         Ok(Bytes::new())
     }
 
@@ -109,7 +109,7 @@ impl metadata::Machine for Machine {
     type State = Metadata;
 
     fn read(get: Get<'_>) -> Result<Metadata, StateError> {
-        let Some(stored) = get(KEY)? else {
+        let Some(stored) = get(STATE_KEY)? else {
             return Ok(Metadata::default());
         };
         Metadata::parse(&stored).map_err(|error| undecodable("the metadata", error))

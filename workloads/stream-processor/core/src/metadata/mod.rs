@@ -14,7 +14,7 @@ use prost::Message;
 use quorate_wire::stream_processor::{CheckpointStatus, Job};
 
 pub use machine::Machine;
-pub(crate) use machine::{Change, Command, Completion, LEVEL};
+pub(crate) use machine::{Change, Command, Completion, LEVEL, STATE_KEY};
 pub use segment::Segment;
 
 use crate::group_set::GroupSet;

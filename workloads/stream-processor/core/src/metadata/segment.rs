@@ -41,6 +41,11 @@ impl Segment {
         }
     }
 
+    /// Whether all its holders are among `members`.
+    pub(crate) fn is_held_by(&self, members: &[String]) -> bool {
+        self.holders.iter().all(|holder| members.contains(holder))
+    }
+
     /// The name of one of its files.
     pub fn file_name(&self, file: u32) -> String {
         format!("{}-{file}", self.name)

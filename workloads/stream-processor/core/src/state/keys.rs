@@ -10,15 +10,16 @@ use quorate_store::{BatchWrite, Read, StateError};
 
 /// The slot of the sources' and sinks' snapshots. Nodes have higher ones.
 pub const CONNECTOR_SLOT: u32 = 0;
-pub const PREFIX_BYTES: usize = 5;
+pub(crate) const PREFIX_BYTES: usize = 5;
 const MARKERS: u8 = 0xff;
 
+/// The start of the keys of one slot in one key group.
 pub fn prefix(group: usize, slot: u32) -> [u8; PREFIX_BYTES] {
     let [a, b, c, d] = slot.to_be_bytes();
     [group as u8, a, b, c, d]
 }
 
-pub fn group_of(key: &[u8]) -> usize {
+pub(crate) fn group_of(key: &[u8]) -> usize {
     key[0].into()
 }
 
@@ -34,17 +35,17 @@ pub fn read_marker(
     Ok(epoch.map(u64::from_be_bytes))
 }
 
-pub fn put_marker(cluster_id: u64, group: usize, epoch: u64) -> BatchWrite {
+pub(crate) fn put_marker(cluster_id: u64, group: usize, epoch: u64) -> BatchWrite {
     let value = [cluster_id.to_be_bytes(), epoch.to_be_bytes()].concat();
     BatchWrite::Put(vec![MARKERS, group as u8].into(), value.into())
 }
 
-pub fn delete_marker(group: usize) -> BatchWrite {
+pub(crate) fn delete_marker(group: usize) -> BatchWrite {
     BatchWrite::Delete(vec![MARKERS, group as u8].into())
 }
 
 /// Deletes a range unless it is empty, since range tombstones slow down reads.
-pub fn delete_range(
+pub(crate) fn delete_range(
     store: &dyn Read,
     from: &[u8],
     to: &[u8],

@@ -143,7 +143,11 @@ impl Worker {
     pub(super) fn plan_base(&mut self) {
         match &self.checkpoints.base {
             Base::Writing(_) => return,
-            Base::Written(base) if self.metadata.accepts_base(base) => return,
+            Base::Written(base)
+                if self.metadata.accepts_base(base) && base.is_held_by(&self.directive.holders) =>
+            {
+                return;
+            }
             Base::Failed(retry_at) if self.now.monotonic < *retry_at => return,
             _ => self.checkpoints.base = Base::Idle,
         }
