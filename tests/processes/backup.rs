@@ -13,13 +13,13 @@ use serde_json::{Value, json};
 use crate::local_host::{DEADLINE, LocalHost};
 use crate::shell::cached;
 
-const S3_HOST: &str = "127.0.78.1";
+pub const S3_HOST: &str = "127.0.78.1";
 
-struct Seaweed(Child);
+pub struct Seaweed(Child);
 
 impl Seaweed {
     /// Starts SeaweedFS with the bucket `backups`, and applies the Secret `s3`.
-    fn start(host: &LocalHost) -> Result<Self> {
+    pub fn start(host: &LocalHost) -> Result<Self> {
         let tool = cached(
             "seaweedfs-4.18",
             "micromamba create -qy -p $PWD/env --override-channels -c conda-forge seaweedfs=4.18",

@@ -219,3 +219,73 @@ impl Client<'_> {
             .await?)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_server_base::dial::Dialler;
+    use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
+    use tokio::net::TcpListener;
+
+    use super::*;
+
+    /// Fetches a schema from a server that gives this response once.
+    async fn fetch(status: &str, body: &str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let response = format!("HTTP/1.1 {status}\r\nlocation: /other\r\n\r\n{body}");
+        tokio::spawn(async move {
+            let mut lines = BufReader::new(listener.accept().await.unwrap().0).lines();
+            while !lines.next_line().await.unwrap().unwrap().is_empty() {}
+            lines.get_mut().write_all(response.as_bytes()).await
+        });
+        let dialler = Dialler {
+            from: address.ip(),
+            resolver: Default::default(),
+            tls: None,
+            timeout: REQUEST_TIMEOUT,
+        };
+        let client = Client {
+            outbound: &Outbound {
+                connections: Default::default(),
+                dialler,
+            },
+            url: &format!("http://{address}"),
+        };
+        format!(
+            "{:?}",
+            client.fetch(1).await.map_err(|error| error.to_string())
+        )
+    }
+
+    #[tokio::test]
+    async fn a_failing_registry_does_not_make_records_undecodable() {
+        for (status, body, expected) in [
+            ("200 OK", r#"{"schema": "s"}"#, "Ok(Schema"),
+            (
+                "200 OK",
+                r#"{"schema": "s", "schemaType": "JSON"}"#,
+                "Ok(NotFound",
+            ),
+            ("200 OK", "{}", "Err(\"the response has no schema"),
+            ("200 OK", &" ".repeat(MAX_BYTES + 1), "Err(\"length limit"),
+            (
+                "404 Not Found",
+                "<html>",
+                "Err(\"unexpected response with status 404",
+            ),
+            (
+                "307 Temporary Redirect",
+                "{}",
+                "Err(\"unexpected response with status 307",
+            ),
+            (
+                "401 Unauthorized",
+                r#"{"error_code": 401, "message": "log in"}"#,
+                "Err(\"401 Unauthorized: log in",
+            ),
+        ] {
+            let result = fetch(status, body).await;
+            assert!(result.starts_with(expected), "{result}");
+        }
+    }
+}

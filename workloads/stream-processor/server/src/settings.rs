@@ -44,7 +44,7 @@ pub struct MemberSettings {
     #[arg(long, default_value = "{}")]
     pub connections: String,
     /// Age in milliseconds of the oldest unpublished input beyond which a freshness check fails
-    #[arg(long, default_value_t = 30_000)]
+    #[arg(long, default_value_t = 60_000)]
     pub freshness_objective_ms: u64,
     /// Shared checkpoint storage as JSON, {"prefix": ..., "s3": ...}; without it, the members replicate checkpoints on their own volumes
     #[arg(long)]
