@@ -18,6 +18,7 @@ mod rate_limiter;
 mod registry;
 mod runs;
 mod seeds;
+mod stream_processor;
 mod trace;
 
 pub use cache::Cache;
@@ -31,3 +32,4 @@ pub use rate_limiter::RateLimiter;
 pub use registry::simulate;
 pub use runs::{Count, Outcome, Report, Simulation, run_seed, run_seeds};
 pub use seeds::{Bug, Failure, for_each_seed};
+pub use stream_processor::StreamProcessor;

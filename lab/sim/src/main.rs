@@ -5,7 +5,9 @@
 mod cli;
 
 use clap::{Parser, Subcommand};
-use quorate_sim::{Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter, operator, raft};
+use quorate_sim::{
+    Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter, StreamProcessor, operator, raft,
+};
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
 #[derive(Debug, Parser)]
@@ -66,6 +68,11 @@ enum Command {
         after_help = "Examples:\n  quorate-sim kv --seeds 10000\n  quorate-sim kv --seed 4711 --trace"
     )]
     Kv(cli::Arguments),
+    /// Simulate a StreamProcessor: checkpoints, exactly-once output, moves and recovery.
+    #[command(
+        after_help = "Examples:\n  quorate-sim streams --seeds 10000\n  quorate-sim streams --seed 4711 --trace"
+    )]
+    Streams(cli::Arguments),
 }
 
 fn main() -> anyhow::Result<()> {
@@ -79,5 +86,6 @@ fn main() -> anyhow::Result<()> {
         Command::Geo(arguments) => cli::run::<GeoStore>(&arguments),
         Command::Jobs(arguments) => cli::run::<JobQueue>(&arguments),
         Command::Kv(arguments) => cli::run::<KvStore>(&arguments),
+        Command::Streams(arguments) => cli::run::<StreamProcessor>(&arguments),
     }
 }

@@ -13,6 +13,7 @@ pub static TARGETS: &[Target] = &[
     Target::whole("workloads/kv-store/core", &["kv"]),
     Target::whole("workloads/raft-cluster/core", &["raft"]),
     Target::whole("workloads/rate-limiter/core", &["limits"]),
+    Target::whole("workloads/stream-processor/core", &["streams"]),
     Target {
         package: "workloads/common/store",
         sources: &["src/log"],

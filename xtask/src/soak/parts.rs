@@ -149,6 +149,12 @@ pub const PARTS: &[Part] = &[
                 "--plant=recorded",
                 "--recorded=lab/sim/src/kv_store/planted.txt",
             ]),
+            FindPlantedBugs(&[
+                "streams",
+                "--seeds=2000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/stream_processor/planted.txt",
+            ]),
         ],
     },
     Part {
@@ -200,6 +206,14 @@ pub const PARTS: &[Part] = &[
         steps: &[
             Simulate(&["geo", "--seeds", "10000"]),
             FindPlantedBugs(&["geo", "--seeds", "5000", "--plant", "all"]),
+        ],
+    },
+    Part {
+        name: "streams",
+        about: "10,000 seeds of StreamProcessors, and every bug planted in them",
+        steps: &[
+            Simulate(&["streams", "--seeds", "10000"]),
+            FindPlantedBugs(&["streams", "--seeds", "2000", "--plant", "all"]),
         ],
     },
     Part {

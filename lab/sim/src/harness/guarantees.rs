@@ -10,7 +10,7 @@ mod tests {
 
     use crate::harness::Kind;
     use crate::raft::Raft;
-    use crate::{Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter};
+    use crate::{Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter, StreamProcessor};
 
     /// Whether the code at this path has the text, outside comments and the list of guarantees.
     fn has_check(path: &Path, message: &str) -> bool {
@@ -61,5 +61,6 @@ mod tests {
         assert_rows_are_checked::<GeoStore>("geo-store", "geo_store");
         assert_rows_are_checked::<JobQueue>("job-queue", "job_queue");
         assert_rows_are_checked::<KvStore>("kv-store", "kv_store");
+        assert_rows_are_checked::<StreamProcessor>("stream-processor", "stream_processor");
     }
 }

@@ -144,5 +144,6 @@ fn a_malformed_savepoint_is_refused_or_imports_valid_metadata() {
 
 #[test]
 fn a_command_of_a_newer_version_stops_the_member() {
-    assert_stops_at_command(&Machine, &[15 << 3 | 2, 0]);
+    let empty_field = |tag: u8| Bytes::from(vec![tag << 3 | 2, 0]);
+    assert_stops_at_command(&Machine, &empty_field(3), &empty_field(15));
 }

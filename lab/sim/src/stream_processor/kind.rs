@@ -1,0 +1,227 @@
+//! Connects the StreamProcessor to the simulation harness, by implementing [`Kind`].
+
+use bytes::Bytes;
+use fastrand::Rng;
+use quorate_kafka_client::fake::FakeCluster;
+use quorate_multi_raft_core::metadata::Driver;
+use quorate_stream_processor_core::coordinator::Output;
+use quorate_stream_processor_core::{Coordinator, Input, Machine, describe_message};
+use quorate_wire::stream_processor::{self as wire, Job};
+
+use super::faults::nemesis;
+use super::oracle::Oracle;
+use super::parameters::{NODES, Parameters, SCRIPT, VOTERS};
+use super::state::{
+    BROKERS, CHECKPOINT, COMMIT, Event, MOVE, Process, RESTORE, StreamProcessor, World,
+};
+use crate::harness::{
+    Config, DataShape, ELECTION, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
+    MetadataKind, Phase,
+};
+use crate::queue::ms;
+use crate::seeds::{Bug, bugs_of};
+
+impl Kind for StreamProcessor {
+    const NAME: &str = "streams";
+    const COVERAGE: &[&str] = &[
+        "checkpoints aborted",
+        "compactions",
+        "copies compared with the owner's",
+        "paused owners replaced",
+        "members removed",
+        "planned restarts",
+        "refused edits",
+        "full volumes",
+        "corrupt checkpoint files",
+        "broker failovers",
+        "broker requests that arrive after their timeout",
+        "undecodable records",
+    ];
+    const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, MOVE, RESTORE];
+    const GUARANTEES: &[Guarantee] = &[
+        ("Exactly once", "duplicate output:", "restores"),
+        ("At least once", "lost output:", "at-least-once runs"),
+        (
+            "Long outage",
+            "lost output:",
+            "outages that outlast transactions and producer IDs",
+        ),
+        (
+            "Scaling or upgrade",
+            "a planned change restarted the job",
+            "moves",
+        ),
+        ("Lost volume", "is not replaced", "lost volumes"),
+        (
+            "Unreadable checkpoint",
+            "wrong result:",
+            "stops at an unreadable checkpoint",
+        ),
+        ("Late or undecodable record", "wrongly late:", "late events"),
+        ("Edited script", "wrong result:", "compatible edits"),
+    ];
+    type Process = Process;
+    type Message = Bytes;
+    type Event = Event;
+
+    fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let parameters = Parameters::draw(shape, rng);
+        let mut kafka = FakeCluster::new(BROKERS);
+        kafka.create_topic("events", parameters.partitions);
+        let job = Job {
+            generation: 1,
+            replicas: parameters.draw_replicas(rng),
+            sql: SCRIPT.into(),
+            bootstrap_servers: Some(kafka.bootstrap_servers()),
+            guarantee: if parameters.is_exactly_once {
+                wire::Guarantee::ExactlyOnce
+            } else {
+                wire::Guarantee::AtLeastOnce
+            },
+            checkpoint_interval_ms: rng.u64(100..400),
+            standby_copies: rng.u32(..2),
+            dead_letter_topic: Some("dead-letters".into()),
+            ..Job::default()
+        };
+        let config = Config {
+            nodes: NODES,
+            network: FaultRates::draw(rng, 30, 30, 10),
+            max_drift: 10_000,
+            max_wall_offset: ms(5000),
+            nemesis: nemesis(&parameters, rng),
+            group: Some(GroupConfig::new(VOTERS, Machine)),
+            recovery_timeout: ms(8000),
+            description: format!("{parameters:?}"),
+        };
+        let kind = Self {
+            oracle: Oracle::new(parameters.is_exactly_once),
+            call_loss: rng.u32(..40) * u32::from(parameters.has_failures && rng.bool()),
+            parameters,
+            job,
+            metadata: Default::default(),
+            healed_epoch: 0,
+            volumes: Default::default(),
+            lost_copies: Default::default(),
+            kafka,
+            calls: Default::default(),
+            last_call: 0,
+        };
+        (kind, config)
+    }
+
+    fn begin(world: &mut World) {
+        world
+            .counters
+            .add_if("at-least-once runs", !world.kind.parameters.is_exactly_once);
+        for node in &mut world.nodes[VOTERS..] {
+            node.is_wanted = false;
+        }
+        world.reconcile_job();
+        world.produce_events();
+    }
+
+    fn start(world: &mut World, at: usize) -> Process {
+        world.new_process(at)
+    }
+
+    fn wake(world: &mut World, at: usize) {
+        world.poll_worker(at);
+        world.tick_controller(at);
+    }
+
+    fn receive(world: &mut World, at: usize, _: usize, message: Bytes) {
+        world.step_worker(at, Input::Message(message));
+    }
+
+    fn handle(world: &mut World, event: Event) {
+        match event {
+            Event::Produce => world.produce_events(),
+            Event::Reconcile => world.reconcile_job(),
+            Event::Input(at, input) => world.step_worker(at, input),
+            Event::Task(at, task) => world.run_stream_task(at, task),
+            Event::Call(call) => world.handle_call(call),
+            Event::HealBrokers => world.heal_brokers(),
+            Event::HealVolumes => {
+                (world.kind.volumes.full, world.kind.volumes.is_hidden) = (None, false)
+            }
+        }
+    }
+
+    fn check(world: &mut World) -> Option<String> {
+        if world.phase == Phase::Healing {
+            return None;
+        }
+        world.kind.oracle.check(&world.kind.kafka)
+    }
+
+    fn lagging(world: &World) -> Option<String> {
+        world.unhealthy()
+    }
+
+    fn audit(world: &mut World, at: usize) {
+        world.audit_copies(at);
+        if at == 0 {
+            world.kind.oracle.check(&world.kind.kafka);
+        }
+    }
+
+    fn max_step_bytes(&self) -> usize {
+        16 << 20
+    }
+
+    fn on_exit(world: &mut World, at: usize, _: Process) {
+        world.kind.volumes.state[at].crash(&mut world.rng);
+    }
+
+    fn on_phase(world: &mut World) {
+        world.kind.healed_epoch = world.kind.metadata.checkpoint.epoch;
+        if world.phase == Phase::Draining {
+            world.close_windows();
+            world
+                .counters
+                .add_many("late events", world.kind.oracle.late.len() as u32);
+            world
+                .counters
+                .add_many("undecodable records", world.kind.oracle.undecodable as u32);
+        }
+    }
+
+    fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
+        match event {
+            GroupEvent::Committed(applied) => world.on_metadata_command(&applied.command),
+            event => world.notify_controller(at, event),
+        }
+    }
+
+    fn describe(message: &Bytes) -> String {
+        describe_message(message)
+    }
+
+    fn bugs() -> Vec<Bug> {
+        bugs_of!(quorate_stream_processor_core)
+    }
+}
+
+impl MetadataKind for StreamProcessor {
+    type Controller = Coordinator;
+
+    fn driver(process: &mut Process) -> Option<&mut Driver<Coordinator>> {
+        process.coordinator.as_mut()
+    }
+
+    fn on_output(world: &mut World, at: usize, output: Output) {
+        match output {
+            Output::Send(to, message) => world.send_named(at, &to, message),
+            Output::Status(status) => {
+                world.nodes[at]
+                    .process
+                    .as_mut()
+                    .expect("the process runs")
+                    .status = status
+            }
+            Output::Restarting(reason) => world
+                .trace
+                .event(world.now(), &[3], || format!("-- restart: {reason}")),
+        }
+    }
+}

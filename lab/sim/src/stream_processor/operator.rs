@@ -1,0 +1,102 @@
+//! What the operator does: sends the job, adds and removes members, and restarts them.
+
+use quorate_stream_processor_core::{Input, coordinator};
+use quorate_wire::stream_processor::{JobPhase, JobStatus};
+
+use super::parameters::{EXTRA_INSERT, NODES, SCRIPT, VOTERS};
+use super::state::{Event, World};
+use crate::queue::ms;
+
+impl World {
+    /// The leader's status, once it has the latest job.
+    pub(super) fn job_status(&self) -> Option<&JobStatus> {
+        let status = self.nodes[self.group_leader()?]
+            .process
+            .as_ref()?
+            .status
+            .as_deref()?;
+        (status.generation == self.kind.job.generation).then_some(status)
+    }
+
+    pub(super) fn reconcile_job(&mut self) {
+        self.after(ms(30), Event::Reconcile);
+        let needed = self.job_status().map(|status| status.needed as usize);
+        if let Some(leader) = self
+            .group_leader()
+            .filter(|at| needed.is_none() && !self.nodes[*at].is_paused())
+        {
+            self.controller_event(
+                leader,
+                coordinator::Event::Configure(Box::new(self.kind.job.clone())),
+            );
+        }
+        let is_stopped = self
+            .job_status()
+            .is_some_and(|it| it.phase == JobPhase::Stopped);
+        self.counters
+            .add_if("stops at an unreadable checkpoint", is_stopped);
+        for at in 0..NODES {
+            let node = &mut self.nodes[at];
+            if !node.is_wanted && at < self.kind.job.replicas as usize {
+                node.is_wanted = true;
+                self.start_after(ms(1), at);
+            } else if node.is_wanted && at >= needed.unwrap_or(NODES).max(VOTERS) {
+                node.is_wanted = false;
+                self.counters
+                    .add_if("members removed", node.process.is_some());
+                self.kill(at);
+                self.erase_volume(at);
+            } else if node
+                .process
+                .as_ref()
+                .is_some_and(|it| it.is_draining && it.worker.status().is_drained)
+            {
+                self.counters.add("planned restarts");
+                self.kill(at);
+                self.restart_later(at);
+            }
+        }
+    }
+
+    fn is_restarting(&self) -> bool {
+        self.nodes
+            .iter()
+            .any(|node| node.is_wanted && node.process.as_ref().is_none_or(|it| it.is_draining))
+    }
+
+    pub(super) fn scale_job(&mut self, _: usize) {
+        if self.kind.parameters.has_failures || !self.is_restarting() {
+            self.kind.job.generation += 1;
+            self.kind.job.replicas = self.kind.parameters.draw_replicas(&mut self.rng);
+            self.kind.job.standby_copies = self.rng.u32(..3);
+        }
+    }
+
+    /// Restarts one member of a healthy cluster, as a rolling upgrade does.
+    pub(super) fn drain_member(&mut self, at: usize) {
+        let mut processes = self.nodes.iter().flat_map(|node| &node.process);
+        let is_healthy = self
+            .job_status()
+            .is_some_and(|it| it.phase == JobPhase::Running && it.required_members.is_empty())
+            && processes.all(|process| process.worker.status().job.is_some());
+        if is_healthy
+            && self.kind.job.replicas > 1
+            && !self.is_restarting()
+            && let Some(process) = &mut self.nodes[at].process
+        {
+            process.is_draining = true;
+            self.after_on(0, at, Event::Input(at, Input::Drain));
+        }
+    }
+
+    pub(super) fn edit_script(&mut self, _: usize) {
+        if self.kind.metadata.is_configured {
+            self.kind.job.generation += 1;
+            self.kind.job.sql = match self.rng.u8(..3) {
+                0 => SCRIPT.into(),
+                1 => [SCRIPT, EXTRA_INSERT].concat(),
+                _ => SCRIPT.replace("SUM(id)", "COUNT(DISTINCT id)"),
+            };
+        }
+    }
+}

@@ -1,0 +1,139 @@
+//! Computes the script's results from the input, and compares them with the committed output.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use quorate_kafka_client::fake::FakeCluster;
+use serde_json::Value;
+
+use super::parameters::WINDOW_MS;
+
+/// A key and the number of a window.
+type Window = (i64, i64);
+
+#[derive(Default)]
+pub struct Oracle {
+    is_exactly_once: bool,
+    /// Events have the IDs from 1 to this.
+    events: i64,
+    counts: BTreeMap<i64, i64>,
+    totals: BTreeMap<Window, i64>,
+    /// A window whose result is committed.
+    closed: Option<Window>,
+    pub late: BTreeSet<i64>,
+    pub undecodable: usize,
+}
+
+fn parse(bytes: &[u8]) -> Value {
+    serde_json::from_slice(bytes).expect("the output is JSON")
+}
+
+fn number(value: &Value) -> i64 {
+    value.as_i64().expect("the column is a number")
+}
+
+fn rows(kafka: &FakeCluster, topic: &str) -> Vec<Value> {
+    kafka
+        .read_committed(topic)
+        .iter()
+        .map(|it| parse(it.value.as_ref().expect("the topic is append-only")))
+        .collect()
+}
+
+impl Oracle {
+    pub fn new(is_exactly_once: bool) -> Self {
+        Self {
+            is_exactly_once,
+            ..Self::default()
+        }
+    }
+
+    fn record(&mut self, key: i64, time: i64) -> String {
+        self.events += 1;
+        *self.counts.entry(key).or_default() += 1;
+        format!(r#"{{"id":{},"k":{key},"ms":{time}}}"#, self.events)
+    }
+
+    pub fn event(&mut self, key: i64, time: i64) -> String {
+        *self.totals.entry((key, time / WINDOW_MS)).or_default() += self.events + 1;
+        self.record(key, time)
+    }
+
+    /// An event for a closed window. At least once, a replay could open that window again.
+    pub fn late_event(&mut self) -> Option<String> {
+        let (key, window) = self.closed.filter(|_| self.is_exactly_once)?;
+        self.late.insert(self.events + 1);
+        Some(self.record(key, window * WINDOW_MS))
+    }
+
+    /// An event whose window never closes.
+    pub fn final_event(&mut self) -> String {
+        self.record(0, 1 << 40)
+    }
+
+    pub fn undecodable_record(&mut self) -> String {
+        self.undecodable += 1;
+        "not JSON".into()
+    }
+
+    /// Panics on wrong output. Returns what is still missing.
+    pub fn check(&mut self, kafka: &FakeCluster) -> Option<String> {
+        let is_exactly_once = self.is_exactly_once;
+        let once = |is_new: bool, row: &Value| {
+            assert!(is_new || !is_exactly_once, "duplicate output: {row}")
+        };
+        let (mut copies, mut late, mut undecodable) =
+            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+        for row in rows(kafka, "copies") {
+            once(copies.insert(number(&row["id"])), &row);
+        }
+        for row in rows(kafka, "dead-letters") {
+            if row["reason"] == "late" {
+                let id = number(&row["row"]["id"]);
+                assert!(self.late.contains(&id), "wrongly late: {row}");
+                once(late.insert(id), &row);
+            } else {
+                once(
+                    undecodable.insert((number(&row["partition"]), number(&row["offset"]))),
+                    &row,
+                );
+            }
+        }
+        let mut windows = BTreeSet::new();
+        for row in rows(kafka, "windows") {
+            let window = (number(&row["k"]), number(&row["ms"]) / WINDOW_MS);
+            assert_eq!(
+                Some(&number(&row["total"])),
+                self.totals.get(&window),
+                "wrong result: {row}"
+            );
+            once(windows.insert(window), &row);
+            self.closed = Some(window);
+        }
+        let counts = [
+            ("events", copies.len(), self.events as usize),
+            ("windows", windows.len(), self.totals.len()),
+            ("late events", late.len(), self.late.len()),
+            ("undecodable records", undecodable.len(), self.undecodable),
+        ];
+        let missing = counts.iter().find(|(_, found, expected)| found != expected);
+        let missing = missing
+            .map(|(what, found, expected)| format!("lost output: {found} of {expected} {what}"));
+        missing.or_else(|| self.check_histogram(kafka))
+    }
+
+    fn check_histogram(&self, kafka: &FakeCluster) -> Option<String> {
+        let (mut found, mut expected) = (BTreeMap::new(), BTreeMap::new());
+        for record in kafka.read_committed("histogram") {
+            let key = number(&parse(&record.key.expect("an upsert has a key"))["n"]);
+            match record.value {
+                Some(value) => found.insert(key, number(&parse(&value)["total"])),
+                None => found.remove(&key),
+            };
+        }
+        for count in self.counts.values() {
+            *expected.entry(*count).or_default() += 1;
+        }
+        (found != expected)
+            .then(|| format!("wrong result: the histogram is {found:?}, not {expected:?}"))
+    }
+}

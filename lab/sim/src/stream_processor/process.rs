@@ -1,0 +1,131 @@
+//! A member's inputs, effects and tasks.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use quorate_multi_raft_core::metadata::Driver;
+use quorate_store::StateStore;
+use quorate_stream_processor_core::{
+    Coordinator, Effect, Input, Notice, Now, Task, Worker, coordinator,
+};
+
+use super::parameters::{NODES, VOTERS};
+use super::state::{Event, Process, World};
+use super::volumes::{Access, SHARED};
+use crate::harness::{Phase, metered};
+use crate::queue::ms;
+
+impl World {
+    pub(super) fn new_process(&mut self, at: usize) -> Process {
+        let config = self
+            .kind
+            .parameters
+            .member_config(&self.nodes[at].name, self.rng.u64(..));
+        Process {
+            coordinator: (at < VOTERS).then(|| Driver::new(Coordinator::new(config.clone()))),
+            worker: Worker::new(config, Arc::new(self.kind.volumes.state[at].clone())),
+            status: None,
+            is_draining: false,
+        }
+    }
+
+    fn worker_at(&mut self, at: usize) -> (&mut Worker, Now) {
+        let unix_ms = self.nodes[at].clock.wall(self.now()).as_millis() as i64;
+        let now = Now {
+            monotonic: self.clock(at),
+            unix_ms,
+        };
+        (
+            &mut self.nodes[at]
+                .process
+                .as_mut()
+                .expect("the process runs")
+                .worker,
+            now,
+        )
+    }
+
+    pub(super) fn step_worker(&mut self, at: usize, input: Input) {
+        let (worker, now) = self.worker_at(at);
+        worker.step(input, now);
+        let delay = self.rng.u64(..ms(2));
+        self.wake_at(at, self.now() + delay);
+    }
+
+    pub(super) fn poll_worker(&mut self, at: usize) {
+        let ((worker, now), mut effects) = (self.worker_at(at), Vec::new());
+        if worker.deadline() <= now.monotonic {
+            metered(|| worker.poll(now, &mut effects)).expect("the local state is readable");
+        }
+        let deadline = worker.deadline();
+        self.wake_at_deadline(at, deadline);
+        for effect in effects {
+            match effect {
+                Effect::Send(to, message) => self.send_named(at, &to, message),
+                Effect::Report(report) => {
+                    self.controller_event(at, coordinator::Event::Report(report))
+                }
+                Effect::Kafka(call) => self.send_call(at, call),
+                Effect::Task(task) => {
+                    let delay = self.task_delay(at);
+                    self.after_on(delay, at, Event::Task(at, task));
+                }
+                Effect::Notice(notice) => {
+                    self.counters
+                        .add_if("moves", matches!(notice, Notice::Moved { .. }));
+                    self.counters.add_if(
+                        "restores",
+                        matches!(notice, Notice::Restored { epoch: 1.., .. }),
+                    );
+                    self.trace.event(self.now(), &[1, at as u64], || {
+                        format!("n-{at}: {notice:?}")
+                    });
+                }
+                Effect::Schema(_) | Effect::Response(..) | Effect::Rows(..) => {
+                    unreachable!("nothing asks for it")
+                }
+            }
+        }
+    }
+
+    pub(super) fn send_named(&mut self, from: usize, to: &str, message: Bytes) {
+        self.send(
+            from,
+            self.node_named(to).expect("the member exists"),
+            message,
+        );
+    }
+
+    fn task_delay(&mut self, at: usize) -> u64 {
+        let is_slow = self.nodes[at].disk.slow_until > self.now()
+            || self.phase == Phase::Faults && self.rng.u8(..40) == 0;
+        self.rng.u64(..ms(if is_slow { 150 } else { 4 }))
+    }
+
+    pub(super) fn run_stream_task(&mut self, at: usize, task: Task) {
+        let is_reachable = |other: usize| {
+            let node = &self.nodes[other];
+            other == at
+                || node.process.is_some()
+                    && !node.is_paused()
+                    && !self.network.is_cut(at, other)
+                    && !self.network.is_cut(other, at)
+        };
+        let access = Access {
+            volumes: &self.kind.volumes,
+            own: if self.kind.parameters.shared_checkpoints {
+                SHARED
+            } else {
+                at
+            },
+            unreachable: (0..NODES).filter(|other| !is_reachable(*other)).collect(),
+        };
+        let state = &self.kind.volumes.state[at];
+        let result = task.run(state, &access);
+        if self.rng.u8(..16) == 0 {
+            state.flush().expect("the store is in memory");
+        }
+        let delay = self.task_delay(at);
+        self.after_on(delay, at, Event::Input(at, Input::Done(result)));
+    }
+}
