@@ -147,7 +147,16 @@ impl Consumer {
                 Some(Err(_)) => {}
                 Some(Ok(topic)) => {
                     self.refresh.succeed();
-                    (self.metadata, self.refreshed_at) = (Some(topic), Some(now));
+                    // An isolated broker still names itself, and would serve empty fetches.
+                    let is_working = self.refreshed_at.replace(now).is_some();
+                    if !is_working
+                        || self
+                            .metadata
+                            .as_ref()
+                            .is_none_or(|known| !is_older(&topic, known))
+                    {
+                        self.metadata = Some(topic);
+                    }
                 }
             }
         }
@@ -246,6 +255,11 @@ impl Consumer {
         }
         has_started
     }
+}
+
+fn is_older(topic: &MetadataTopic, known: &MetadataTopic) -> bool {
+    let mut pairs = topic.partitions.iter().zip(&known.partitions);
+    topic.id == known.id && pairs.any(|(new, known)| new.leader_epoch < known.leader_epoch)
 }
 
 async fn fetch_from(

@@ -105,7 +105,9 @@ impl PartitionReader {
     /// The number of offsets known to remain.
     pub fn lag(&self) -> u64 {
         self.end.map_or(0, |end| {
-            (end.min(self.position.stop) - self.position.next).max(0) as u64
+            end.min(self.position.stop)
+                .saturating_sub(self.position.next)
+                .max(0) as u64
         })
     }
 

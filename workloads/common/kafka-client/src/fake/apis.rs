@@ -150,6 +150,7 @@ fn metadata(state: &mut State, request: MetadataRequest) -> MetadataResponse {
         let partitions = (0..count).map(|index| MetadataPartition {
             index,
             leader: state.leader(index),
+            leader_epoch: state.leader_epoch,
             ..Default::default()
         });
         let error = code(found.ok_or(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION));

@@ -156,6 +156,7 @@ impl FakeCluster {
         let stale = self.state.clone();
         if self.state.live_brokers.remove(&broker) {
             self.isolated.insert(broker, stale);
+            self.state.leader_epoch += 1;
         }
     }
 

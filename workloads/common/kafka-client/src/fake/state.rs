@@ -13,6 +13,7 @@ use crate::offsets::Offsets;
 pub(super) struct State {
     pub now: i64,
     pub live_brokers: BTreeSet<i32>,
+    pub leader_epoch: i32,
     /// The ID and the partitions of each topic.
     pub topics: BTreeMap<String, (u128, Vec<Log>)>,
     pub groups: BTreeMap<String, Offsets>,

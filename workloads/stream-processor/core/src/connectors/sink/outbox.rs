@@ -26,7 +26,7 @@ pub(super) struct Outbox {
     pub open_bytes: usize,
     /// The epoch up to which the output is known to be published.
     pub published: u64,
-    /// The epoch of the restored checkpoint, until the progress topic has been compared with it.
+    /// The epoch of the restored checkpoint, until the brokers have confirmed that output can resume.
     pub unverified: Option<u64>,
     /// Number of chunks in the at-least-once write that is in flight.
     pub sending: usize,

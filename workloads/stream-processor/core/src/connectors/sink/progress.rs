@@ -86,17 +86,21 @@ async fn find_partition(client: &Client, name: String, shard: u32) -> Result<Par
         .as_ref()
         .is_err_and(|error| error.has_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION))
     {
-        let compact = ConfigEntry {
-            name: "cleanup.policy".into(),
-            value: Some("compact".into()),
-        };
+        // Compaction skips the active segment, which by default lasts a week.
+        let settings =
+            [("cleanup.policy", "compact"), ("segment.ms", "14400000")].map(|(name, value)| {
+                ConfigEntry {
+                    name: name.into(),
+                    value: Some(value.into()),
+                }
+            });
         let topic = NewTopic {
             name: name.clone(),
             partitions: SINK_SHARDS as i32,
             // A cluster that is starting may show fewer brokers, so its default applies then.
             replicas: if client.brokers().len() >= 3 { 3 } else { -1 },
             assignments: Vec::new(),
-            settings: vec![compact],
+            settings: settings.into(),
         };
         client.create_topic(topic).await?;
         leaders = client.leaders(&name, false).await;

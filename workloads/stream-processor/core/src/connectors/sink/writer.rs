@@ -42,7 +42,7 @@ impl Writer {
     }
 
     pub fn is_recovered(&self) -> bool {
-        !self.destination.exactly_once || self.outboxes.values().all(|it| it.unverified.is_none())
+        self.outboxes.values().all(|it| it.unverified.is_none())
     }
 
     pub fn error(&self, now: i64) -> Option<&Error> {
@@ -74,6 +74,7 @@ impl Writer {
                     self.producer = Some(producer);
                     for outbox in self.outboxes.values_mut() {
                         outbox.remove_first(outbox.sending);
+                        outbox.unverified = None;
                     }
                 }
                 Some(Err(_)) => self.client.invalidate(),
@@ -85,7 +86,8 @@ impl Writer {
                 outbox.sending = outbox.chunks.len();
                 chunks.extend(outbox.chunks.iter().cloned());
             }
-            if chunks.is_empty() {
+            // An empty write reaches the brokers, so no checkpoint holds output for a wrong address.
+            if chunks.is_empty() && self.is_recovered() {
                 return;
             }
             let write = publish::at_least_once(self.client.clone(), self.producer.take(), chunks);

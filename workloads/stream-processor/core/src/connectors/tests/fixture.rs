@@ -15,8 +15,8 @@ pub struct Fixture {
     pub config: ConnectorConfig,
     pub sql: String,
     pub now: i64,
-    /// Replies for connectors that are paused.
-    undelivered: Vec<Reply>,
+    /// Replies that wait for the next step of their connectors.
+    pub undelivered: Vec<Reply>,
 }
 
 pub struct Checkpoint(u64, Bytes, Bytes);

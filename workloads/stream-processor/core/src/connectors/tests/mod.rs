@@ -3,5 +3,6 @@
 
 mod fixture;
 mod jobs;
+mod malformed;
 mod sinks;
 mod sources;

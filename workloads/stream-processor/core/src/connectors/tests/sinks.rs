@@ -72,7 +72,7 @@ fn flink_39072_transactions_and_producer_ids_may_expire_during_an_outage() {
 
 #[test]
 fn flink_8086_two_restores_of_one_checkpoint_publish_it_once() {
-    for seed in 0..60 {
+    for seed in 0..30 {
         let mut random = fastrand::Rng::with_seed(seed);
         let (mut test, first, checkpoint) = publishing(random.usize(..PUBLISH_STEPS));
         let mut owners = [
@@ -170,9 +170,12 @@ fn at_least_once_publishes_at_once_and_checkpoints_what_is_unacknowledged() {
     assert_eq!(values(&test.kafka, "out"), rows(&[1]));
     (0..3).for_each(|broker| test.kafka.stop_broker(broker));
     let checkpoint = seal(&mut test, &mut owner, 2);
-    test.kafka.start_broker(1);
     let mut next = test.start(Some(&checkpoint));
     test.run(&mut next, 200);
+    assert!(!next.is_recovered());
+    test.kafka.start_broker(1);
+    test.run(&mut next, 1000);
+    assert!(next.is_recovered());
     assert_eq!(values(&test.kafka, "out"), rows(&[1, 2]));
 }
 

@@ -148,13 +148,17 @@ fn a_bounded_source_resumes_inside_a_batch_and_keeps_its_end() {
 }
 
 #[test]
-fn a_source_leaves_an_isolated_leader() {
+fn a_source_leaves_an_isolated_leader_for_good() {
     let mut test = numbers(EARLIEST);
     let mut source = test.start(None);
     read(&mut test, &mut source);
     test.kafka.isolate_broker(0);
     append(&mut test, 0, &[1]);
     assert_eq!(test.read(&mut source, 12_000), [[Value::Int(1)]]);
+    for n in 2..30 {
+        append(&mut test, 0, &[n]);
+        assert_eq!(test.read(&mut source, 1000), [[Value::Int(n)]]);
+    }
 }
 
 #[test]
