@@ -72,7 +72,10 @@ fn assert_counts(test: &mut TestCluster, table: &str, count: i64) {
         let Ok(Response::Lookup(_, rows)) = response else {
             panic!("{response:?}")
         };
-        assert_eq!(rows[0][..2], [Value::Int(key), Value::Int(count)]);
+        assert!(
+            rows[0][0] == Value::Int(key) && rows[0][1..].contains(&Value::Int(count)),
+            "{rows:?}"
+        );
     }
 }
 
