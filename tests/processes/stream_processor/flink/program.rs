@@ -1,0 +1,206 @@
+//! Runs one of Flink's test programs on an in-memory cluster. Each table becomes a JSON topic.
+
+use quorate_stream_processor_core::embedded::TestCluster;
+use quorate_stream_sql::{KafkaTable, Mode, SqlError, compile_with};
+use quorate_wire::stream_processor::{Job, JobPhase};
+use serde_json::Value;
+
+use super::rows::{final_rows, java_row, object};
+
+/// Prefixes of settings that choose among Flink's implementations, and do not change the result.
+const TUNING: [&str; 7] = [
+    "table.optimizer.",
+    "table.exec.mini-batch.",
+    "table.exec.delta-join.",
+    "table.exec.sink.upsert-materialize",
+    "table.exec.sink.require-on-conflict",
+    "state.backend.",
+    "__table.",
+];
+/// The setting that makes Flink treat a changelog with a primary key as upserts.
+const DUPLICATE_EVENTS: &str = "table.exec.source.cdc-events-duplicate";
+
+/// What happens at the program's restore point.
+#[derive(Clone, Copy, Debug)]
+pub enum Disruption {
+    Kill,
+    Rescale,
+}
+
+pub enum Outcome {
+    Equal,
+    Refused(SqlError),
+    Different(String),
+}
+
+/// A program as `Extract.java` writes it.
+pub struct Program<'a>(pub &'a Value);
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().expect("a list")
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().expect("a string")
+}
+
+fn texts(list: &Value) -> Vec<String> {
+    items(list)
+        .iter()
+        .map(|item| text(item).to_owned())
+        .collect()
+}
+
+impl Program<'_> {
+    fn create_table(&self, table: &Value, extra_options: &str) -> String {
+        // The test connector's metadata arrives in the rows, as physical columns do.
+        let schema = texts(&table["schema"]).join(", ").replace(" METADATA", "");
+        let is_sink = table.get("expected").is_some();
+        let changes = table["options"]["changelog-mode"].as_str().unwrap_or("I");
+        let updates = is_sink || changes != "I";
+        let retracts =
+            !is_sink && changes.contains("UB") && self.0["config"].get(DUPLICATE_EVENTS).is_none();
+        let connector = if updates && !retracts && schema.to_uppercase().contains("PRIMARY KEY") {
+            "'upsert-kafka', 'key.format' = 'json'".to_owned()
+        } else {
+            format!("'kafka', 'changelog' = '{updates}'")
+        };
+        let name = text(&table["name"]);
+        format!(
+            "CREATE TABLE `{name}` ({schema}) WITH ('connector' = {connector}, 'topic' = '{name}', 'value.format' = 'json', 'scan.watermark.emit.strategy' = 'on-event'{extra_options});\n"
+        )
+    }
+
+    fn tables(&self) -> impl Iterator<Item = &Value> {
+        items(&self.0["sources"])
+            .iter()
+            .chain(items(&self.0["sinks"]))
+    }
+
+    fn script(&self, extra_options: &str) -> String {
+        let mut script = String::new();
+        for (key, value) in self.0["config"].as_object().expect("a map") {
+            if key != DUPLICATE_EVENTS && !TUNING.iter().any(|prefix| key.starts_with(prefix)) {
+                script += &format!("SET '{key}' = '{}';\n", text(value));
+            }
+        }
+        script.extend(
+            self.tables()
+                .map(|table| self.create_table(table, extra_options)),
+        );
+        script + &texts(&self.0["statements"]).join(";\n")
+    }
+
+    /// The record layout of a table, with all of its columns.
+    fn layout(&self, table: &Value) -> KafkaTable {
+        let script = format!(
+            "{} SELECT * FROM `{}`",
+            self.create_table(table, ""),
+            text(&table["name"])
+        );
+        compile_with(&script, Mode::Test)
+            .expect("the table is valid")
+            .kafka_tables()[0]
+            .clone()
+    }
+
+    fn produce(&self, test: &mut TestCluster, phase: &str) {
+        for source in items(&self.0["sources"]) {
+            let table = self.layout(source);
+            for change in items(&source[phase]) {
+                let (kind, values) = (text(&change[0]), items(&change[1]));
+                let mut row = object(&table.value.fields, values);
+                row["$kind"] = kind.into();
+                let key = table.key.as_ref().map(|key| {
+                    object(
+                        &key.fields,
+                        &Vec::from_iter(key.columns.iter().map(|column| values[*column].clone())),
+                    )
+                    .to_string()
+                });
+                let value = (!table.upsert || kind.starts_with('+')).then(|| row.to_string());
+                test.kafka.append(
+                    &table.topics[0],
+                    0,
+                    key.as_deref().map(str::as_bytes),
+                    value.as_deref().map(str::as_bytes),
+                    0,
+                );
+            }
+        }
+    }
+
+    pub fn run(&self, disruption: Disruption) -> Outcome {
+        let sql = self.script("");
+        if let Err(error) = compile_with(&sql, Mode::Test) {
+            return Outcome::Refused(error);
+        }
+        let by_clock = texts(&self.0["statements"]).iter().any(|sql| {
+            ["(proctime,", "(proc_time)"]
+                .iter()
+                .any(|time| sql.contains(time))
+        });
+        let mut test = TestCluster::new(
+            Job {
+                generation: 1,
+                replicas: 2,
+                sql,
+                ..Job::default()
+            },
+            Mode::Test,
+        );
+        self.tables()
+            .for_each(|table| test.kafka.create_topic(text(&table["name"]), 1));
+        self.produce(&mut test, "before");
+        if by_clock {
+            // Flink takes its savepoint after the first processing-time windows have closed.
+            test.run_for(20_000);
+        }
+        test.checkpoint();
+        match disruption {
+            Disruption::Kill => test.restart(1),
+            Disruption::Rescale => test.scale(3),
+        }
+        self.produce(&mut test, "after");
+        test.checkpoint();
+        // Flink's test source ends here, which closes all windows.
+        test.edit(|job| job.sql = self.script(", 'scan.bounded.mode' = 'latest-offset'"));
+        test.run_until(|test| {
+            matches!(
+                test.cluster.status().phase,
+                JobPhase::Finished | JobPhase::Paused | JobPhase::Stopped
+            )
+        });
+        let status = test.cluster.status();
+        if status.phase != JobPhase::Finished {
+            return Outcome::Different(format!("{:?}", status.problems));
+        }
+        items(&self.0["sinks"])
+            .iter()
+            .find_map(|sink| self.difference(&test, sink))
+            .map_or(Outcome::Equal, Outcome::Different)
+    }
+
+    fn difference(&self, test: &TestCluster, sink: &Value) -> Option<String> {
+        let mut table = self.layout(sink);
+        table.value.fields.retain(|field| field.name != "$kind");
+        let mut changes = Vec::new();
+        for record in test.kafka.read_committed(&table.topics[0]) {
+            let upsert = if record.value.is_some() { "+U" } else { "-D" };
+            let row: Value =
+                serde_json::from_slice(&record.value.or(record.key).expect("a key or a value"))
+                    .expect("JSON");
+            changes.push(format!(
+                "{}{}",
+                row["$kind"].as_str().unwrap_or(upsert),
+                java_row(&table.value.fields, &row)
+            ));
+        }
+        let key = table.key.as_ref().map(|key| key.columns.as_slice());
+        let (ours, flinks) = (
+            final_rows(&changes, key),
+            final_rows(&texts(&sink["expected"]), key),
+        );
+        (ours != flinks).then(|| format!("ours:  {ours:?}\nFlink: {flinks:?}"))
+    }
+}
