@@ -17,6 +17,8 @@ mod planner;
 mod relation;
 mod syntax;
 mod tables;
+#[cfg(test)]
+mod tests;
 pub mod time;
 mod types;
 mod value;
