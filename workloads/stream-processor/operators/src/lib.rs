@@ -13,6 +13,8 @@ mod scalar;
 mod state;
 mod stateless;
 mod store;
+#[cfg(test)]
+mod tests;
 mod timers;
 mod windows;
 

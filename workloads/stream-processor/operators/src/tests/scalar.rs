@@ -1,0 +1,54 @@
+//! Scalar functions where Flink differs from DuckDB, and at their edges.
+
+use quorate_stream_sql::Value;
+
+use super::job::Job;
+use crate::ChangeKind;
+
+fn evaluate(expression: &str) -> String {
+    let mut job = Job::new(&format!("SELECT {expression} FROM a"));
+    let time = Value::from_millis(1_706_708_730_678);
+    job.send(
+        "a",
+        ChangeKind::Insert,
+        &[
+            Value::Int(1),
+            Value::Int(1),
+            "héllo world".into(),
+            Value::Decimal(275),
+            time,
+        ],
+    );
+    if job.rejected.is_empty() {
+        format!("<{}>", job.result().concat())
+    } else {
+        "error".to_owned()
+    }
+}
+
+/// Each line holds an expression and what Flink 2.3.0 returns for it, cast to a string.
+#[test]
+fn expressions_have_flinks_results() {
+    let mut differences = Vec::new();
+    for line in include_str!("scalar.txt").lines() {
+        let (expression, expected) = line.split_once(" => ").unwrap();
+        let actual = std::panic::catch_unwind(|| evaluate(expression)).ok();
+        if actual.as_deref() != Some(expected) {
+            differences.push(format!("{line}, not {actual:?}"));
+        }
+    }
+    assert!(differences.is_empty(), "{}", differences.join("\n"));
+}
+
+#[test]
+fn oversized_results_fail_the_row() {
+    for expression in [
+        "REPEAT(s, 2000000000)",
+        "LPAD(s, 2000000000, 'x')",
+        "REPLACE(REPEAT(s, 1000), 'l', REPEAT(s, 1000))",
+        "REGEXP_REPLACE(REPEAT(s, 1000), 'l', REPEAT(s, 1000))",
+        "CAST('1e' || REPEAT('9', 9) AS DECIMAL(5, 1))",
+    ] {
+        assert_eq!(evaluate(expression), "error", "{expression}");
+    }
+}
