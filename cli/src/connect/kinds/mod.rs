@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 
 use super::profile::Profile;
 
-const PROFILES: [&Profile; 7] = [
+const PROFILES: [&Profile; 8] = [
     &cache::PROFILE,
     &commit_log::PROFILE,
     &geo_store::PROFILE,
