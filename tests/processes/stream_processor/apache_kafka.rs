@@ -75,7 +75,7 @@ fn spec() -> Value {
         "INSERT INTO exact SELECT * FROM numbers; INSERT INTO prompt SELECT * FROM numbers;".into(),
     ];
     json!({
-        "replicas": 2, "sql": sql.concat(), "checkpoints": { "intervalMs": 300 },
+        "replicas": 3, "sql": sql.concat(), "checkpoints": { "intervalMs": 300 },
         "kafka": [
             cluster(9094, "SCRAM-SHA-512", json!({ "caSecretName": "trust" })),
             cluster(9095, "SCRAM-SHA-256", json!({ "caSecretName": "trust" })),
