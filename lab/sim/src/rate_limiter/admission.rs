@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::admission::{
-    Outcome, PeerMessage, Request, SHARE_EXPIRY, Service, ServiceStatus, TICK, Topology, Verdict,
+    LimitReason, Outcome, PeerMessage, Request, SHARE_EXPIRY, Service, ServiceStatus, TICK,
+    Topology, Verdict,
 };
 use quorate_rate_limiter_core::ring::ProcessId;
 use quorate_wire::rate_limiter::OnPartition;
@@ -177,7 +178,9 @@ impl World {
             .process
             .as_mut()
             .and_then(|it| it.admission.as_mut());
-        if let Some(member) = member.filter(|_| status.is_leased) {
+        if let Some(member) =
+            member.filter(|_| status.is_leased && status.reason != LimitReason::Probe)
+        {
             member.last_share = status.share;
         }
         self.check_shares();

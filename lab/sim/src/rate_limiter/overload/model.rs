@@ -64,6 +64,8 @@ enum Event {
 pub struct Stats {
     /// Successes, relative to the capacity.
     pub goodput: f64,
+    /// The mean number of requests in the service, per worker.
+    pub concurrency: f64,
     pub offered: f64,
     pub shed: f64,
     pub top_shed: f64,
@@ -75,10 +77,6 @@ pub struct Stats {
 impl Stats {
     pub fn top_p99(&self) -> f64 {
         self.top_latencies[self.top_latencies.len() * 99 / 100] as f64
-    }
-
-    pub fn mean_limit(&self) -> f64 {
-        f64::from(self.limits.iter().sum::<u32>()) / self.limits.len() as f64
     }
 }
 
@@ -149,6 +147,7 @@ impl Model {
             self.handle(event, self.events.now());
         }
         self.stats.goodput /= seconds as f64 * self.upstream.capacity();
+        self.stats.concurrency /= (self.stats.limits.len() * self.upstream.workers) as f64;
         self.stats.top_latencies.sort_unstable();
         std::mem::take(&mut self.stats)
     }
@@ -182,6 +181,7 @@ impl Model {
                 let sent = self.members[at].tick(&topology, now);
                 self.send(at, sent);
                 if at == 1 {
+                    self.stats.concurrency += (self.busy + self.backlog.len()) as f64;
                     self.stats.limits.push(self.members[at].status(now).limit);
                 }
             }

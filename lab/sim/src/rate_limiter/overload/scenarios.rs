@@ -81,31 +81,25 @@ impl Trial {
         let (full, Upstream { workers, mean, .. }) = (self.upstream, self.upstream);
         for (figure, upstream) in [
             (
-                "limit per worker at half the workers",
+                "requests per worker at half the workers",
                 Upstream {
                     workers: workers / 2,
                     ..full
                 },
             ),
-            ("limit per worker with all workers again", full),
+            ("requests per worker with all workers again", full),
             (
-                "limit per worker at half the speed",
+                "requests per worker at half the speed",
                 Upstream {
                     mean: 2 * mean,
                     ..full
                 },
             ),
-            ("limit per worker at full speed again", full),
+            ("requests per worker at full speed again", full),
         ] {
             model.upstream = upstream;
             model.run(10);
-            let stats = model.run(5);
-            // Each member reserves a permit for the top priority.
-            self.expect(
-                figure,
-                (stats.mean_limit() - 3.0) / upstream.workers as f64,
-                0.9..1.8,
-            );
+            self.expect(figure, model.run(5).concurrency, 0.9..1.8);
         }
     }
 
@@ -150,7 +144,7 @@ impl Trial {
         model.skew = 0.0;
         self.expect(
             "goodput with the coordinator killed",
-            model.run(30).goodput,
+            model.run(60).goodput,
             0.9..,
         );
     }

@@ -7,10 +7,11 @@ use quorate_breaker::CircuitBreaker;
 use quorate_wire::rate_limiter::{AdmissionMode, ProtectedService};
 
 use super::ledger::Ledger;
-use super::limit::{AdaptiveLimit, Measurement};
+use super::limit::AdaptiveLimit;
 use super::message::{ControlState, Grant, LimitReason, Report};
 use super::samples::Samples;
 use super::throttle::Throttle;
+use super::window::Measurement;
 use super::{SECOND, SHARE_EXPIRY, breaker, micros};
 use crate::Micros;
 use crate::planted::planted;
@@ -110,7 +111,11 @@ impl Coordinator {
         }
         self.revision = self.revision.max(report.state.revision);
         self.samples.add(&report.samples);
+        let was_open = self.breaker.is_open();
         breaker::record(&mut self.breaker, report, spec, now);
+        if self.breaker.is_open() && !was_open {
+            self.limit.on_breaker_opened(now);
+        }
         let share = if now < self.grace_until {
             report.share
         } else {

@@ -9,6 +9,7 @@ use super::fair_queue::FairQueue;
 use super::message::Report;
 use super::request::{Decision, Outcome, Request, ShedReason, Verdict};
 use super::retry_budget::RetryBudget;
+use super::samples::Samples;
 use super::share_lease::ShareLease;
 use super::{SECOND, micros, seconds};
 use crate::Micros;
@@ -296,9 +297,7 @@ impl Gate {
         match outcome {
             Outcome::Success => {
                 report.probes_succeeded += u32::from(permit.is_probe);
-                report.samples.succeeded += 1;
-                report.samples.latency_sum += latency;
-                report.samples.latency_squares += latency * latency;
+                report.samples.add(&Samples::success(latency));
             }
             Outcome::Failure => {
                 report.probes_failed += u32::from(permit.is_probe);

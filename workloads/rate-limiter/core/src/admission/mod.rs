@@ -27,6 +27,7 @@ mod shares;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod window;
 
 pub use message::{LimitReason, PeerMessage};
 pub use request::{Decision, Outcome, Request, ShedReason, Verdict};

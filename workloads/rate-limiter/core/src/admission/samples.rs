@@ -25,9 +25,21 @@ pub(super) struct Samples {
     pub load_reports: u32,
     #[prost(double, tag = "9")]
     pub load_sum: f64,
+    #[prost(double, optional, tag = "10")]
+    pub min_latency: Option<f64>,
 }
 
 impl Samples {
+    pub fn success(latency: f64) -> Self {
+        Self {
+            succeeded: 1,
+            latency_sum: latency,
+            latency_squares: latency * latency,
+            min_latency: Some(latency),
+            ..Self::default()
+        }
+    }
+
     pub fn add(&mut self, other: &Self) {
         self.succeeded = self.succeeded.saturating_add(other.succeeded);
         self.failed = self.failed.saturating_add(other.failed);
@@ -38,6 +50,11 @@ impl Samples {
         self.wasted_time += other.wasted_time;
         self.load_reports = self.load_reports.saturating_add(other.load_reports);
         self.load_sum += other.load_sum;
+        self.min_latency = self
+            .min_latency
+            .into_iter()
+            .chain(other.min_latency)
+            .reduce(f64::min);
     }
 
     pub fn finished(&self) -> f64 {
@@ -57,23 +74,11 @@ impl Samples {
         (self.succeeded > 0).then(|| self.latency_sum / f64::from(self.succeeded))
     }
 
-    /// The standard error of the mean latency, relative to it.
-    pub fn relative_error(&self) -> f64 {
-        let Some(mean) = self.latency() else {
-            return f64::INFINITY;
-        };
-        let count = f64::from(self.succeeded);
-        let variance = (self.latency_squares / count / (mean * mean) - 1.0).max(0.0);
-        // The added term keeps a few equal samples from looking exact.
-        ((variance + 0.1 / count) / count).sqrt()
-    }
-
-    /// The mean latency of the requests in flight at one moment, among which slow ones dominate.
-    pub fn turnover_time(&self) -> f64 {
-        match self.latency() {
-            Some(mean) => (self.latency_squares / self.latency_sum).min(10.0 * mean),
-            None => self.wasted_time / self.errors().max(1.0),
-        }
+    /// The variance of the latency over its squared mean, capped against outliers.
+    pub fn dispersion(&self) -> f64 {
+        self.latency().map_or(0.0, |mean| {
+            (self.latency_squares / self.latency_sum / mean - 1.0).clamp(0.0, 10.0)
+        })
     }
 
     /// Successes per second of one permit's use.

@@ -8,7 +8,7 @@ use quorate_breaker::CircuitBreaker;
 use quorate_wire::rate_limiter::{OnPartition, ProtectedService};
 
 use super::coordinator::Coordinator;
-use super::message::{ControlState, Grant, Report};
+use super::message::{ControlState, Grant, LimitReason, Report};
 use super::{SHARE_LEASE, breaker};
 use crate::Micros;
 use crate::planted::planted;
@@ -20,6 +20,8 @@ pub(super) struct ShareLease {
     pub applied: Micros,
     pub members: u32,
     share: u32,
+    /// The last share outside a periodic probe, whose low shares must not last for a whole partition.
+    steady_share: u32,
     expires_at: Micros,
     /// When each unused probe expires.
     probes: VecDeque<Micros>,
@@ -34,6 +36,7 @@ impl ShareLease {
             applied: 0,
             members,
             share: 0,
+            steady_share: 0,
             expires_at: 0,
             probes: VecDeque::new(),
             breaker: breaker::new(spec, false, 0),
@@ -51,7 +54,9 @@ impl ShareLease {
     pub fn capacity(&self, spec: &ProtectedService, now: Micros) -> u32 {
         self.leased(now).unwrap_or_else(|| match spec.on_partition {
             OnPartition::Local if planted!(FallbackTakesWholeLimit) => self.state.limit,
-            OnPartition::Local => self.share.max(self.state.limit.div_ceil(self.members)),
+            OnPartition::Local => self
+                .steady_share
+                .max(self.state.limit.div_ceil(self.members)),
             OnPartition::Deny => 0,
             OnPartition::Allow => u32::MAX,
         })
@@ -66,6 +71,9 @@ impl ShareLease {
             return;
         };
         (self.share, self.expires_at) = (share, grant.sent_at + SHARE_LEASE);
+        if self.state.reason() != LimitReason::Probe {
+            self.steady_share = share;
+        }
         self.breaker = breaker::new(spec, self.state.is_breaker_open, now);
         self.probes
             .retain(|until| self.state.is_breaker_open && now < *until);
