@@ -17,6 +17,7 @@ mod raft_cluster;
 mod rate_limiter;
 mod rules;
 mod statistics;
+mod stream_processor;
 pub mod usage;
 
 use std::path::Path;
@@ -40,6 +41,7 @@ pub enum Bench {
     RaftCluster(raft_cluster::Bench),
     RateLimiter(rate_limiter::Bench),
     Rules(rules::Bench),
+    StreamProcessor(stream_processor::Bench),
 }
 
 impl Bench {
@@ -55,6 +57,7 @@ impl Bench {
             Self::RaftCluster(bench) => bench.run(root),
             Self::RateLimiter(bench) => bench.run(root),
             Self::Rules(bench) => bench.run(root),
+            Self::StreamProcessor(bench) => bench.run(),
         }
     }
 }

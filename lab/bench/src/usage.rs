@@ -6,18 +6,17 @@ use anyhow::{Context, Result};
 
 /// CPU time (user and system) that these processes have used.
 pub fn cpu(pids: &[i32]) -> Result<Duration> {
-    let mut ticks = 0;
-    for pid in pids {
-        let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))
-            .context("the member has exited")?;
-        let fields: Vec<&str> = stat
-            .rsplit_once(") ")
-            .context("malformed stat")?
-            .1
-            .split(' ')
-            .collect();
-        ticks += fields[11].parse::<u64>()? + fields[12].parse::<u64>()?;
-    }
+    let read = |pid| std::fs::read_to_string(format!("/proc/{pid}/stat"));
+    pids.iter()
+        .map(|pid| cpu_in(&read(pid).context("the member has exited")?))
+        .sum()
+}
+
+/// The CPU time in the `stat` file of a process or a thread.
+pub(crate) fn cpu_in(stat: &str) -> Result<Duration> {
+    let (_, fields) = stat.rsplit_once(") ").context("malformed stat")?;
+    let fields: Vec<&str> = fields.split(' ').collect();
+    let ticks = fields[11].parse::<u64>()? + fields[12].parse::<u64>()?;
     let per_second = rustix::param::clock_ticks_per_second();
     Ok(Duration::from_secs_f64(ticks as f64 / per_second as f64))
 }
