@@ -19,6 +19,7 @@ const MIN_SWEEP_INTERVAL_MS: i64 = 1000;
 const MAX_SWEEP_INTERVAL_MS: i64 = 3_600_000;
 const FIRED: &[u8] = b"f";
 const SEQUENCE: &[u8] = b"s";
+const LATEST: [&[u8]; 2] = [b"l", b"r"];
 
 #[derive(Clone, Copy)]
 pub(crate) enum Space {
@@ -186,6 +187,23 @@ impl<'a> Store<'a> {
             self.put_int(Space::Meta, SEQUENCE, self.timers.sequences.end);
         }
         self.timers.sequences.next().expect("numbers are reserved")
+    }
+
+    /// The largest time that [`Self::raise_latest`] has recorded for an input.
+    pub fn latest(&mut self, input: usize) -> Result<i64> {
+        if let Some(latest) = self.timers.latest[input] {
+            return Ok(latest);
+        }
+        let stored = self.get_int(Space::Meta, LATEST[input])?;
+        Ok(*self.timers.latest[input].insert(stored.unwrap_or(i64::MIN)))
+    }
+
+    pub fn raise_latest(&mut self, input: usize, time: i64) -> Result {
+        if time > self.latest(input)? {
+            self.timers.latest[input] = Some(time);
+            self.put_int(Space::Meta, LATEST[input], time);
+        }
+        Ok(())
     }
 
     /// The content of a record, unless it has expired.

@@ -15,6 +15,8 @@ pub struct Timers {
     pub(crate) firing: BTreeSet<Vec<u8>>,
     /// The time of the last timer that fired.
     pub(crate) fired: i64,
+    /// For each input of an interval join, a time that no buffered row exceeds, once it is read.
+    pub(crate) latest: [Option<i64>; 2],
     /// Unused sequence numbers that the state has reserved.
     pub(crate) sequences: std::ops::Range<i64>,
     /// When the scan for expired records continues, and at which state key. Absent without a TTL.

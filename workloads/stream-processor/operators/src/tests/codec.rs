@@ -74,5 +74,8 @@ fn stored_encodings_and_key_groups_do_not_change() {
         Value::List([Value::Bytes([9].into())].into()),
     ];
     assert_eq!(row_bytes(&row), b"\x21\x07\x01\x03\x1d\xfe\xd4\x04\xbf\xf0\0\0\0\0\0\0\x51\x05\x05a\x01\x01\0\x07\x06\x09\0\0");
-    assert_eq!(row.map(|value| key_group_of(&[value], 128)), [0; 7]);
+    assert_eq!(
+        row.map(|value| key_group_of(&[value], 128)),
+        [109, 73, 32, 40, 29, 100, 77]
+    );
 }

@@ -96,6 +96,8 @@ fn create_tables(events: &[Event]) -> String {
            FROM (VALUES {}) t(name, deleted, pt, k, v, s, d, ts);
          CREATE OR REPLACE TABLE a AS FROM e WHERE name = 'a';
          CREATE OR REPLACE TABLE b AS FROM e WHERE name = 'b';
+         -- Deduplication drops a row that arrives after a newer one, so it never becomes a version.
+         CREATE OR REPLACE TABLE versions AS FROM b QUALIFY ts = max(ts) OVER (PARTITION BY k ORDER BY pt);
          CREATE OR REPLACE TABLE u AS FROM e WHERE name = 'u' QUALIFY pt = max(pt) OVER (PARTITION BY k) AND NOT deleted;",
         rows.collect::<Vec<_>>().join(", ")
     )
@@ -135,7 +137,11 @@ fn run_operators(query: &str, seed: u64) -> Vec<String> {
                 .filter_map(|event| event.record[4].as_millis())
                 .min()
                 .unwrap();
-            job.advance_table(event.table, earliest - 1);
+            // As in Flink, a row exactly at a session's end extends it only while it is open.
+            job.advance_table(
+                event.table,
+                earliest - 1 - i64::from(query.contains("SESSION")),
+            );
         }
         if rng.u32(..30) == 0 {
             job.restart(None);

@@ -138,7 +138,7 @@ impl Generator {
                 self.on()
             ),
             _ => format!(
-                "SELECT {JOINED} FROM a l [#ASOF] {} JOIN [versions FOR SYSTEM_TIME AS OF l.ts#b] AS r ON l.k = r.k [#AND l.ts >= r.ts]",
+                "SELECT {JOINED} FROM a l [#ASOF] {} JOIN versions [FOR SYSTEM_TIME AS OF l.ts#] AS r ON l.k = r.k [#AND l.ts >= r.ts]",
                 self.pick(&["", "LEFT"])
             ),
         }

@@ -200,7 +200,7 @@ impl Job {
         rows
     }
 
-    /// The number of state entries, without the two counters of each key group.
+    /// The number of state entries, without the counters of each key group.
     pub fn state_entries(&self) -> usize {
         let groups = self.tasks.iter().flat_map(|task| &task.groups);
         groups

@@ -7,6 +7,10 @@ use crate::change::Change;
 use crate::codec::with_ints;
 use crate::keyed::KeyedOperator;
 use crate::store::{Result, Space, Store};
+use crate::windows::align;
+
+/// An inner join deletes rows in batches, at most this long after they can match.
+const CLEANUP_INTERVAL_MS: i64 = 1000;
 
 /// Joins rows with `lower <= left time - right time <= upper`.
 pub(super) struct IntervalJoin {
@@ -14,6 +18,21 @@ pub(super) struct IntervalJoin {
     pub times: [Time; 2],
     pub lower: i64,
     pub upper: i64,
+}
+
+impl IntervalJoin {
+    fn is_outer(&self) -> bool {
+        self.matcher.is_outer(LEFT) || self.matcher.is_outer(RIGHT)
+    }
+
+    fn expiry(&self, last_match: i64) -> i64 {
+        let step = if self.is_outer() {
+            1
+        } else {
+            CLEANUP_INTERVAL_MS
+        };
+        align(last_match, step, 0) + step
+    }
 }
 
 impl KeyedOperator for IntervalJoin {
@@ -30,7 +49,9 @@ impl KeyedOperator for IntervalJoin {
         } else {
             (time + self.lower, time + self.upper)
         };
-        let [from, to] = [first, last].map(|time| with_ints(key, &[1 - input as i64, time]));
+        // The range is empty, and costs no scan, for the input whose rows come first.
+        let [from, to] = [first, last.min(store.latest(1 - input)?)]
+            .map(|time| with_ints(key, &[1 - input as i64, time]));
         store.for_each(Space::Buffer, &from, &to, |store, id, stored| {
             let mut other = BufferedRow::decode(stored)?;
             if matcher.join(input, &row.change, &other.change.row, 1, store) {
@@ -46,8 +67,11 @@ impl KeyedOperator for IntervalJoin {
         if last >= store.progress() {
             let id = with_ints(key, &[input as i64, time, store.next_sequence()]);
             row.save(&id, store);
-            store.set_timer(last + 1, &id);
-            Ok(())
+            store.set_timer(self.expiry(last), &id);
+            store.raise_latest(
+                input,
+                align(time, CLEANUP_INTERVAL_MS, 0) + CLEANUP_INTERVAL_MS - 1,
+            )
         } else if time < store.progress() && !row.matched && !matcher.is_outer(input) {
             store.reject_late(input, row.change.row)
         } else {
@@ -56,7 +80,7 @@ impl KeyedOperator for IntervalJoin {
     }
 
     fn fire(&self, _: i64, id: &[u8], store: &mut Store<'_>) -> Result {
-        if self.matcher.is_outer(LEFT) || self.matcher.is_outer(RIGHT) {
+        if self.is_outer() {
             return BufferedRow::decode(&store.take(Space::Buffer, id)?)?
                 .finish(&self.matcher, store);
         }
