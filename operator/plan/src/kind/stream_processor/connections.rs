@@ -80,6 +80,13 @@ impl Bindings {
         {
             errors.add("spec.sql", error);
         }
+        if spec.dead_letter.is_some()
+            && spec.commit_log.is_none()
+            && plan.is_some()
+            && tables.is_empty()
+        {
+            errors.add("spec.deadLetter", "needs brokers: set spec.commitLog");
+        }
         bindings
     }
 
