@@ -6,6 +6,7 @@ use std::process::Command;
 use anyhow::{Context, Result, ensure};
 
 /// The folder with the jars of these artifacts and their dependencies, cached under `name`.
+/// An artifact may end in `:classifier`.
 ///
 /// # Errors
 /// Maven is missing, or the download fails.
@@ -21,9 +22,10 @@ pub fn maven_libraries(
         return Ok(libraries);
     }
     std::fs::create_dir_all(&folder)?;
-    let dependency = |artifact| {
+    let dependency = |artifact: &&str| {
+        let (artifact, classifier) = artifact.split_once(':').unwrap_or((artifact, ""));
         format!(
-            "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId><version>{version}</version></dependency>"
+            "<dependency><groupId>{group}</groupId><artifactId>{artifact}</artifactId><version>{version}</version><classifier>{classifier}</classifier></dependency>"
         )
     };
     let dependencies: String = artifacts.iter().map(dependency).collect();

@@ -1,6 +1,6 @@
 //! Resolves a scalar function or operator by its SQL name.
 
-use super::coercion::{cast, is_assignable, is_castable, unify, without_relabeling};
+use super::coercion::{cast, is_assignable, unify, without_relabeling};
 use super::{CallError, Checked, arithmetic, constant, nested, temporal};
 use crate::expr::Expr;
 use crate::function::Function as F;
@@ -74,20 +74,7 @@ fn call(name: &str, args: &[Expr]) -> Checked {
         ("LOG", [_]) => call("LN", args),
         ("LOG", [_, _]) => call("/", &[call("LN", &args[1..])?, call("LN", &args[..1])?]),
         ("LOG2", [number]) => pair("LOG", &double(2.0), number),
-        ("||", [_, ..])
-            if args.iter().all(|arg| {
-                !arg.data_type.is_nested()
-                    && arg.data_type != DataType::Bytes
-                    && is_castable(&arg.data_type, &Text)
-            }) =>
-        {
-            Ok(Expr::call(
-                F::Concat,
-                args.iter().map(|arg| cast(arg, &Text)).collect(),
-                Text,
-            ))
-        }
-        ("CONCAT", [_, ..]) => variadic(F::Concat, args, Text),
+        ("||" | "CONCAT", [_, ..]) => variadic(F::Concat, args, Text),
         ("CONCAT_WS", [_, _, ..]) => variadic(F::ConcatWs, args, Text),
         ("INSTR", [text, needle]) => pair("LOCATE", needle, text),
         ("BTRIM" | "LTRIM" | "RTRIM", [text]) => pair(name, text, &Expr::string(" ")),

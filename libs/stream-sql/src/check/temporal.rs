@@ -75,7 +75,20 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
         }
         ("FROM_UNIXTIME", [seconds, pattern]) => format(from_epoch(seconds, 1000)?, pattern)?,
         ("UNIX_TIMESTAMP", []) => extract("EPOCH", &now)?,
-        ("UNIX_TIMESTAMP", _) => extract("EPOCH", &parse(args)?)?,
+        ("UNIX_TIMESTAMP", [text, ..]) => {
+            // Flink returns the smallest BIGINT for a text that does not match.
+            let seconds = Expr::call(
+                Function::Coalesce,
+                vec![extract("EPOCH", &parse(args)?)?, Expr::bigint(i64::MIN)],
+                DataType::BigInt,
+            );
+            let is_null = Expr::predicate(Function::IsNull, vec![text.clone()]);
+            Expr::call(
+                Function::Case,
+                vec![is_null, Expr::null(DataType::BigInt), seconds],
+                DataType::BigInt,
+            )
+        }
         ("TO_TIMESTAMP", _) => parse(args)?,
         ("TO_DATE", _) => cast(&parse(args)?, &DataType::Date),
         ("TO_TIMESTAMP_LTZ", [text, ..]) if text.data_type == DataType::String => {

@@ -75,6 +75,9 @@ pub(crate) fn parse_script(
     // All INSERTs form one job, so a statement set only has to be well-formed.
     let mut open_set = None;
     while parser.peek_token_ref().token != Token::EOF {
+        // Skips whitespace, to which the parser cannot rewind.
+        parser.advance_token();
+        parser.prev_token();
         let (start, position) = (parser.index(), here(parser));
         dialect.operators.set(0);
         if open_set.is_none()
@@ -175,9 +178,6 @@ fn innermost_error(parser: &mut Parser<'_>, start: usize, error: ParserError) ->
     let too_deep = error == ParserError::RecursionLimitExceeded;
     while parser.index() > start {
         parser.prev_token();
-    }
-    while parser.index() < start {
-        parser.next_token_no_skip();
     }
     let mut best = located(error, here(parser));
     while !too_deep && parser.peek_token_ref().token != Token::EOF && here(parser) <= best.position

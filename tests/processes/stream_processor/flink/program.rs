@@ -27,6 +27,7 @@ pub enum Disruption {
     Rescale,
 }
 
+#[derive(Debug, PartialEq)]
 pub enum Outcome {
     Equal,
     Refused(SqlError),
@@ -201,6 +202,21 @@ impl Program<'_> {
             final_rows(&changes, key),
             final_rows(&texts(&sink["expected"]), key),
         );
-        (ours != flinks).then(|| format!("ours:  {ours:?}\nFlink: {flinks:?}"))
+        let surplus = |rows: &[String], others: &[String]| {
+            let count =
+                |rows: &[String], row: &String| rows.iter().filter(|other| *other == row).count();
+            Vec::from_iter(
+                rows.iter()
+                    .filter(|row| count(rows, row) > count(others, row))
+                    .cloned(),
+            )
+        };
+        (ours != flinks).then(|| {
+            format!(
+                "extra {:?}, missing {:?}",
+                surplus(&ours, &flinks),
+                surplus(&flinks, &ours)
+            )
+        })
     }
 }
