@@ -280,6 +280,7 @@ pub const PARTS: &[Part] = &[
                     "--skip=releases::",
                     "--skip=geo_store::",
                     "--skip=kv_store::",
+                    "--skip=stream_processor::",
                     "--skip=_serves_every_kind_without_the_checkout",
                     "--skip",
                     "every_demo_passes",
@@ -325,6 +326,30 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "--test-threads=1",
                     "kv_store::",
+                ],
+            ),
+        ],
+    },
+    Part {
+        name: "pipelines",
+        about: "StreamProcessor on processes, with Apache Kafka and S3; generated queries and mutated scripts",
+        steps: &[
+            Cargo(
+                UNITS,
+                &[
+                    "--ignored",
+                    "thousands_of_generated_queries_match_duckdb",
+                    "many_mutated_scripts_never_panic",
+                ],
+            ),
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "stream_processor::",
                 ],
             ),
         ],
