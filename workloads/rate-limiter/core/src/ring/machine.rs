@@ -114,7 +114,9 @@ fn versioned_text(bytes: Option<Bytes>) -> Result<Option<(u64, Bytes)>, StateErr
 
 #[cfg(test)]
 mod tests {
-    use quorate_multi_raft_core::conformance::{assert_stops_at_command, assert_stops_at_state};
+    use quorate_multi_raft_core::conformance::{
+        apply_command, assert_stops_at_command, assert_stops_at_state,
+    };
     use quorate_multi_raft_core::{FIRST_LEVEL, Refused, check_command};
 
     use super::*;
@@ -142,6 +144,19 @@ mod tests {
         let newer = r#"{"version":1,"members":{},"weights":{}}"#;
         assert_stops_at_state(&Machine, &JOIN.into(), RING, newer.into());
         assert_stops_at_state(&Machine, &SET_RULES.into(), RULES, "short".into());
+    }
+
+    #[test]
+    fn a_delayed_override_does_not_undo_a_later_change() {
+        let put = r#"{"Overrides":{"base":0,"now":0,"changes":[{"Put":{"rule":"a","key":"k","tenant":"t","limit":1}}]}}"#;
+        let delete =
+            r#"{"Overrides":{"base":1,"now":0,"changes":[{"Delete":{"rule":"a","tenant":"t"}}]}}"#;
+        let store = quorate_store::MapStore::default();
+        for command in [put, delete, put] {
+            apply_command(&Machine, &store, metadata::GROUP, command.into()).unwrap();
+        }
+        let state = metadata::applied::<Machine>(&store).unwrap().unwrap();
+        assert_eq!(state.overrides, Some((2, "[]".into())));
     }
 
     #[test]
