@@ -8,6 +8,7 @@ mod change;
 pub mod codec;
 pub mod formats;
 mod keyed;
+mod lookup_state;
 mod operator;
 mod scalar;
 mod state;

@@ -6,6 +6,7 @@ use siphasher::sip::SipHasher13;
 use crate::change::{Change, Output};
 use crate::codec::encode_value;
 use crate::keyed::{self, KeyedOperator};
+use crate::lookup_state::LookupState;
 use crate::scalar::Clock;
 use crate::state::{State, StateError};
 use crate::stateless;
@@ -129,18 +130,22 @@ impl Operator {
     }
 
     /// Up to `limit` current rows of a key: its result, the results of its open windows so far, or
-    /// the rows that a join keeps, with nulls for the other input. Writes nothing.
+    /// the rows that a join keeps, with nulls for the other input. `None` if the key has too much
+    /// state to read.
     pub fn lookup(
         &self,
         key: &[Value],
         state: &mut dyn State,
         limit: usize,
-    ) -> Result<Vec<Row>, StateError> {
+    ) -> Result<Option<Vec<Row>>, StateError> {
         assert_eq!(key.len(), self.key_types.len(), "one value per key column");
         let key = encode_key(key.iter());
-        let mut rows = inspect(state, |store| self.keyed().lookup(&key, limit, store))?;
-        rows.truncate(limit);
-        Ok(rows)
+        let mut state = LookupState::new(state);
+        let rows = inspect(&mut state, |store| self.keyed().lookup(&key, limit, store));
+        if state.exceeds_limit() {
+            return Ok(None);
+        }
+        Ok(Some(rows?.into_iter().take(limit).collect()))
     }
 
     fn fire_timers(&self, store: &mut Store<'_>) -> Result<(), StateError> {

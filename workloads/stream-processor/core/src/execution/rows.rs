@@ -283,13 +283,13 @@ impl Execution {
         }
     }
 
-    /// A key's state, or `None` if its key group does not run here.
+    /// The result of [`Operator::lookup`], or `None` if the key group does not run here.
     pub fn lookup(
         &mut self,
         node: usize,
         key: &[Value],
         limit: usize,
-    ) -> Result<Option<Vec<Row>>, quorate_store::StateError> {
+    ) -> Result<Option<Option<Vec<Row>>>, quorate_store::StateError> {
         let group = key_group_of(key, KEY_GROUPS as u32) as usize;
         if !(self.owned - self.waiting).contains(group) {
             return Ok(None);

@@ -114,10 +114,10 @@ impl Worker {
             && let Some(rows) = execution.lookup(node, &key, request.limit as usize)?
         {
             let mut encoded = Vec::new();
-            for row in &rows {
+            for row in rows.iter().flatten() {
                 codec::encode_row(row, &mut encoded);
             }
-            let rows = (encoded.len() <= MAX_MESSAGE_BYTES / 2).then_some(encoded);
+            let rows = rows.and((encoded.len() <= MAX_MESSAGE_BYTES / 2).then_some(encoded));
             let response = LookupResponse {
                 id: request.id,
                 rows,

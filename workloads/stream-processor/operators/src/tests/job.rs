@@ -182,7 +182,7 @@ impl Job {
     }
 
     /// Looks up a key in the last keyed node.
-    pub fn lookup(&mut self, key: i64) -> Vec<Row> {
+    pub fn lookup(&mut self, key: i64) -> Option<Vec<Row>> {
         let task = self
             .tasks
             .iter_mut()
@@ -190,14 +190,12 @@ impl Job {
             .unwrap();
         let key = [Value::Int(key)];
         let state = &mut task.groups[key_group_of(&key, GROUPS) as usize].0;
-        let before = state.clone();
-        let rows = task.operator.lookup(&key, state, 100).unwrap();
-        assert_eq!(*state, before);
+        let rows = task.operator.lookup(&key, state, 100).unwrap()?;
         assert!(
             rows.iter()
                 .all(|row| row.len() == task.operator.lookup_columns().len())
         );
-        rows
+        Some(rows)
     }
 
     /// The number of state entries, without the counters of each key group.

@@ -99,6 +99,7 @@ fn a_lookup_shows_the_open_windows() {
             job.advance(5000);
             let sums: Vec<_> = job
                 .lookup(1)
+                .unwrap()
                 .iter()
                 .flat_map(|row| row[1].as_int())
                 .collect();
@@ -131,7 +132,7 @@ fn a_lookup_shows_results_and_kept_rows() {
             (0..12).for_each(|index| job.add(table, index % 4, 7, 0));
         }
         assert_eq!(
-            (job.lookup(1).len(), job.lookup(9).len()),
+            (job.lookup(1).unwrap().len(), job.lookup(9).unwrap().len()),
             (rows, 0),
             "{query}"
         );
@@ -239,4 +240,18 @@ fn joins_report_rows_whose_partners_are_gone() {
             (String::new(), vec![Rejection::Late])
         );
     }
+}
+
+#[test]
+fn a_lookup_of_too_much_state_is_not_a_state_error() {
+    let mut job = Job::windowed(SESSION, "FIRST_VALUE(s)");
+    let record = [
+        Value::Int(1),
+        Value::Null,
+        "x".repeat(1 << 20).as_str().into(),
+        Value::Null,
+        Value::Int(0),
+    ];
+    (0..33).for_each(|_| job.send("a", ChangeKind::Insert, &record));
+    assert!(job.lookup(1).is_none());
 }

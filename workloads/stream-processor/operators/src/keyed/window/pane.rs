@@ -6,12 +6,9 @@ use crate::change::{Change, ChangeKind};
 use crate::codec::{decode_change, decode_int, encode_change, encode_int, with_ints};
 use crate::keyed::KeyedOperator;
 use crate::keyed::accumulator::{Accumulator, Aggregates};
-use crate::state::{MemoryState, StateError};
+use crate::state::MemoryState;
 use crate::store::{Result, Space, Store, inspect};
 use crate::windows::Bounds;
-
-/// Bounds the memory and time of a lookup that has to assemble windows.
-const MAX_PREVIEW_ENTRIES: usize = 1_000_000;
 
 pub(super) struct Pane {
     /// The first window that the pane is part of.
@@ -120,13 +117,8 @@ pub(super) fn preview(
 ) -> Result<Vec<Row>> {
     let closed = store.progress();
     inspect(&mut MemoryState::new(), |copy| {
-        let mut entries = 0;
         for space in [Space::Panes, Space::Details, Space::Buffer] {
             store.for_each(space, key, key, |_, id, mut stored| {
-                entries += 1;
-                if entries > MAX_PREVIEW_ENTRIES {
-                    return Err(StateError(format!("a lookup reads at most {MAX_PREVIEW_ENTRIES} entries, and this key has more")));
-                }
                 copy.put(space, id, stored);
                 if matches!(space, Space::Panes) {
                     copy.set_timer(decode_bounds(&mut stored)?.last(), key);
