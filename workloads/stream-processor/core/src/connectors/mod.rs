@@ -341,6 +341,12 @@ impl Connectors {
         self.sinks.is_recovered()
     }
 
+    /// Whether all at-least-once output is acknowledged. A move waits for that, because a write in
+    /// flight could overwrite the next owner's value of a key.
+    pub fn is_flushed(&self) -> bool {
+        self.sinks.is_flushed()
+    }
+
     /// Whether the outboxes are full, so that the sources of all workers must stop.
     pub fn is_full(&self) -> bool {
         self.sinks.is_full()

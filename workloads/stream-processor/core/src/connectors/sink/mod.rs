@@ -232,6 +232,13 @@ impl Sinks {
         self.writers.iter().all(Writer::is_recovered)
     }
 
+    pub fn is_flushed(&self) -> bool {
+        let unfenced = self.all_writers().filter(|it| !it.destination.exactly_once);
+        unfenced
+            .flat_map(|it| it.outboxes.values())
+            .all(|it| it.chunks.is_empty())
+    }
+
     pub fn is_full(&self) -> bool {
         self.outboxes().map(|it| it.bytes).sum::<usize>() >= MAX_UNPUBLISHED_BYTES
     }

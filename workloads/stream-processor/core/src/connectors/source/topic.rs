@@ -139,7 +139,10 @@ impl TopicReader {
             if let Some(Ok(positions)) = self.discovery.poll(now) {
                 self.discovery.succeed();
                 for (index, position) in positions {
-                    self.assign(index, position, i64::MIN);
+                    match self.consumer.partition(index).map(|it| it.position().next) {
+                        Some(next) => self.consumer.assign(index, Position { next, ..position }),
+                        None => self.assign(index, position, i64::MIN),
+                    }
                     self.starting.remove(&self.group_of(index));
                 }
             }
@@ -151,10 +154,17 @@ impl TopicReader {
             });
             let (initial, added): (Vec<_>, Vec<_>) =
                 missing.partition(|index| self.starting.contains(&self.group_of(*index)));
+            // An edit that bounds the source leaves restored partitions without an end.
+            let endless = self
+                .readers()
+                .filter(|(.., it)| it.position().stop == i64::MAX);
+            let endless: Vec<_> = endless.map(|(index, ..)| index).collect();
             let (indexes, start) = if !initial.is_empty() {
                 (initial, self.start_offset())
             } else if !added.is_empty() && !self.options.bounded {
                 (added, StartOffset::Earliest)
+            } else if !endless.is_empty() && self.options.bounded {
+                (endless, StartOffset::Latest)
             } else {
                 self.starting.clear();
                 self.discovered = Some(count);

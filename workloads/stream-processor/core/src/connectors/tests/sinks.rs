@@ -172,10 +172,10 @@ fn at_least_once_publishes_at_once_and_checkpoints_what_is_unacknowledged() {
     let checkpoint = seal(&mut test, &mut owner, 2);
     let mut next = test.start(Some(&checkpoint));
     test.run(&mut next, 200);
-    assert!(!next.is_recovered());
+    assert!(!next.is_recovered() && !next.is_flushed());
     test.kafka.start_broker(1);
     test.run(&mut next, 1000);
-    assert!(next.is_recovered());
+    assert!(next.is_recovered() && next.is_flushed());
     assert_eq!(values(&test.kafka, "out"), rows(&[1, 2]));
 }
 

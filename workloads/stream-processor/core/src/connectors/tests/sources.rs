@@ -148,6 +148,23 @@ fn a_bounded_source_resumes_inside_a_batch_and_keeps_its_end() {
 }
 
 #[test]
+fn an_edit_can_bound_a_running_source() {
+    let mut test = numbers(EARLIEST);
+    append(&mut test, 0, &[1]);
+    let mut source = test.start(None);
+    read(&mut test, &mut source);
+    let checkpoint = test.snapshot(&mut source, 1);
+    append(&mut test, 0, &[2]);
+    test.sql = numbers(&format!(
+        "{EARLIEST}, 'scan.bounded.mode' = 'latest-offset'"
+    ))
+    .sql;
+    let mut source = test.start(Some(&checkpoint));
+    assert_eq!(read(&mut test, &mut source), [2]);
+    assert!(source.is_finished(0));
+}
+
+#[test]
 fn a_source_leaves_an_isolated_leader_for_good() {
     let mut test = numbers(EARLIEST);
     let mut source = test.start(None);
