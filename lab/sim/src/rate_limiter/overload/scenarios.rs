@@ -76,6 +76,18 @@ impl Trial {
         );
     }
 
+    fn load_step(&mut self) {
+        let mut model = self.model(0.1);
+        model.run(10);
+        model.rate *= 7.0;
+        let stats = model.run(10);
+        self.expect(
+            "shed after a step from 10 % to 70 %",
+            stats.shed / stats.offered,
+            ..0.001,
+        );
+    }
+
     fn capacity_changes(&mut self) {
         let mut model = self.overloaded(|_| ());
         let (full, Upstream { workers, mean, .. }) = (self.upstream, self.upstream);
@@ -159,6 +171,7 @@ fn the_default_settings_meet_the_aims() {
             missed: Vec::new(),
         };
         trial.calm_then_overload(600);
+        trial.load_step();
         trial.capacity_changes();
         trial.errors_and_retries();
         trial.uneven_members();

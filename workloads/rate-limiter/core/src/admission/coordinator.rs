@@ -28,6 +28,8 @@ pub(super) struct Coordinator {
     ring_version: u64,
     /// Until then, leases of an earlier coordinator may be valid, so shares are only renewed.
     grace_until: Micros,
+    /// The limit does not adapt until then.
+    paused_until: Micros,
     revision: u64,
     ledger: Ledger,
     limit: AdaptiveLimit,
@@ -46,6 +48,7 @@ impl Coordinator {
         let mut coordinator = Self {
             ring_version: 0,
             grace_until: 0,
+            paused_until: 0,
             revision: 0,
             ledger: Ledger::default(),
             limit: AdaptiveLimit::new(),
@@ -163,7 +166,12 @@ impl Coordinator {
             self.step_throttles(&tick.samples, spec, now);
         }
         self.apply_bounds(spec);
-        if now < self.grace_until || self.breaker.is_open() {
+        // This member may be the one that is cut off. A probe that it started now would leave it with
+        // a low share for the whole partition.
+        if self.ledger.expire(now) && now > self.paused_until + SHARE_EXPIRY {
+            self.paused_until = now + SHARE_EXPIRY;
+        }
+        if now < self.grace_until.max(self.paused_until) || self.breaker.is_open() {
             self.limit.pause(now);
         } else {
             self.limit

@@ -65,10 +65,16 @@ impl Ledger {
         true
     }
 
-    /// Takes back expired shares and divides the limit anew.
-    pub fn rebalance(&mut self, limit: u32, now: Micros) {
+    /// Takes back expired shares. Returns whether there were any.
+    pub fn expire(&mut self, now: Micros) -> bool {
+        let before = self.holders.len();
         self.holders
             .retain(|_, it| now < it.heard_at + SHARE_EXPIRY);
+        self.holders.len() < before
+    }
+
+    /// Divides the limit anew.
+    pub fn rebalance(&mut self, limit: u32, now: Micros) {
         let claims = self.holders.values().map(|it| Claim {
             demand: &it.report.demand,
             current: it.target,

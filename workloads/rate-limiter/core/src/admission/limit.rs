@@ -64,6 +64,8 @@ pub(super) struct AdaptiveLimit {
     /// The limit at which errors last occurred. Growth near it is slow.
     error_threshold: Option<f64>,
     window: Window,
+    /// Successes per second in the last few ticks.
+    recent_goodput: f64,
     /// The long-run [`Samples::dispersion`]. A short window may lack the rare slow requests.
     dispersion: f64,
     /// The end of the warm-up, and its uncongested samples.
@@ -101,6 +103,7 @@ impl AdaptiveLimit {
             probe: None,
             next_probe: 0,
             probed_goodput: 0.0,
+            recent_goodput: 0.0,
             dispersion: 0.0,
             warm_up: None,
             changed_at: 0,
@@ -143,6 +146,9 @@ impl AdaptiveLimit {
 
     pub fn update(&mut self, tick: &Measurement, is_enforced: bool, now: Micros) {
         self.window.add(tick, now);
+        self.recent_goodput = self
+            .recent_goodput
+            .midpoint(f64::from(tick.samples.succeeded) / seconds(TICK));
         let is_warming_up = self.warm_up(tick, now);
         let has_errors = self
             .window
@@ -155,8 +161,7 @@ impl AdaptiveLimit {
                 with_headroom(tick.in_flight + tick.queued + f64::from(tick.samples.shed));
             if let Some(baseline) = self.baseline.filter(|_| !is_warming_up) {
                 // At most twice the concurrency that the service has shown to handle.
-                wanted =
-                    wanted.min(2.0 * baseline * f64::from(tick.samples.succeeded) / seconds(TICK));
+                wanted = wanted.min(2.0 * baseline * self.recent_goodput);
             }
             self.set(
                 wanted.clamp(self.limit, 2.0 * self.limit),
@@ -290,7 +295,7 @@ impl AdaptiveLimit {
             self.is_slow_start |= now > self.saturated_at + SLOW_START_AFTER;
             let wanted = with_headroom(in_flight + 1.0);
             if ratio < UNCONGESTED && samples.error_rate() < ERROR_MARGIN {
-                self.grow(wanted);
+                self.grow(with_headroom(in_flight / self.window.lag() + 1.0));
             } else if ratio > PLAUSIBLE.end && 2.0 * wanted.max(INITIAL) < self.limit {
                 self.set(2.0 * wanted.max(INITIAL), LimitReason::Latency);
             }
@@ -306,7 +311,7 @@ impl AdaptiveLimit {
         }
         let is_overloaded = self.window.demand_exceeds(1.25 * self.limit);
         // A probe says nothing new while the limit is known to be below the knee.
-        let is_due = now >= self.next_probe && ratio >= UNCONGESTED;
+        let is_due = now >= self.next_probe && ratio >= UNCONGESTED + self.error();
         if !is_enforced {
             self.set(TARGET * in_flight / ratio, LimitReason::Latency);
         } else if (is_overloaded || self.is_congested)
@@ -390,7 +395,7 @@ impl AdaptiveLimit {
         // Two measurements that agree are averaged.
         let previous = self
             .baseline
-            .filter(|_| self.ratio().ln().abs() < 3.0 * self.error());
+            .filter(|_| self.ratio().ln().abs() < 2.0 * self.error());
         let baseline = latency.midpoint(previous.unwrap_or(latency));
         (self.baseline, self.probed_goodput) = (Some(baseline), probe.best_goodput);
         if is_for_errors {

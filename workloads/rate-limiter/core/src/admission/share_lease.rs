@@ -63,7 +63,7 @@ impl ShareLease {
     }
 
     pub fn on_grant(&mut self, grant: Grant, spec: &ProtectedService, now: Micros) {
-        if grant.sent_at <= self.applied {
+        if grant.sent_at <= self.applied || grant.sent_at + SHARE_LEASE <= now {
             return;
         }
         (self.applied, self.state) = (grant.sent_at, grant.state);

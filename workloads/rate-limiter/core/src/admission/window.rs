@@ -100,6 +100,8 @@ impl Window {
     /// How far [`Self::goodput`] is overstated, because latencies lag while a backlog builds.
     pub fn lag(&self) -> f64 {
         let count = f64::from(self.samples.succeeded);
-        (self.goodput() * self.seconds() / (count + count.sqrt() + 1.0)).max(1.0)
+        let lag = self.goodput() * self.seconds() / (count + 1.0);
+        let noise = 0.1 + 2.0 * ((1.0 + self.samples.dispersion()) / (count + 1.0)).sqrt();
+        if lag > 1.0 + noise { lag } else { 1.0 }
     }
 }
