@@ -1,6 +1,7 @@
 //! Connections to brokers and schema registries: which credentials a server gets, and TLS.
 
 use std::io::{self, ErrorKind};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,10 +28,35 @@ pub struct Outbound {
 
 impl Outbound {
     pub async fn connect(&self, address: &str) -> io::Result<TcpStream> {
-        match self.dialler.dial(address).await.map_err(io::Error::other)? {
-            Conn::Left(tcp) => Ok(tcp),
-            Conn::Right(_) => unreachable!("the dialler has no certificates"),
+        let mut result = Err(ErrorKind::NotFound.into());
+        for to in self
+            .dialler
+            .resolver
+            .resolve(address)
+            .await
+            .map_err(io::Error::other)?
+        {
+            let dialler = Dialler {
+                from: source_address(self.dialler.from, to.ip()),
+                ..self.dialler.clone()
+            };
+            match dialler.dial(&to.to_string()).await {
+                Ok(Conn::Left(tcp)) => return Ok(tcp),
+                Ok(Conn::Right(_)) => unreachable!("the dialler has no certificates"),
+                Err(error) => result = Err(io::Error::other(error.to_string())),
+            }
         }
+        result
+    }
+}
+
+/// The member's own address if it can reach `to`, or else the system's choice. Under `quorate up` it
+/// is a loopback address, which reaches no other machine.
+fn source_address(own: IpAddr, to: IpAddr) -> IpAddr {
+    match to {
+        _ if (own.is_ipv4(), own.is_loopback()) == (to.is_ipv4(), to.is_loopback()) => own,
+        IpAddr::V4(_) => Ipv4Addr::UNSPECIFIED.into(),
+        IpAddr::V6(_) => Ipv6Addr::UNSPECIFIED.into(),
     }
 }
 
@@ -99,6 +125,20 @@ pub fn tls_config(dir: Option<&str>) -> Result<Arc<ClientConfig>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_loopback_member_reaches_other_networks() {
+        for (to, expected) in [
+            ("127.0.0.1", "127.1.2.3"),
+            ("192.0.2.1", "0.0.0.0"),
+            ("::1", "::"),
+        ] {
+            assert_eq!(
+                source_address([127, 1, 2, 3].into(), to.parse().unwrap()).to_string(),
+                expected
+            );
+        }
+    }
 
     #[test]
     fn credentials_apply_only_if_every_server_is_listed() {
