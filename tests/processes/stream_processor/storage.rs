@@ -83,7 +83,7 @@ fn state_returns_from_other_members_a_savepoint_and_a_shared_volume() -> Result<
 }
 
 #[test]
-#[ignore = "starts an S3 server: make soak PART=streams"]
+#[ignore = "starts an S3 server: make soak PART=pipelines"]
 fn state_returns_from_s3() -> Result<()> {
     let host = LocalHost::start("StreamProcessor")?;
     let _server = Seaweed::start(&host)?;
