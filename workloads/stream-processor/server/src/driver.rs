@@ -7,7 +7,7 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::{Result, bail};
-use quorate_multi_raft::Fatal;
+use quorate_multi_raft::{Fatal, GroupsStatus};
 use quorate_server_base::health::Heartbeat;
 use quorate_store::StateStore;
 use quorate_stream_processor_core::{
@@ -40,6 +40,7 @@ pub struct Driver {
     pub links: Links,
     pub clients: Clients,
     pub coordinator: tokio::sync::mpsc::Sender<coordinator::Event>,
+    pub raft: watch::Receiver<Arc<GroupsStatus>>,
     pub view: watch::Sender<WorkerView>,
     pub metrics: JobMetrics,
     pub heartbeat: Heartbeat,
@@ -103,6 +104,9 @@ impl Driver {
 
     fn execute(&mut self, effect: Effect, responders: &mut HashMap<u64, Responder>) {
         match effect {
+            // A stalled disk would hold up every checkpoint. If this member is silent, the
+            // coordinator counts it as failed, and the others take over.
+            Effect::Send(..) | Effect::Report(_) if self.raft.borrow().left_behind => {}
             Effect::Send(to, message) => self.links.send(to, message),
             Effect::Report(report) => drop(
                 self.coordinator

@@ -120,6 +120,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
             worker.clone(),
         )?,
         coordinator: coordinator.events.clone(),
+        raft: group.runtime().status(),
         view: watch::Sender::default(),
         metrics: JobMetrics::new(
             &member.registry,
