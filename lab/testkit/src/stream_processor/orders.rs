@@ -25,7 +25,7 @@ actual AS (
 SELECT (SELECT count(*) FROM expected),
   (SELECT count(*) FROM (FROM expected EXCEPT ALL FROM actual)),
   (SELECT count(*) FROM (FROM actual EXCEPT ALL FROM expected))
-""").fetchone())
+""").fetchall()[0])
 "#;
 
 /// Runs `quorate kafka` with these arguments, which may redirect its input, and returns its output.
