@@ -17,6 +17,7 @@ impl World {
             .apply(command)
             .expect("the command decodes");
         let new = &self.kind.metadata;
+        self.kind.oracle.has_restarted = new.attempt > 1;
         new.validate().expect("the metadata is valid");
         self.trace
             .event(now, &[2, new.version], || format!("-- {new:?}"));

@@ -21,6 +21,8 @@ pub struct Oracle {
     closed: Option<Window>,
     pub late: BTreeSet<i64>,
     pub undecodable: usize,
+    /// Whether there was more than one attempt.
+    pub has_restarted: bool,
 }
 
 fn parse(bytes: &[u8]) -> Value {
@@ -122,6 +124,10 @@ impl Oracle {
     }
 
     fn check_histogram(&self, kafka: &FakeCluster) -> Option<String> {
+        if self.has_restarted && !self.is_exactly_once {
+            // A delayed write of an earlier attempt can replace a newer value.
+            return None;
+        }
         let (mut found, mut expected) = (BTreeMap::new(), BTreeMap::new());
         for record in kafka.read_committed("histogram") {
             let key = number(&parse(&record.key.expect("an upsert has a key"))["n"]);

@@ -11,6 +11,7 @@ use bytes::Bytes;
 
 use super::Execution;
 use super::key_groups::Half;
+use crate::connectors::SINK_SHARDS;
 use crate::group_set::GroupSet;
 use crate::metadata::Segment;
 use crate::planted::planted;
@@ -53,6 +54,8 @@ impl Execution {
         } else if self.has_work || self.active_peers().any(|peer| peer.barrier < self.barrier) {
             // Due timers fire first, so that their output does not wait for another checkpoint.
             return;
+        } else if self.barrier == self.last_stage && self.moves_unflushed_shard() {
+            return;
         }
         self.has_work = true;
         if self.barrier == self.last_stage {
@@ -64,6 +67,17 @@ impl Execution {
         }
         self.flush();
         self.barrier += 1;
+    }
+
+    /// At-least-once writes are not fenced. One in flight could land behind the new owner's, and
+    /// leave an upsert key with an old value.
+    fn moves_unflushed_shard(&self) -> bool {
+        let kept = self
+            .next_assignment
+            .iter()
+            .map(|next| next.groups_of(&self.config.name));
+        let mut leaving = (self.owned - kept.collect()).iter();
+        leaving.any(|group| group < SINK_SHARDS as usize) && !self.connectors.is_flushed()
     }
 
     pub(super) fn seal(&mut self) {

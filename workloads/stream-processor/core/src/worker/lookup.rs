@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use quorate_store::StateError;
-use quorate_stream_processor_operators::{Operator, cast, codec, key_group_of};
-use quorate_stream_sql::{DataType, Field, Value};
+use quorate_stream_processor_operators::formats::parse_scalar;
+use quorate_stream_processor_operators::{Operator, codec, key_group_of};
+use quorate_stream_sql::Field;
 
 use super::Worker;
 use crate::group_set::KEY_GROUPS;
@@ -49,10 +50,15 @@ impl Worker {
             )));
         }
         let parse = |(text, to): (&String, _)| {
-            cast(&Value::String(text.as_str().into()), &DataType::String, to)
+            parse_scalar(text, to).ok_or_else(|| {
+                RequestError::Invalid(format!("the key {text:?} is not a valid {to}"))
+            })
         };
-        let key: Result<Vec<_>, _> = key.iter().zip(types).map(parse).collect();
-        let key = key.map_err(|error| RequestError::Invalid(format!("invalid key: {error}")))?;
+        let key = key
+            .iter()
+            .zip(types)
+            .map(parse)
+            .collect::<Result<Vec<_>, _>>()?;
         let mut request = LookupRequest {
             from: self.config.name.clone(),
             // A response to an earlier process must not match.
