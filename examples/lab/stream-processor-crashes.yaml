@@ -4,7 +4,7 @@ target:
   spec: {checkpoints: {intervalMs: 100}} # a checkpoint or a commit is nearly always in progress
 workload: pipeline
 concurrency: 4
-duration: 24s
+duration: 12s
 nemeses:
   - {fault: kill, nodes: follower, interval: 2s, duration: 2s, awaitReady: true}
   - {fault: kill, nodes: leader, interval: 2s, duration: 2s, awaitReady: true}

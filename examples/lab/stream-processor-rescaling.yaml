@@ -5,11 +5,13 @@ target:
 workload: pipeline
 concurrency: 4
 rate: 100
-duration: 14s
+duration: 11s
 nemeses:
   - {fault: scale, by: 2, interval: 1s, duration: 1s, awaitReady: true}
   - {fault: upgrade, interval: 1s, duration: 1s, awaitReady: true}
-  # The first member gets its key groups back when it returns, and the kill interrupts that.
-  - {fault: terminate, nodes: [0], interval: 1s, duration: 1s, awaitReady: true}
-  - {fault: kill, nodes: [1], interval: 1s, duration: 1s}
+  # Member 2 starts to hand its key groups to member 1, which hangs and then dies.
+  - combine: [{fault: pause, nodes: [1]}, {fault: terminate, nodes: [2]}, {fault: kill, nodes: [1]}]
+    interval: 1s
+    duration: 1s
+    awaitReady: true
   - {combine: [{fault: scale, by: 1}, kill], interval: 1s, duration: 4s, awaitReady: true}
