@@ -41,15 +41,15 @@ pub(super) async fn show(harness: &Harness) -> Result<Vec<Assertion>> {
         overload(harness, &protection, protection.filters(None)?).await?;
     Ok(vec![
         Assertion::new(
-            all.goodput > unprotected.goodput,
+            all.goodput > unprotected.goodput.max(0.7 * CAPACITY),
             format!(
-                "protection raised goodput from {:.0}% to {:.0}% of the capacity",
+                "the service stayed useful: goodput was {:.0}% of the capacity without protection, and {:.0}% with it",
                 100.0 * unprotected.goodput / CAPACITY,
                 100.0 * all.goodput / CAPACITY
             ),
         ),
         Assertion::new(
-            checkout.served > browse.served && browse.served > reports.served,
+            checkout.served > browse.served.max(0.9) && browse.served > reports.served,
             format!(
                 "higher priorities were served first, and {:.1}% of checkout succeeded",
                 100.0 * checkout.served

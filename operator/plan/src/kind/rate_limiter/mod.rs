@@ -167,7 +167,7 @@ impl Kind for RateLimiters {
         report_overrides(pools, status);
     }
 
-    /// A check and an explain request, by curl.
+    /// A check, an explain request and a permit, by curl.
     fn example_commands(resource: &RateLimiter, endpoint: &str) -> Vec<String> {
         let (mut curl, url) = curl(NAMES, POOL, &resource.metadata, endpoint);
         let mut lines = Vec::new();
@@ -178,6 +178,19 @@ impl Kind for RateLimiters {
         let body = r#"{"descriptor": {"remote_address": "192.0.2.1"}}"#;
         lines.push(format!("{curl} -i --data '{body}' {url}/api/v1/check"));
         lines.push(format!("{curl} --data '{body}' {url}/api/v1/explain"));
+        if let Some(service) = resource
+            .spec
+            .backpressure
+            .iter()
+            .flat_map(|it| &it.services)
+            .next()
+        {
+            lines.push(format!(
+                r#"{curl} --data '{{"service": "{}"}}' {url}/api/v1/permits"#,
+                service.name
+            ));
+            lines.push(format!("{curl} {url}/api/v1/services"));
+        }
         lines
     }
 }
