@@ -98,30 +98,31 @@ fn recover(cluster: &Cluster, name: &str, keeps_store: bool) -> Result<Duration>
 }
 
 fn scale_out(cluster: &Cluster, name: &str, sql: &str) -> Result<String> {
-    let (groups, started) = (
-        cluster.metric(&cluster.worker(name, 0)?, "key_groups")?,
-        Instant::now(),
-    );
-    let worker = cluster.apply(name, sql, 2)?;
-    cluster
-        .up
-        .wait("half of the key groups have moved", DEADLINE, || {
-            Ok(cluster.metric(&worker, "key_groups")? * 2.0 >= groups)
+    let groups = cluster.metric(&cluster.worker(name, 0)?, "key_groups")?;
+    let (share, started) = ((groups / 3.0).floor(), Instant::now());
+    cluster.apply(name, sql, 3)?;
+    let workers = [cluster.worker(name, 1)?, cluster.worker(name, 2)?];
+    let (mut moves, mut total, mut longest) = (0.0, 0.0, 0f64);
+    for worker in &workers {
+        cluster.up.wait("the key groups have moved", DEADLINE, || {
+            Ok(cluster.metric(worker, "key_groups")? >= share)
         })?;
+    }
     let elapsed = started.elapsed();
-    await_checkpoint(cluster, &worker)?;
-    let moves = cluster.metric(&worker, "move_pause_seconds_count")?;
-    ensure!(moves > 0.0, "the key groups were restored instead of moved");
-    let mean = cluster.metric(&worker, "move_pause_seconds_sum")? / moves;
-    let buckets = cluster.series(&worker, "move_pause_seconds_bucket")?;
-    let bucket = buckets.iter().find(|(_, count)| *count >= moves);
-    let bound: f64 = bucket
-        .and_then(|(labels, _)| labels.rsplit('"').nth(1))
-        .context("no bucket")?
-        .parse()?;
+    for worker in &workers {
+        await_checkpoint(cluster, worker)?;
+        let count = cluster.metric(worker, "move_pause_seconds_count")?;
+        ensure!(count > 0.0, "the key groups were restored instead of moved");
+        moves += count;
+        total += cluster.metric(worker, "move_pause_seconds_sum")?;
+        let buckets = cluster.series(worker, "move_pause_seconds_bucket")?;
+        let bucket = buckets.iter().find(|(_, below)| *below >= count);
+        let bound = bucket.and_then(|(labels, _)| labels.rsplit('"').nth(1));
+        longest = longest.max(bound.context("no bucket")?.parse()?);
+    }
     Ok(format!(
-        "  scaled to 2 workers in {elapsed:.1?}: {moves} moves paused for {:.1} ms on average, and at most {:.0} ms",
-        mean * 1000.0,
-        bound * 1000.0
+        "  scaled to 3 workers in {elapsed:.1?}: {moves} moves paused for {:.1} ms on average, and at most {:.0} ms",
+        total / moves * 1000.0,
+        longest * 1000.0
     ))
 }
