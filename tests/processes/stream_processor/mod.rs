@@ -1,5 +1,9 @@
 //! Tests of StreamProcessor.
 
 mod apache_kafka;
+mod api;
+mod avro;
 mod edits;
 mod example;
+mod flink;
+mod storage;

@@ -189,7 +189,8 @@ impl Builder {
                 .iter()
                 .any(|input| self.volatile.contains(&input.node))
         {
-            if node.is_stateful() {
+            let filters_by_clock = matches!(&node.operation, Operation::Calc(calc) if calc.filter.iter().any(Expr::is_volatile));
+            if node.is_stateful() || filters_by_clock {
                 return self.position.fail("the query uses the current time on updating rows, so they could not be retracted; compute it before the first GROUP BY or join");
             }
             self.volatile.insert(self.nodes.len());

@@ -7,6 +7,7 @@ use super::{Builder, Built, Request};
 use crate::connector::{Datagen, Generator, Sink, SinkConnector, Source, SourceConnector};
 use crate::error::Result;
 use crate::expr::Expr;
+use crate::function::Function;
 use crate::plan::{Input, Operation};
 use crate::planner::Output;
 use crate::relation::Relation;
@@ -164,6 +165,26 @@ impl Builder {
         Ok(())
     }
 
+    /// Names an unaliased column after the sink column that it feeds, for lookups and the plan.
+    fn name_column(&mut self, node: usize, column: usize, name: &str) {
+        let node = &mut self.nodes[node];
+        match &node.operation {
+            Operation::Calc(calc) => {
+                let expr = match calc.projection[column].as_call() {
+                    Some((Function::Cast, [operand])) => operand,
+                    _ => &calc.projection[column],
+                };
+                if let (input, Some(column)) = (node.inputs[0].node, expr.as_column()) {
+                    self.name_column(input, column, name);
+                }
+            }
+            _ if node.is_stateful() && node.columns[column].name.starts_with("EXPR$") => {
+                node.columns[column].name = name.to_owned()
+            }
+            _ => {}
+        }
+    }
+
     fn sink(&mut self, table: &Table, outputs: Vec<&Output>) -> Result<()> {
         self.owner = table.name.clone();
         let selection = Selection::new(
@@ -176,6 +197,9 @@ impl Builder {
             (self.position, self.settings) = (output.position, output.settings);
             let node = self.fulfil(&Request::new(query, 0..query.columns.len()))?;
             output.check_changes()?;
+            for (index, column) in query.columns.iter().enumerate() {
+                self.name_column(node, index, &column.name);
+            }
             let keys_match = query
                 .upsert_key
                 .as_ref()

@@ -52,16 +52,41 @@ fn texts(list: &Value) -> Vec<String> {
         .collect()
 }
 
+fn append(test: &mut TestCluster, table: &KafkaTable, kind: &str, values: &[Value]) {
+    let mut row = object(&table.value.fields, values);
+    row["$kind"] = kind.into();
+    let key = table.key.as_ref().map(|key| {
+        let values: Vec<_> = key
+            .columns
+            .iter()
+            .map(|column| values[*column].clone())
+            .collect();
+        object(&key.fields, &values).to_string().into_bytes()
+    });
+    let value = (!table.upsert || kind.starts_with('+')).then(|| row.to_string().into_bytes());
+    test.kafka
+        .append(&table.topics[0], 0, key.as_deref(), value.as_deref(), 0);
+}
+
 impl Program<'_> {
     fn create_table(&self, table: &Value, extra_options: &str) -> String {
         // The test connector's metadata arrives in the rows, as physical columns do.
         let schema = texts(&table["schema"]).join(", ").replace(" METADATA", "");
         let is_sink = table.get("expected").is_some();
-        let changes = table["options"]["changelog-mode"].as_str().unwrap_or("I");
-        let updates = is_sink || changes != "I";
-        let retracts =
-            !is_sink && changes.contains("UB") && self.0["config"].get(DUPLICATE_EVENTS).is_none();
-        let connector = if updates && !retracts && schema.to_uppercase().contains("PRIMARY KEY") {
+        // Some programs contradict their declared changelog mode, so their rows count too.
+        let declared = table["options"]["changelog-mode"].as_str().unwrap_or("I");
+        let has = |kind| {
+            ["before", "after"]
+                .iter()
+                .flat_map(|phase| items(&table[phase]))
+                .any(|change| text(&change[0]) == kind)
+        };
+        let updates = is_sink || declared != "I" || has("+U") || has("-D");
+        let upserts = is_sink
+            || declared != "I" && !declared.contains("UB")
+            || has("+U") && !has("-U")
+            || self.0["config"].get(DUPLICATE_EVENTS).is_some();
+        let connector = if upserts && schema.to_uppercase().contains("PRIMARY KEY") {
             "'upsert-kafka', 'key.format' = 'json'".to_owned()
         } else {
             format!("'kafka', 'changelog' = '{updates}'")
@@ -105,30 +130,33 @@ impl Program<'_> {
             .clone()
     }
 
+    /// Feeds one row of each source at a time, so that it is certain which rows are late.
     fn produce(&self, test: &mut TestCluster, phase: &str) {
-        for source in items(&self.0["sources"]) {
-            let table = self.layout(source);
-            for change in items(&source[phase]) {
-                let (kind, values) = (text(&change[0]), items(&change[1]));
-                let mut row = object(&table.value.fields, values);
-                row["$kind"] = kind.into();
-                let key = table.key.as_ref().map(|key| {
-                    object(
-                        &key.fields,
-                        &Vec::from_iter(key.columns.iter().map(|column| values[*column].clone())),
-                    )
-                    .to_string()
-                });
-                let value = (!table.upsert || kind.starts_with('+')).then(|| row.to_string());
-                test.kafka.append(
-                    &table.topics[0],
-                    0,
-                    key.as_deref().map(str::as_bytes),
-                    value.as_deref().map(str::as_bytes),
-                    0,
-                );
+        let sources: Vec<_> = items(&self.0["sources"])
+            .iter()
+            .map(|source| (self.layout(source), items(&source[phase])))
+            .collect();
+        test.settle();
+        test.run_for(300);
+        for index in 0..sources
+            .iter()
+            .map(|(_, changes)| changes.len())
+            .max()
+            .unwrap_or(0)
+        {
+            for (table, changes) in &sources {
+                if let Some(change) = changes.get(index) {
+                    append(test, table, text(&change[0]), items(&change[1]));
+                }
             }
+            test.run_for(30);
         }
+    }
+
+    fn mentions(&self, words: &[&str]) -> bool {
+        items(&self.0["statements"])
+            .iter()
+            .any(|sql| words.iter().any(|word| text(sql).contains(word)))
     }
 
     pub fn run(&self, disruption: Disruption) -> Outcome {
@@ -136,11 +164,6 @@ impl Program<'_> {
         if let Err(error) = compile_with(&sql, Mode::Test) {
             return Outcome::Refused(error);
         }
-        let by_clock = texts(&self.0["statements"]).iter().any(|sql| {
-            ["(proctime,", "(proc_time)"]
-                .iter()
-                .any(|time| sql.contains(time))
-        });
         let mut test = TestCluster::new(
             Job {
                 generation: 1,
@@ -153,28 +176,39 @@ impl Program<'_> {
         self.tables()
             .for_each(|table| test.kafka.create_topic(text(&table["name"]), 1));
         self.produce(&mut test, "before");
-        if by_clock {
-            // Flink takes its savepoint after the first processing-time windows have closed.
-            test.run_for(20_000);
-        }
         test.checkpoint();
         match disruption {
             Disruption::Kill => test.restart(1),
             Disruption::Rescale => test.scale(3),
         }
+        if self.mentions(&["proctime", "proc_time", "STATE_TTL"]) {
+            // Flink restores a savepoint from its repository, whose timers are long overdue. The
+            // next rows arrive at the start of a window.
+            test.run_for(20_000 - test.now.unix_ms.unsigned_abs() % 10_000);
+        }
         self.produce(&mut test, "after");
         test.checkpoint();
-        // Flink's test source ends here, which closes all windows.
-        test.edit(|job| job.sql = self.script(", 'scan.bounded.mode' = 'latest-offset'"));
-        test.run_until(|test| {
-            matches!(
-                test.cluster.status().phase,
-                JobPhase::Finished | JobPhase::Paused | JobPhase::Stopped
-            )
-        });
-        let status = test.cluster.status();
-        if status.phase != JobPhase::Finished {
-            return Outcome::Different(format!("{:?}", status.problems));
+        if self.mentions(&["DESCRIPTOR(proc_time)"]) {
+            // Flink's source stays open in these programs, and it expects only the next window.
+            let published = |test: &TestCluster| {
+                test.kafka
+                    .read_committed(text(&self.0["sinks"][0]["name"]))
+                    .len()
+            };
+            let before = published(&test);
+            test.run_until(|test| published(test) > before);
+        } else {
+            // Flink's source ends here, which closes all windows.
+            test.edit(|job| job.sql = self.script(", 'scan.bounded.mode' = 'latest-offset'"));
+            test.run_until(|test| {
+                matches!(
+                    test.cluster.status().phase,
+                    JobPhase::Finished | JobPhase::Paused | JobPhase::Stopped
+                )
+            });
+        }
+        if let Some(problem) = test.cluster.status().problems.first() {
+            return Outcome::Different(format!("{problem:?}"));
         }
         items(&self.0["sinks"])
             .iter()
@@ -185,6 +219,13 @@ impl Program<'_> {
     fn difference(&self, test: &TestCluster, sink: &Value) -> Option<String> {
         let mut table = self.layout(sink);
         table.value.fields.retain(|field| field.name != "$kind");
+        // Flink's test sink prints metadata last, in the order of this option.
+        let metadata = sink["options"]["writable-metadata"].as_str().unwrap_or("");
+        table.value.fields.sort_by_key(|field| {
+            metadata
+                .split([',', ':'])
+                .position(|name| name == field.name)
+        });
         let mut changes = Vec::new();
         for record in test.kafka.read_committed(&table.topics[0]) {
             let upsert = if record.value.is_some() { "+U" } else { "-D" };
