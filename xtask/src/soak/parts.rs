@@ -189,7 +189,14 @@ pub const PARTS: &[Part] = &[
             Simulate(&["limits", "--seeds", "10000"]),
             FindPlantedBugs(&["limits", "--seeds", "20000", "--plant", "all"]),
             BINARIES,
-            Cargo(PROCESSES, &["--include-ignored", "rate_limiter::policy"]),
+            Cargo(
+                PROCESSES,
+                &[
+                    "--include-ignored",
+                    "rate_limiter::backpressure",
+                    "rate_limiter::policy",
+                ],
+            ),
         ],
     },
     Part {

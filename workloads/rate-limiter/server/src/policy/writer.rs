@@ -11,6 +11,8 @@ use super::snapshot::{OverrideSnapshot, now};
 
 const MAX_PENDING: usize = 1024;
 const MAX_BATCH: usize = 128;
+/// The operator raises a new cluster's feature level just after it has become Ready.
+const LEVEL_WAIT: Duration = Duration::from_secs(4);
 
 /// The result of a write.
 #[derive(Debug, PartialEq, Eq)]
@@ -75,7 +77,7 @@ impl OverrideWriter {
             } else if read.stored.reflects(change) {
                 Some(Outcome::Stored)
             } else if level < RULES_V3_LEVEL {
-                Some(Outcome::LevelTooLow)
+                (read_started >= write.submitted + LEVEL_WAIT).then_some(Outcome::LevelTooLow)
             } else if changes.len() == MAX_BATCH || changes.iter().any(|it| it.id() == change.id())
             {
                 None
@@ -127,6 +129,8 @@ mod tests {
         let put = Change::Put(serde_json::from_str::<Override>(item).unwrap());
         let mut outcome = writer.submit(put.clone(), SECOND).unwrap();
         assert_eq!(writer.on_read(&empty, 2, SECOND), None);
+        assert!(outcome.try_recv().is_err());
+        assert_eq!(writer.on_read(&empty, 2, SECOND + LEVEL_WAIT), None);
         assert_eq!(outcome.try_recv(), Ok(Outcome::LevelTooLow));
         let mut outcome = writer.submit(put, SECOND).unwrap();
         for _ in 0..2 {
