@@ -59,6 +59,8 @@ pub struct ConnectorStatus {
     pub lag_records: u64,
     /// The lowest watermark of a partition that is not idle, and its `TOPIC/PARTITION`.
     pub watermark: Option<(i64, String)>,
+    /// The same for the highest idle partition, which sets the watermark once all are idle.
+    pub idle_watermark: Option<(i64, String)>,
     /// The timestamp of the oldest record at which a partition with a backlog stands.
     pub oldest_unread_ms: Option<i64>,
     /// When the oldest unpublished output reached this worker.

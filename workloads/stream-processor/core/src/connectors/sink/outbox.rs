@@ -131,7 +131,9 @@ impl Outbox {
         Err(Halt::OutputAhead(format!(
             "topic {} shows that the output of checkpoint {progress} is published, but the newest \
              readable checkpoint is {}; the resource was created again, lost its checkpoints or was \
-             restored from an older savepoint; change spec.reset to continue, which repeats output",
+             restored from an older savepoint; a new spec.reset discards the state and repeats \
+             output; to keep a savepoint's state, create the resource with both restoreFrom and a \
+             new reset",
             session.partition.0,
             self.unverified.unwrap_or(self.published)
         )))

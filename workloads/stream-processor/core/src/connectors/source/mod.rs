@@ -7,6 +7,8 @@ mod decoder;
 mod reader;
 mod topic;
 
+use std::cmp::Ordering;
+
 use quorate_kafka_client::Reactor;
 use quorate_stream_sql::{Operation, Plan, Source, SourceConnector};
 
@@ -185,16 +187,20 @@ impl Sources {
         for entry in &self.entries {
             entry.reader.report(status);
             entry.reader.visit_partitions(&mut |partition| {
-                let is_lowest = status
-                    .watermark
+                let (slot, order) = if entry.is_idle(&partition) {
+                    (&mut status.idle_watermark, Ordering::Greater)
+                } else {
+                    (&mut status.watermark, Ordering::Less)
+                };
+                let replaces = slot
                     .as_ref()
-                    .is_none_or(|(lowest, _)| partition.watermark < *lowest);
-                if entry.source.watermark.is_some() && is_lowest && !entry.is_idle(&partition) {
+                    .is_none_or(|(other, _)| partition.watermark.cmp(other) == order);
+                if entry.source.watermark.is_some() && replaces {
                     let topic = entry.reader.name();
                     let name = partition
                         .index
                         .map_or(topic.into(), |index| format!("{topic}/{index}"));
-                    status.watermark = Some((partition.watermark, name));
+                    *slot = Some((partition.watermark, name));
                 }
             });
         }

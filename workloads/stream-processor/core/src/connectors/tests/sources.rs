@@ -76,6 +76,7 @@ fn flink_35886_a_partition_with_a_backlog_or_without_a_leader_is_never_idle() {
     }
     test.run(&mut source, 3000);
     assert_eq!(source.watermark(0), Idle(9001));
+    assert_eq!(source.status().idle_watermark, Some((9001, "in/1".into())));
     (0..3).for_each(|broker| test.kafka.stop_broker(broker));
     test.run(&mut source, 10_000);
     assert_eq!(source.watermark(0), At(11));
