@@ -90,6 +90,8 @@ pub struct Model {
     pub rejects: bool,
     /// Whether responses report the part of the workers that is busy.
     pub reports_load: bool,
+    /// How long a response takes after its headers. It needs no worker.
+    pub body_time: Time,
     pub max_attempts: u32,
     /// The part of the traffic at member 0, the first coordinator.
     pub skew: f64,
@@ -123,6 +125,7 @@ impl Model {
             error_rate: 0.0,
             rejects: false,
             reports_load: false,
+            body_time: 0,
             max_attempts: 1,
             skew: 1.0 / 3.0,
             delay: 500,
@@ -192,8 +195,13 @@ impl Model {
             }
             Event::WorkerDone(id) => {
                 self.busy -= 1;
-                self.events
-                    .after(PROXY_TIME, Event::Response(id, Outcome::Success));
+                if self.body_time > 0 {
+                    self.members[self.calls[&id].member].on_response(id, None, now);
+                }
+                self.events.after(
+                    PROXY_TIME + self.body_time,
+                    Event::Response(id, Outcome::Success),
+                );
             }
             Event::Response(id, outcome) => self.respond(id, outcome, now),
         }

@@ -294,6 +294,7 @@ impl Gate {
         };
         let latency = seconds((permit.responded_at.unwrap_or(now) - permit.since).max(1));
         let (report, baseline) = (&mut self.report, self.lease.state.baseline);
+        report.samples.held_time += seconds((now - permit.since).max(1));
         match outcome {
             Outcome::Success => {
                 report.probes_succeeded += u32::from(permit.is_probe);
@@ -302,11 +303,9 @@ impl Gate {
             Outcome::Failure => {
                 report.probes_failed += u32::from(permit.is_probe);
                 report.samples.failed += 1;
-                report.samples.wasted_time += latency;
             }
             Outcome::Cancelled if baseline.is_none_or(|it| latency > TIMEOUT_RATIO * it) => {
                 report.samples.timed_out += 1;
-                report.samples.wasted_time += latency;
             }
             Outcome::Cancelled => {}
         }

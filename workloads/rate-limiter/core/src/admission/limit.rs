@@ -64,8 +64,8 @@ pub(super) struct AdaptiveLimit {
     /// The limit at which errors last occurred. Growth near it is slow.
     error_threshold: Option<f64>,
     window: Window,
-    /// Successes per second in the last few ticks.
-    recent_goodput: f64,
+    /// The permits that the goodput of the last few ticks needs without queueing in the service.
+    recent_concurrency: f64,
     /// The long-run [`Samples::dispersion`]. A short window may lack the rare slow requests.
     dispersion: f64,
     /// The end of the warm-up, and its uncongested samples.
@@ -103,7 +103,7 @@ impl AdaptiveLimit {
             probe: None,
             next_probe: 0,
             probed_goodput: 0.0,
-            recent_goodput: 0.0,
+            recent_concurrency: 0.0,
             dispersion: 0.0,
             warm_up: None,
             changed_at: 0,
@@ -146,9 +146,9 @@ impl AdaptiveLimit {
 
     pub fn update(&mut self, tick: &Measurement, is_enforced: bool, now: Micros) {
         self.window.add(tick, now);
-        self.recent_goodput = self
-            .recent_goodput
-            .midpoint(f64::from(tick.samples.succeeded) / seconds(TICK));
+        let unloaded = self.baseline.unwrap_or(0.0) * f64::from(tick.samples.succeeded);
+        let needed = (tick.samples.held_time - tick.samples.latency_sum + unloaded) / seconds(TICK);
+        self.recent_concurrency = self.recent_concurrency.midpoint(needed);
         let is_warming_up = self.warm_up(tick, now);
         let has_errors = self
             .window
@@ -159,9 +159,9 @@ impl AdaptiveLimit {
         if self.is_slow_start && !self.is_congested && !has_errors {
             let mut wanted =
                 with_headroom(tick.in_flight + tick.queued + f64::from(tick.samples.shed));
-            if let Some(baseline) = self.baseline.filter(|_| !is_warming_up) {
+            if self.baseline.is_some() && !is_warming_up {
                 // At most twice the concurrency that the service has shown to handle.
-                wanted = wanted.min(2.0 * baseline * self.recent_goodput);
+                wanted = wanted.min(2.0 * self.recent_concurrency);
             }
             self.set(
                 wanted.clamp(self.limit, 2.0 * self.limit),
@@ -182,8 +182,8 @@ impl AdaptiveLimit {
             || self.saturated_at == now && (self.limit / before - 1.0).abs() > 0.05
         {
             self.changed_at = now;
-            let latency = (samples.latency_sum + samples.wasted_time) / samples.finished();
-            Window::after_change(tick.in_flight, (turnover, turnover + 8.0 * latency), now)
+            let held = samples.held_time / samples.finished();
+            Window::after_change(tick.in_flight, (turnover, turnover + 8.0 * held), now)
         } else {
             Window::new(now)
         };
@@ -242,8 +242,7 @@ impl AdaptiveLimit {
 
     /// The seconds in which the requests in flight are replaced. Slow ones dominate among them.
     fn turnover(&self) -> f64 {
-        self.baseline.unwrap_or(0.0)
-            + self.window.samples.latency().unwrap_or(0.0) * self.dispersion()
+        self.baseline.unwrap_or(0.0) * (1.0 + self.ratio().max(1.0) * self.dispersion())
     }
 
     /// Whether the error rate is above its baseline by more than chance explains.
@@ -320,8 +319,8 @@ impl AdaptiveLimit {
             self.start_probe(LimitReason::Latency);
         } else if is_overloaded && is_due {
             self.start_probe(LimitReason::Probe);
-        } else if ratio * margin < PLAUSIBLE.start {
-            self.baseline = samples.latency().map(|it| it * margin);
+        } else if ratio * margin * self.window.lag() < PLAUSIBLE.start {
+            self.baseline = self.baseline.map(|it| it * (ratio * margin).max(0.5));
             self.next_probe = now;
         } else if ratio < UNCONGESTED {
             self.growth_streak = streak + 1;

@@ -17,9 +17,9 @@ pub(super) struct Samples {
     pub latency_sum: f64,
     #[prost(double, tag = "6")]
     pub latency_squares: f64,
-    /// The time spent on requests that failed or timed out.
+    /// How long all of them held their permits. Unlike the latency, it includes the response body.
     #[prost(double, tag = "7")]
-    pub wasted_time: f64,
+    pub held_time: f64,
     /// The load reports of the service, and their sum in percent.
     #[prost(uint32, tag = "8")]
     pub load_reports: u32,
@@ -47,7 +47,7 @@ impl Samples {
         self.shed = self.shed.saturating_add(other.shed);
         self.latency_sum += other.latency_sum;
         self.latency_squares += other.latency_squares;
-        self.wasted_time += other.wasted_time;
+        self.held_time += other.held_time;
         self.load_reports = self.load_reports.saturating_add(other.load_reports);
         self.load_sum += other.load_sum;
         self.min_latency = self
@@ -83,6 +83,6 @@ impl Samples {
 
     /// Successes per second of one permit's use.
     pub fn goodput_per_permit(&self) -> f64 {
-        f64::from(self.succeeded) / (self.latency_sum + self.wasted_time)
+        f64::from(self.succeeded) / self.held_time
     }
 }
