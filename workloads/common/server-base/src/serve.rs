@@ -50,6 +50,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 3
 const MAX_HEAD_BYTES: u32 = 128 << 10;
 /// Concurrent streams per HTTP/2 connection.
 const MAX_STREAMS: u32 = 256;
+/// Streams that may be reset before they are accepted; more close the connection. A proxy exceeds
+/// the default of 20, which low-memory listeners keep, when many of its clients leave at once.
+const MAX_PENDING_RESETS: usize = 4 * MAX_STREAMS as usize;
 /// Low-memory listeners: the limit on request headers and on the read and send buffers.
 const LOW_MEMORY_BUFFER_BYTES: u32 = 16 << 10;
 /// Low-memory listeners: concurrent streams per HTTP/2 connection.
@@ -126,6 +129,7 @@ fn protocols(is_low_memory: bool) -> auto::Builder<TokioExecutor> {
         .timer(TokioTimer::new())
         .keep_alive_interval(PING_INTERVAL)
         .max_header_list_size(MAX_HEAD_BYTES)
+        .max_pending_accept_reset_streams(MAX_PENDING_RESETS)
         .max_concurrent_streams(MAX_STREAMS);
     if is_low_memory {
         builder
@@ -135,6 +139,7 @@ fn protocols(is_low_memory: bool) -> auto::Builder<TokioExecutor> {
             .http2()
             .max_header_list_size(LOW_MEMORY_BUFFER_BYTES)
             .max_send_buf_size(LOW_MEMORY_BUFFER_BYTES as usize)
+            .max_pending_accept_reset_streams(None)
             .max_concurrent_streams(LOW_MEMORY_MAX_STREAMS)
             .initial_connection_window_size(LOW_MEMORY_WINDOW);
     }
