@@ -32,10 +32,15 @@ async fn response_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
             block.extend(text.as_bytes());
         }
     }
+    first_response(address, &frame(HEADERS, END_STREAM_AND_HEADERS, &block)).await
+}
+
+/// Sends frames in one write on a new connection. Returns the response's frame type.
+async fn first_response(address: SocketAddr, frames: &[u8]) -> u8 {
     let mut stream = TcpStream::connect(address).await.unwrap();
     let mut sent = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".to_vec();
     sent.extend(frame(SETTINGS, 0, &[]));
-    sent.extend(frame(HEADERS, END_STREAM_AND_HEADERS, &block));
+    sent.extend(frames);
     stream.write_all(&sent).await.unwrap();
     loop {
         let mut head = [0; 9];
@@ -47,6 +52,22 @@ async fn response_over_h2(address: SocketAddr, fields: &[(&str, &str)]) -> u8 {
             return head[3];
         }
     }
+}
+
+#[tokio::test]
+async fn a_burst_of_cancelled_requests_keeps_the_connection() {
+    // `GET http://a/`, from HPACK's static table.
+    let get = frame(HEADERS, END_STREAM_AND_HEADERS, b"\x82\x86\x84\x01\x01a");
+    let cancel = frame(RST_STREAM, 0, &[0, 0, 0, 8]);
+    let on_stream = |id: u8, frame: &[u8]| [&frame[..8], &[id], &frame[9..]].concat();
+    let mut frames = Vec::new();
+    for id in (1..200).step_by(2) {
+        frames.extend(on_stream(id, &get));
+        frames.extend(on_stream(id, &cancel));
+    }
+    frames.extend(on_stream(201, &get));
+    let (address, _stop, _server) = start(1, Router::new()).await;
+    assert_eq!(first_response(address, &frames).await, HEADERS);
 }
 
 /// Malformed requests (RFC 9113, section 8) get an error or a stream reset, and reach no handler.
