@@ -1,6 +1,8 @@
 //! State returns from each kind of checkpoint storage, and from a savepoint.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::{CrashFs, Fault};
+use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use crate::backup::{S3_HOST, Seaweed};
@@ -17,11 +19,15 @@ INSERT INTO totals SELECT MOD(id, 20), COUNT(*) AS total, MAX(CAST(NOW() AS STRI
 fn read_state(host: &LocalHost) -> Result<String> {
     let mut state = String::new();
     host.up.wait("every key has its total", DEADLINE, || {
-        let url = host.endpoints()?.pop().unwrap_or_default();
+        let url = host
+            .endpoints()?
+            .into_iter()
+            .next()
+            .context("no member serves")?;
         state = host.sh(&format!(
             "curl -fsS '{url}/v1/state/totals.aggregate?key=[0-19]'"
         ))?;
-        ensure!(state.matches(":10,").count() == 20, "{state}");
+        ensure!(state.matches(r#""total":10,"#).count() == 20, "{state}");
         host.sh(&format!("curl -fsS -X POST {url}/v1/checkpoints"))
             .map(|_| true)
     })?;
@@ -90,4 +96,24 @@ fn state_returns_from_s3() -> Result<()> {
     let s3 = json!({ "bucket": "backups", "prefix": "a/b", "endpoint": format!("http://{S3_HOST}:8333"), "secretName": "s3" });
     host.create(spec(json!({ "s3": s3 })))?;
     restores(&host, json!({}), &survives(&host, SHARED_ONLY)?)
+}
+
+#[test]
+#[ignore = "needs FUSE: make soak PART=pipelines"]
+fn checkpoints_continue_while_one_disk_hangs() -> Result<()> {
+    let mut host = LocalHost::start("StreamProcessor")?;
+    let disk = CrashFs::mount(&host.folder.path().join("state/volumes"), 4 << 30)?;
+    host.create(spec(json!({})))?;
+    let before = read_state(&host)?;
+    disk.inject(std::path::Path::new("default/data-demo-stp-2"), Fault::Hang)?;
+    let failover = host.up.wait("the others take over", DEADLINE, || {
+        let status = host.resource()?["status"].take();
+        let groups = |member: usize| status["members"][member]["keyGroups"].as_u64();
+        Ok(groups(0).zip(groups(1)).is_some_and(|(a, b)| a + b == 128))
+    });
+    let after = failover.and_then(|()| read_state(&host));
+    disk.heal();
+    host.up.stop(Signal::TERM, DEADLINE)?;
+    ensure!(after? == before);
+    Ok(())
 }
