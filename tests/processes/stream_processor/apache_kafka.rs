@@ -130,6 +130,14 @@ fn a_job_on_apache_kafka_logs_in_and_publishes_each_record_once() -> Result<()> 
     host.apply_document(issue(&authority, "trust", "job")?)?;
     await_problem(&host, "SASL_AUTHENTICATION_FAILED")?;
     set_password(&host, PASSWORD)?;
+    // kcat's producer gives up if a busy broker is slow to create the topic.
+    host.up.wait("the topic is created", DEADLINE, || {
+        Ok(host
+            .sh(&format!("kcat -b {HOST} -L -t numbers"))?
+            .matches("leader 0")
+            .count()
+            == 4)
+    })?;
 
     for (round, codec) in (0..).zip(["none", "gzip", "snappy", "lz4", "zstd"]) {
         let (first, end) = (round * ROUND, (round + 1) * ROUND);
