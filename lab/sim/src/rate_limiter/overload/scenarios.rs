@@ -162,6 +162,13 @@ impl Trial {
             model.run(20).goodput,
             0.9..,
         );
+        let mut model = self.overloaded(|_| ());
+        model.cut_off_coordinator();
+        self.expect(
+            "requests per worker without a coordinator",
+            model.run(5).concurrency,
+            ..1.7,
+        );
         let mut model = self.overloaded(|it| it.delay = ms(100));
         self.expect("goodput 100 ms apart", model.run(20).goodput, 0.9..);
         model.cut_off_coordinator();

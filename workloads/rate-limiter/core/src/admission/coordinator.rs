@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_breaker::CircuitBreaker;
 use quorate_wire::rate_limiter::{AdmissionMode, ProtectedService};
 
-use super::ledger::Ledger;
+use super::ledger::{Ledger, RECLAIM_AFTER};
 use super::limit::AdaptiveLimit;
 use super::message::{ControlState, Grant, LimitReason, Report};
 use super::samples::Samples;
@@ -168,8 +168,8 @@ impl Coordinator {
         self.apply_bounds(spec);
         // This member may be the one that is cut off. A probe that it started now would leave it with
         // a low share for the whole partition.
-        if self.ledger.expire(now) && now > self.paused_until + SHARE_EXPIRY {
-            self.paused_until = now + SHARE_EXPIRY;
+        if self.ledger.has_silent_member(now) && now > self.paused_until + RECLAIM_AFTER {
+            self.paused_until = now + RECLAIM_AFTER;
         }
         if now < self.grace_until.max(self.paused_until) || self.breaker.is_open() {
             self.limit.pause(now);

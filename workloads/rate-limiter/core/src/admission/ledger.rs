@@ -7,7 +7,12 @@ use super::shares::{Claim, divide};
 use super::{SHARE_EXPIRY, TICK};
 use crate::Micros;
 use crate::planted::planted;
+use crate::ring::TAKEOVER_DELAY;
 
+/// When a silent member's share is taken back. A coordinator that is cut off has stopped by then,
+/// or it would grant itself the whole limit and keep that as its fallback.
+pub(super) const RECLAIM_AFTER: Micros = TAKEOVER_DELAY.as_micros() as Micros + 3 * TICK;
+const _: () = assert!(RECLAIM_AFTER >= SHARE_EXPIRY);
 /// How long a member keeps its permit when there are fewer permits than busy members.
 const ROTATION_INTERVAL: Micros = 4 * TICK;
 
@@ -65,16 +70,15 @@ impl Ledger {
         true
     }
 
-    /// Takes back expired shares. Returns whether there were any.
-    pub fn expire(&mut self, now: Micros) -> bool {
-        let before = self.holders.len();
-        self.holders
-            .retain(|_, it| now < it.heard_at + SHARE_EXPIRY);
-        self.holders.len() < before
+    /// Whether a member has missed several reports.
+    pub fn has_silent_member(&self, now: Micros) -> bool {
+        self.holders.values().any(|it| now > it.heard_at + 5 * TICK)
     }
 
-    /// Divides the limit anew.
+    /// Takes back the shares of silent members and divides the limit anew.
     pub fn rebalance(&mut self, limit: u32, now: Micros) {
+        self.holders
+            .retain(|_, it| now < it.heard_at + RECLAIM_AFTER);
         let claims = self.holders.values().map(|it| Claim {
             demand: &it.report.demand,
             current: it.target,

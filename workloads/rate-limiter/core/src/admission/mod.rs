@@ -39,7 +39,7 @@ use crate::Micros;
 pub const TICK: Micros = 100_000;
 /// How long a share is valid after the report that requested it.
 pub const SHARE_LEASE: Micros = SECOND;
-/// When the coordinator takes a share back. It covers the lease on a clock that is 5 % slower.
+/// When a share has certainly expired, also on a clock that is 5 % slower.
 pub const SHARE_EXPIRY: Micros = SHARE_LEASE * 106 / 100;
 
 const SECOND: Micros = 1_000_000;
