@@ -92,6 +92,9 @@ pub struct Report {
     pub(crate) watermark_ms: i64,
     #[prost(string, optional, tag = "19")]
     pub(crate) watermark_held_by: Option<String>,
+    /// Whether all its partitions are idle. The watermark is then the highest.
+    #[prost(bool, tag = "20")]
+    pub(crate) is_idle: bool,
 }
 
 /// The part of a [`Report`] whose changes are sent at once.

@@ -19,10 +19,11 @@ impl Coordinator {
         let in_use = metadata
             .participants()
             .filter_map(|owner| Some(ordinal(&owner.name)? + 1));
-        let slowest = self
-            .reports()
-            .filter(|it| it.watermark_held_by.is_some())
-            .min_by_key(|it| it.watermark_ms);
+        let readers = || self.reports().filter(|it| it.watermark_held_by.is_some());
+        let slowest = readers()
+            .filter(|it| !it.is_idle)
+            .min_by_key(|it| it.watermark_ms)
+            .or_else(|| readers().max_by_key(|it| it.watermark_ms));
         JobStatus {
             generation: if metadata.is_configured {
                 self.job.generation

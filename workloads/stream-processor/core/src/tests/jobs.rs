@@ -301,3 +301,16 @@ fn a_bad_lookup_names_its_cause() {
         Err(RequestError::Invalid(_))
     ));
 }
+
+#[test]
+fn the_status_has_the_highest_watermark_once_all_partitions_are_idle() {
+    let columns = "note STRING, ts AS TO_TIMESTAMP_LTZ(k, 3), WATERMARK FOR ts AS ts)";
+    let options = "'earliest-offset', 'scan.watermark.idle-timeout' = '5 s'";
+    let sql = SCRIPT
+        .replace("note STRING)", columns)
+        .replace("'earliest-offset'", options);
+    let mut test = start(Job { sql, ..job(3) });
+    assert_eq!(test.cluster.status().watermark_ms, Some(KEYS - 3));
+    test.run_for(10_000);
+    assert_eq!(test.cluster.status().watermark_ms, Some(KEYS - 1));
+}

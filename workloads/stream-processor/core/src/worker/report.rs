@@ -127,6 +127,10 @@ impl Worker {
 
     fn report(&self) -> Report {
         let connectors = self.connector_status();
+        let watermark = connectors
+            .watermark
+            .as_ref()
+            .or(connectors.idle_watermark.as_ref());
         let (base, base_epoch) = match &self.checkpoints.base {
             Base::Idle | Base::Failed(_) => (None, None),
             Base::Writing(epoch) => (None, Some(*epoch)),
@@ -154,11 +158,9 @@ impl Worker {
             lag_records: connectors.lag_records,
             late_records: connectors.late_records,
             undecodable_records: connectors.undecodable_records,
-            watermark_ms: connectors
-                .watermark
-                .as_ref()
-                .map_or(i64::MIN, |(time, _)| *time),
-            watermark_held_by: connectors.watermark.map(|(_, partition)| partition),
+            watermark_ms: watermark.map_or(i64::MIN, |(time, _)| *time),
+            watermark_held_by: watermark.map(|(_, partition)| partition.clone()),
+            is_idle: connectors.watermark.is_none(),
         }
     }
 
