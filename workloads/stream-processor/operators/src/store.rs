@@ -1,7 +1,7 @@
 //! The layout of a node's state: records, details, timers and their expiry.
 //!
 //! The first byte of a state key is its [`Space`]. The rest is called the ID, and starts with the
-//! encoded key of the row, except in `Meta` and `Timers`.
+//! encoded key of the row, except in `Meta`, in `Timers` and in the lists of an interval join.
 
 use quorate_stream_sql::{Row, Time, Value};
 

@@ -4,13 +4,14 @@ use quorate_stream_sql::{Row, Time};
 
 use super::matcher::{BufferedRow, LEFT, Matcher, RIGHT};
 use crate::change::Change;
-use crate::codec::with_ints;
+use crate::codec::{decode_slice, encode_slice, with_ints};
 use crate::keyed::KeyedOperator;
 use crate::store::{Result, Space, Store};
 use crate::windows::align;
 
 /// An inner join deletes rows in batches, at most this long after they can match.
 const CLEANUP_INTERVAL_MS: i64 = 1000;
+const ROWS_PER_LIST: i64 = 32;
 
 /// Joins rows with `lower <= left time - right time <= upper`.
 pub(super) struct IntervalJoin {
@@ -25,13 +26,28 @@ impl IntervalJoin {
         self.matcher.is_outer(LEFT) || self.matcher.is_outer(RIGHT)
     }
 
-    fn expiry(&self, last_match: i64) -> i64 {
-        let step = if self.is_outer() {
-            1
-        } else {
-            CLEANUP_INTERVAL_MS
-        };
-        align(last_match, step, 0) + step
+    /// An outer join needs a timer per row. The rows of an inner join share a list of their IDs and
+    /// one timer, which halves the entries that are written.
+    fn schedule_expiry(
+        &self,
+        id: &[u8],
+        sequence: i64,
+        last_match: i64,
+        store: &mut Store<'_>,
+    ) -> Result {
+        if self.is_outer() {
+            store.set_timer(last_match + 1, id);
+            return Ok(());
+        }
+        let time = align(last_match, CLEANUP_INTERVAL_MS, 0) + CLEANUP_INTERVAL_MS;
+        let list = with_ints(&[], &[time, sequence / ROWS_PER_LIST]);
+        let mut ids = store.get(Space::Details, &list)?.unwrap_or_default();
+        if ids.is_empty() {
+            store.set_timer(time, &list);
+        }
+        encode_slice(id, &mut ids);
+        store.put(Space::Details, &list, &ids);
+        Ok(())
     }
 }
 
@@ -65,9 +81,10 @@ impl KeyedOperator for IntervalJoin {
         })?;
         // A watermark without a delay is followed by rows of the same time, which must still match.
         if last >= store.progress() {
-            let id = with_ints(key, &[input as i64, time, store.next_sequence()]);
+            let sequence = store.next_sequence();
+            let id = with_ints(key, &[input as i64, time, sequence]);
             row.save(&id, store);
-            store.set_timer(self.expiry(last), &id);
+            self.schedule_expiry(&id, sequence, last, store)?;
             store.raise_latest(
                 input,
                 align(time, CLEANUP_INTERVAL_MS, 0) + CLEANUP_INTERVAL_MS - 1,
@@ -84,7 +101,10 @@ impl KeyedOperator for IntervalJoin {
             return BufferedRow::decode(&store.take(Space::Buffer, id)?)?
                 .finish(&self.matcher, store);
         }
-        store.delete(Space::Buffer, id);
+        let mut ids = &store.take(Space::Details, id)?[..];
+        while !ids.is_empty() {
+            store.delete(Space::Buffer, decode_slice(&mut ids)?);
+        }
         Ok(())
     }
 
