@@ -100,6 +100,8 @@ pub(crate) fn parse_script(
 }
 
 fn tokenize(dialect: &FlinkDialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
+    // Some editors start a file with a byte order mark.
+    let sql = sql.trim_start_matches('\u{feff}');
     let raw = Tokenizer::new(dialect, sql)
         .tokenize_with_location()
         .map_err(|error| {

@@ -321,7 +321,8 @@ impl Converter<'_> {
                     .fail("GROUPING SETS, CUBE and ROLLUP are not supported; use UNION ALL");
             }
             _ => {
-                return position().unsupported(&format!("the expression `{:.80}`", ast.to_string()));
+                return position()
+                    .unsupported(&format!("the expression `{:.80}`", ast.to_string()));
             }
         })
     }
@@ -394,7 +395,8 @@ impl Converter<'_> {
             name: name.value.to_ascii_uppercase(),
             ..Call::default()
         };
-        let unsupported = || position.unsupported(&format!("this form of {name}"));
+        let unsupported =
+            || position.unsupported(&format!("{name} with named arguments or extra clauses"));
         if !function.within_group.is_empty() || function.null_treatment.is_some() {
             return unsupported();
         }

@@ -183,6 +183,10 @@ fn encoding(
             field.name
         ));
     }
+    if name == "json" {
+        // Decimals are never written with an exponent.
+        options.choice(&key("encode.decimal-as-plain-number"), &["true"])?;
+    }
     let format = match (name, fields.as_slice()) {
         ("json", _) => Format::Json(JsonOptions {
             iso_8601: options.is(&key("timestamp-format.standard"), "ISO-8601", "SQL")?,

@@ -58,7 +58,8 @@ fn a_resource_cannot_print_or_use_test_options() {
 
 #[test]
 fn lines_count_from_the_first_comment() {
-    let error = compile("-- A job.\n\n  CREATE TABLE t (a TEXT)").expect_err("an unknown type");
+    let error =
+        compile("\u{feff}-- A job.\n\n  CREATE TABLE t (a TEXT)").expect_err("an unknown type");
     assert_eq!(
         error.to_string(),
         "line 3, column 21: the type TEXT is not supported"
