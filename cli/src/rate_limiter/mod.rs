@@ -42,6 +42,18 @@ pub(crate) struct EnvoyArgs {
     /// Uses HTTP/2 to the service, as gRPC needs.
     #[arg(long, help_heading = "Envoy")]
     upstream_http2: bool,
+    /// A path prefix for WebSockets and other long streams, which get no timeout and skip
+    /// admission; repeatable.
+    #[arg(
+        long,
+        value_name = "PATH",
+        conflicts_with = "gateway",
+        help_heading = "Envoy"
+    )]
+    stream_prefix: Vec<String>,
+    /// Does not merge repeated slashes in paths. //login then evades a condition on /login.
+    #[arg(long, conflicts_with = "gateway", help_heading = "Envoy")]
+    keep_slashes: bool,
     /// Envoy's own address. [default: 127.0.0.1:10000, or 0.0.0.0:10000 on Kubernetes]
     #[arg(long, value_name = "IP:PORT", help_heading = "Envoy")]
     listen: Option<SocketAddr>,
@@ -86,6 +98,10 @@ pub(crate) async fn envoy(client: &ResourceClient, args: EnvoyArgs) -> Result<()
     ensure!(
         kind.kind == "RateLimiter",
         "the resource must be ratelimiter/NAME"
+    );
+    ensure!(
+        args.stream_prefix.iter().all(|it| it.starts_with('/')),
+        "--stream-prefix must start with /"
     );
     let resource = client.get(kind, None, Some(name)).await?;
     let mut protection = Protection::new(&resource, args.service.as_deref())?;
@@ -136,6 +152,8 @@ pub(crate) async fn envoy(client: &ResourceClient, args: EnvoyArgs) -> Result<()
         listen: args.listen.unwrap_or((host, 10_000).into()),
         upstream: args.upstream,
         is_upstream_http2: args.upstream_http2,
+        stream_prefixes: args.stream_prefix,
+        merges_slashes: !args.keep_slashes,
         members,
         trust: Access::new(client, kind, resource).trust_anchor().await?,
     };

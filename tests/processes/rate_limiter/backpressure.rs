@@ -114,7 +114,7 @@ fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
         json!({ "name": "closed", "when": [{ "key": "path", "value": "/closed" }], "limit": 0 });
     let spec = json!({ "rules": [rule], "backpressure": { "services": [service] } });
     let up = start(folder.path(), &spec)?;
-    let gateway = Gateway::start(&up, &[])?;
+    let gateway = Gateway::start(&up, &["--stream-prefix=/events", "--keep-slashes"])?;
     let trusting = Gateway::start(&up, &["--trust-header=x-plan", "--fail=closed"])?;
     expect(&gateway.send("/closed?a=b", "")?, " 429 ")?;
 
@@ -132,6 +132,11 @@ fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
         b"HTTP/1.1 200 OK\r\nconnection: close\r\nx-quorate-load: 1\r\ncontent-length: 2\r\n\r\na",
     )?;
     ensure!(!expect(&first, " 200 ")?.contains("x-quorate-load"));
+    let upgrade = "connection: upgrade\r\nupgrade: websocket\r\n";
+    let _stream = (
+        gateway.send("/events//a", upgrade)?,
+        gateway.accept("/events//a")?,
+    );
     let impatient = gateway.send("/pay/gone", "")?;
     gateway.wait_for(1, 1)?;
     drop(impatient);

@@ -61,6 +61,11 @@ pub struct EnvoyConfig {
     pub upstream: Vec<Address>,
     /// Whether they speak HTTP/2, as gRPC servers do.
     pub is_upstream_http2: bool,
+    /// Path prefixes with WebSockets, but without admission and a timeout. A stream would hold its
+    /// permit for hours.
+    pub stream_prefixes: Vec<String>,
+    /// Whether `//login` becomes `/login`, so that it cannot evade a condition on the path.
+    pub merges_slashes: bool,
     /// The members' client ports.
     pub members: Vec<Address>,
     /// The members' CA, if they use TLS.
@@ -74,6 +79,8 @@ impl EnvoyConfig {
             listen: ([127, 0, 0, 1], 0).into(),
             upstream: vec![upstream.into()],
             is_upstream_http2: false,
+            stream_prefixes: Vec::new(),
+            merges_slashes: true,
             members,
             trust: None,
         }
@@ -87,10 +94,10 @@ impl EnvoyConfig {
             "use_remote_address": true,
             // Otherwise /checkout/../search would get the priority of /checkout.
             "normalize_path": true,
-            "merge_slashes": true,
+            "merge_slashes": self.merges_slashes,
             "route_config": { "virtual_hosts": [{
                 "name": "upstream", "domains": ["*"],
-                "routes": [{ "match": { "prefix": "/" }, "route": { "cluster": "upstream", "timeout": "60s" } }],
+                "routes": self.routes(),
             }] },
             "http_filters": filters,
         });
@@ -111,6 +118,20 @@ impl EnvoyConfig {
             }],
             "clusters": clusters,
         } })
+    }
+
+    fn routes(&self) -> Vec<Value> {
+        let streams = self.stream_prefixes.iter().map(|prefix| {
+            json!({
+                "match": { "prefix": prefix },
+                "route": { "cluster": "upstream", "timeout": "0s", "upgrade_configs": [{ "upgrade_type": "websocket" }] },
+                "typed_per_filter_config": { "envoy.filters.http.ext_proc": {
+                    "@type": "type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExtProcPerRoute", "disabled": true,
+                } },
+            })
+        });
+        let others = json!({ "match": { "prefix": "/" }, "route": { "cluster": "upstream", "timeout": "60s" } });
+        streams.chain([others]).collect()
     }
 
     fn limiter_cluster(&self) -> Value {
