@@ -42,7 +42,7 @@ pub(crate) struct EnvoyArgs {
     /// Uses HTTP/2 to the service, as gRPC needs.
     #[arg(long, help_heading = "Envoy")]
     upstream_http2: bool,
-    /// A path prefix for WebSockets and other long streams, which get no timeout and skip
+    /// A path prefix for WebSockets, streams and uploads over 32 MiB, which get no timeout and skip
     /// admission; repeatable.
     #[arg(
         long,

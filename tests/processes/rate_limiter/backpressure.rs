@@ -116,6 +116,8 @@ fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
     let up = start(folder.path(), &spec)?;
     let gateway = Gateway::start(&up, &["--stream-prefix=/events", "--keep-slashes"])?;
     let trusting = Gateway::start(&up, &["--trust-header=x-plan", "--fail=closed"])?;
+    // An incomplete upload takes no permit.
+    let _upload = gateway.send("/upload", "content-length: 9\r\n")?;
     expect(&gateway.send("/closed?a=b", "")?, " 429 ")?;
 
     // The only permit is held until the body ends.

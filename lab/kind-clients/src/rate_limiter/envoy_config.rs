@@ -13,6 +13,8 @@ use super::protection::{CLIENT_PORT, MAX_REQUESTS, Protection, message_timeout};
 
 /// The environment variable from which Envoy reads the clients' password.
 pub const PASSWORD_VARIABLE: &str = "QUORATE_PASSWORD";
+/// The largest request body outside the stream prefixes.
+const MAX_BODY_BYTES: u32 = 32 << 20;
 
 /// A host name or IP address, and a port.
 #[derive(Clone, Debug)]
@@ -121,13 +123,12 @@ impl EnvoyConfig {
     }
 
     fn routes(&self) -> Vec<Value> {
+        let disabled = json!({ "@type": "type.googleapis.com/envoy.config.route.v3.FilterConfig", "disabled": true });
         let streams = self.stream_prefixes.iter().map(|prefix| {
             json!({
                 "match": { "prefix": prefix },
                 "route": { "cluster": "upstream", "timeout": "0s", "upgrade_configs": [{ "upgrade_type": "websocket" }] },
-                "typed_per_filter_config": { "envoy.filters.http.ext_proc": {
-                    "@type": "type.googleapis.com/envoy.extensions.filters.http.ext_proc.v3.ExtProcPerRoute", "disabled": true,
-                } },
+                "typed_per_filter_config": { "envoy.filters.http.buffer": disabled, "envoy.filters.http.ext_proc": disabled },
             })
         });
         let others = json!({ "match": { "prefix": "/" }, "route": { "cluster": "upstream", "timeout": "60s" } });
@@ -190,7 +191,15 @@ impl Protection {
         } });
         let mut filters = vec![http_filter("header_mutation", "HeaderMutation", mutations)];
         filters.extend(self.rate_limit_filter(domain)?);
-        filters.extend(self.service.as_ref().map(|it| self.ext_proc_filter(it)));
+        if let Some(service) = &self.service {
+            // Otherwise a slow upload would hold a permit, and count as the service's latency.
+            filters.push(http_filter(
+                "buffer",
+                "Buffer",
+                json!({ "max_request_bytes": MAX_BODY_BYTES }),
+            ));
+            filters.push(self.ext_proc_filter(service));
+        }
         Ok(filters)
     }
 
