@@ -111,6 +111,12 @@ fn json_values_are_converted_or_refused() {
         (T::Int, r#" {"x":[{}], "\u0061": " 7"} "#, r#"{"a":7}"#),
         (T::Int, r#"{"a":-2.7}"#, ":-2}"),
         (T::Int, "{}", ":null}"),
+        (T::Int, "\u{feff}{\"a\":1}", ":1}"),
+        (
+            T::String,
+            r#"{"a":"\ud83d\ude00\ud83d"}"#,
+            ":\"\u{1f600}\u{fffd}\"",
+        ),
         (T::String, r#"{"a":[1]}"#, r#":"[1]"}"#),
         (T::Decimal(4, 2), r#"{"a":1.005e0}"#, ":1.01}"),
         (

@@ -13,6 +13,8 @@ use serde_json::value::RawValue;
 
 use crate::formats::{integer, map, nested_row, utf8};
 
+const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
 /// Fills the slot of each field that the record has. Errors quote no text, because they reach the
 /// resource's status.
 pub fn read_row(
@@ -21,6 +23,7 @@ pub fn read_row(
     options: &JsonOptions,
     slots: &mut [Option<Value>],
 ) -> Result<(), String> {
+    let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err("the record is not a JSON object".into());
     }
@@ -69,7 +72,8 @@ fn scalar(json: &str, data_type: &DataType) -> Option<Value> {
     match json.as_bytes()[0] {
         b'n' => Some(Value::Null),
         b'"' if json.as_bytes().contains(&b'\\') => {
-            parse_scalar(&serde_json::from_str::<String>(json).ok()?, data_type)
+            let text = serde_json::Deserializer::from_str(json).deserialize_bytes(LossyString);
+            parse_scalar(&text.ok()?, data_type)
         }
         b'"' => parse_scalar(&json[1..json.len() - 1], data_type),
         _ if data_type.is_integer() => parse_scalar(json, data_type).or_else(|| {
@@ -89,6 +93,29 @@ fn scalar(json: &str, data_type: &DataType) -> Option<Value> {
             None
         }
         _ => parse_scalar(json, data_type),
+    }
+}
+
+/// Replaces a lone surrogate with U+FFFD. JavaScript writes one after cutting a string in an emoji.
+struct LossyString;
+
+impl Visitor<'_> for LossyString {
+    type Value = String;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a string")
+    }
+
+    fn visit_bytes<E: Error>(self, bytes: &[u8]) -> Result<String, E> {
+        let mut text = String::with_capacity(bytes.len());
+        for chunk in bytes.utf8_chunks() {
+            text.push_str(chunk.valid());
+            // The first of a surrogate's three bytes.
+            if chunk.invalid() == [0xED] {
+                text.push(char::REPLACEMENT_CHARACTER);
+            }
+        }
+        Ok(text)
     }
 }
 
