@@ -32,7 +32,9 @@ const REGISTRIES: [&str; 12] = [
 ];
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
-const KIND_SPECIFIC: [&str; 3] = [
+const KIND_SPECIFIC: [&str; 4] = [
+    // The SQL of a StreamProcessor. Its errors point to that spec.
+    "libs/stream-sql",
     // The Raft simulation runs the key-value store.
     "lab/sim/src/raft",
     // Only GeoStore has this workload, whose values its checker decodes.
