@@ -18,6 +18,8 @@ use crate::planted::planted;
 
 /// A query's last result stays in effect for this many intervals.
 const STALE_INTERVALS: u64 = 3;
+/// Latency and errors leave a permit for each busy member, up to this many.
+const MAX_FLOOR: usize = 8;
 /// Indexes of the throttles.
 const LOAD: usize = 0;
 const PROMETHEUS: usize = 1;
@@ -34,6 +36,9 @@ pub(super) struct Coordinator {
     ledger: Ledger,
     limit: AdaptiveLimit,
     breaker: CircuitBreaker,
+    exemption: breaker::Exemption,
+    /// Permits for long-lived responses, on top of the adaptive limit.
+    streams: u32,
     throttles: [Throttle; 3],
     /// Since the last tick.
     samples: Samples,
@@ -53,6 +58,8 @@ impl Coordinator {
             ledger: Ledger::default(),
             limit: AdaptiveLimit::new(),
             breaker: breaker::new(spec, false, now),
+            exemption: breaker::Exemption::default(),
+            streams: 0,
             throttles: Default::default(),
             samples: Samples::default(),
             signal_samples: Samples::default(),
@@ -74,21 +81,29 @@ impl Coordinator {
         }
     }
 
+    fn permits(&self) -> u32 {
+        self.limit.permits() + self.streams
+    }
+
     pub fn state(&self) -> ControlState {
         ControlState {
             revision: self.revision,
-            limit: self.limit.permits(),
+            limit: self.permits(),
             reason: self.limit.reason.into(),
             baseline: self.limit.baseline,
             is_slow_start: self.limit.is_slow_start,
             is_breaker_open: self.breaker.is_open(),
+            streams: self.streams,
+            exempt_priorities: self.exemption.priorities,
             throttles: self.throttles.to_vec(),
         }
     }
 
     fn continue_from(&mut self, state: &ControlState, spec: &ProtectedService, now: Micros) {
         self.revision = state.revision;
-        self.limit.limit = state.limit.into();
+        self.limit.limit = state.limit.saturating_sub(state.streams).into();
+        self.streams = 0;
+        self.exemption.priorities = state.exempt_priorities;
         self.limit.reason = state.reason();
         self.limit.baseline = state.baseline;
         self.limit.is_slow_start = state.is_slow_start;
@@ -114,22 +129,24 @@ impl Coordinator {
         }
         self.revision = self.revision.max(report.state.revision);
         self.samples.add(&report.samples);
+        self.exemption.record(report, spec, now);
         let was_open = self.breaker.is_open();
         breaker::record(&mut self.breaker, report, spec, now);
         if self.breaker.is_open() && !was_open {
-            self.limit.on_breaker_opened(now);
+            if self.exemption.is_serving(now) {
+                self.limit.pause(now);
+            } else {
+                self.limit.on_breaker_opened(now);
+            }
         }
         let share = if now < self.grace_until {
             report.share
         } else {
             // A new member has no target yet.
             if report.share.is_none() {
-                self.ledger.rebalance(self.limit.permits(), now);
+                self.ledger.rebalance(self.permits(), now);
             }
-            Some(
-                self.ledger
-                    .available(report.incarnation, self.limit.permits()),
-            )
+            Some(self.ledger.available(report.incarnation, self.permits()))
         };
         self.ledger.grant(report.incarnation, share.unwrap_or(0));
         // Probes go to the members that are most likely to get a request.
@@ -171,13 +188,21 @@ impl Coordinator {
         if self.ledger.has_silent_member(now) && now > self.paused_until + RECLAIM_AFTER {
             self.paused_until = now + RECLAIM_AFTER;
         }
-        if now < self.grace_until.max(self.paused_until) || self.breaker.is_open() {
+        if now < self.grace_until.max(self.paused_until)
+            || self.breaker.is_open() && !self.exemption.is_serving(now)
+        {
             self.limit.pause(now);
         } else {
             self.limit
                 .update(&tick, spec.mode == AdmissionMode::Enforce, now);
         }
-        self.ledger.rebalance(self.limit.permits(), now);
+        let streams = self
+            .ledger
+            .reports()
+            .map(|it| it.streams)
+            .fold(0, u32::saturating_add);
+        self.streams = streams.min(spec.concurrency.max - self.limit.permits());
+        self.ledger.rebalance(self.permits(), now);
     }
 
     fn step_throttles(&mut self, samples: &Samples, spec: &ProtectedService, now: Micros) {
@@ -211,7 +236,13 @@ impl Coordinator {
                 max = (ceiling, reason);
             }
         }
-        self.limit
-            .set_bounds(spec.concurrency.min.into(), max.0, max.1);
+        let busy = self
+            .ledger
+            .reports()
+            .filter(|it| it.idle_for < SECOND)
+            .take(MAX_FLOOR)
+            .count();
+        let min = (busy as f64).min(max.0).max(spec.concurrency.min.into());
+        self.limit.set_bounds(min, max.0, max.1);
     }
 }

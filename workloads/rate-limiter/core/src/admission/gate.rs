@@ -7,9 +7,9 @@ use quorate_wire::rate_limiter::{AdmissionMode, ProtectedService};
 use super::classifier::Class;
 use super::fair_queue::FairQueue;
 use super::message::Report;
+use super::permit::Permit;
 use super::request::{Decision, Outcome, Request, ShedReason, Verdict};
 use super::retry_budget::RetryBudget;
-use super::samples::Samples;
 use super::share_lease::ShareLease;
 use super::{SECOND, micros, seconds};
 use crate::Micros;
@@ -21,8 +21,6 @@ const DEMAND_WEIGHT: f64 = 0.2;
 const RESERVE_FOR: Micros = 5 * SECOND;
 /// A standing queue only adds delay, so its timeout is divided by this (as in CoDel).
 const STANDING_QUEUE_DIVISOR: u64 = 10;
-/// A caller that leaves after this multiple of the baseline latency counts as a timeout.
-const TIMEOUT_RATIO: f64 = 2.0;
 
 #[derive(Debug)]
 struct Waiter {
@@ -30,16 +28,6 @@ struct Waiter {
     since: Micros,
     is_retry: bool,
     lease: Option<Micros>,
-}
-
-#[derive(Debug)]
-struct Permit {
-    priority: usize,
-    since: Micros,
-    responded_at: Option<Micros>,
-    /// The lease's length and end.
-    lease: Option<(Micros, Micros)>,
-    is_probe: bool,
 }
 
 /// The state of one priority.
@@ -66,6 +54,8 @@ pub(super) struct Gate {
     permits: BTreeMap<u64, Permit>,
     /// The end and ID of each lease.
     deadlines: BTreeSet<(Micros, u64)>,
+    /// The permits with `is_stream`.
+    streams: u32,
     retries: RetryBudget,
     /// The next report. Its means are still integrals.
     report: Report,
@@ -87,6 +77,7 @@ impl Gate {
             waiters: BTreeMap::new(),
             permits: BTreeMap::new(),
             deadlines: BTreeSet::new(),
+            streams: 0,
             retries,
             report: Report::default(),
             reported_at: now,
@@ -132,7 +123,7 @@ impl Gate {
             lease: request.lease,
         };
         let has_room = self.has_room(class.priority, now);
-        if self.lease.is_breaker_open() {
+        if self.lease.blocks(class.priority) {
             if has_room && self.lease.take_probe(now) {
                 self.admit(id, &waiter, Verdict::Admitted, now);
             } else {
@@ -190,7 +181,7 @@ impl Gate {
             let half_latency = micros(self.lease.state.baseline.unwrap_or(0.0) / 2.0);
             timeout = half_latency.clamp(timeout / STANDING_QUEUE_DIVISOR, timeout);
         }
-        if self.lease.is_breaker_open() {
+        if self.lease.blocks(waiter.class.priority) {
             Some(ShedReason::CircuitOpen)
         } else if now < waiter.since + timeout && self.spec.mode == AdmissionMode::Enforce {
             None
@@ -212,7 +203,7 @@ impl Gate {
 
     fn admit(&mut self, id: u64, waiter: &Waiter, mut verdict: Verdict, now: Micros) {
         let (priority, waited) = (waiter.class.priority, now - waiter.since);
-        let is_probe = verdict == Verdict::Admitted && self.lease.is_breaker_open();
+        let is_probe = verdict == Verdict::Admitted && self.lease.blocks(priority);
         if self.spec.degrade
             && self.spec.mode == AdmissionMode::Enforce
             && (waited > 0 || !self.waiters.is_empty())
@@ -230,6 +221,7 @@ impl Gate {
                 priority,
                 since: now,
                 responded_at: None,
+                is_stream: false,
                 lease,
                 is_probe,
             },
@@ -292,23 +284,7 @@ impl Gate {
             }
             return self.dequeue(id).map(|it| it.class.priority);
         };
-        let latency = seconds((permit.responded_at.unwrap_or(now) - permit.since).max(1));
-        let (report, baseline) = (&mut self.report, self.lease.state.baseline);
-        report.samples.held_time += seconds((now - permit.since).max(1));
-        match outcome {
-            Outcome::Success => {
-                report.probes_succeeded += u32::from(permit.is_probe);
-                report.samples.add(&Samples::success(latency));
-            }
-            Outcome::Failure => {
-                report.probes_failed += u32::from(permit.is_probe);
-                report.samples.failed += 1;
-            }
-            Outcome::Cancelled if baseline.is_none_or(|it| latency > TIMEOUT_RATIO * it) => {
-                report.samples.timed_out += 1;
-            }
-            Outcome::Cancelled => {}
-        }
+        permit.record(outcome, &mut self.report, self.lease.state.baseline, now);
         self.dispatch(now);
         None
     }
@@ -316,6 +292,7 @@ impl Gate {
     fn remove_permit(&mut self, id: u64) -> Option<Permit> {
         let permit = self.permits.remove(&id)?;
         self.levels[permit.priority].in_flight -= 1;
+        self.streams -= u32::from(permit.is_stream);
         if let Some((_, end)) = permit.lease {
             self.deadlines.remove(&(end, id));
         }
@@ -333,7 +310,8 @@ impl Gate {
 
     fn integrate(&mut self, now: Micros) {
         let elapsed = seconds(now - std::mem::replace(&mut self.integrated_at, now));
-        self.report.mean_in_flight += self.permits.len() as f64 * elapsed;
+        self.report.mean_in_flight +=
+            (self.permits.len() as f64 - f64::from(self.streams)) * elapsed;
         self.report.mean_queued += self.waiters.len() as f64 * elapsed;
         for level in &mut self.levels {
             level.demand_seconds +=
@@ -360,9 +338,16 @@ impl Gate {
             level.demand += DEMAND_WEIGHT
                 * (std::mem::take(&mut level.demand_seconds) / elapsed - level.demand);
         }
+        for permit in self.permits.values_mut() {
+            self.streams += u32::from(permit.becomes_stream(&mut self.report, now));
+        }
+        self.report
+            .outcomes
+            .resize(self.levels.len(), Default::default());
         let sums = std::mem::take(&mut self.report);
         let report = Report {
             sent_at: now,
+            streams: self.streams,
             applied: self.lease.applied,
             share: self.lease.leased(now),
             in_flight: self.permits.len() as u32,

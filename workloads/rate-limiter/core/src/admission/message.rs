@@ -66,6 +66,20 @@ pub(super) struct Report {
     pub idle_for: Micros,
     #[prost(message, required, tag = "14")]
     pub state: ControlState,
+    /// The permits of long-lived responses. `mean_in_flight` omits them.
+    #[prost(uint32, tag = "15")]
+    pub streams: u32,
+    /// By priority.
+    #[prost(message, repeated, tag = "16")]
+    pub outcomes: Vec<OutcomeCounts>,
+}
+
+#[derive(Clone, Copy, PartialEq, Message)]
+pub(super) struct OutcomeCounts {
+    #[prost(double, tag = "1")]
+    pub succeeded: f64,
+    #[prost(double, tag = "2")]
+    pub failed: f64,
 }
 
 /// The coordinator's answer to the report with this `incarnation` and `sent_at`.
@@ -105,6 +119,12 @@ pub(super) struct ControlState {
     /// For reported load, the Prometheus query and the shed rate.
     #[prost(message, repeated, tag = "7")]
     pub throttles: Vec<Throttle>,
+    /// The part of `limit` that is added for long-lived responses.
+    #[prost(uint32, tag = "8")]
+    pub streams: u32,
+    /// How many of the highest priorities pass an open breaker.
+    #[prost(uint32, tag = "9")]
+    pub exempt_priorities: u32,
 }
 
 #[derive(Clone, PartialEq, Message)]

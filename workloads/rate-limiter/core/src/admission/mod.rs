@@ -18,6 +18,7 @@ mod gate;
 mod ledger;
 mod limit;
 mod message;
+mod permit;
 mod request;
 mod retry_budget;
 mod samples;

@@ -90,6 +90,11 @@ impl ShareLease {
         self.breaker.is_open()
     }
 
+    /// Whether the breaker stops a priority.
+    pub fn blocks(&self, priority: usize) -> bool {
+        self.is_breaker_open() && priority >= self.state.exempt_priorities as usize
+    }
+
     /// Takes a half-open probe, if the member has one.
     pub fn take_probe(&mut self, now: Micros) -> bool {
         if self.leased(now).is_none() {

@@ -187,6 +187,35 @@ fn the_breaker_closes_even_if_requests_are_rare() {
 }
 
 #[test]
+fn the_breaker_spares_a_higher_priority_until_that_fails_too() {
+    let mut member = Member::new(json!({}));
+    for _ in 0..20 {
+        member.call(false, Outcome::Failure);
+    }
+    for expected in [Admitted, Admitted, Admitted, Shed(CircuitOpen)] {
+        member.pass(TICK);
+        assert_eq!(member.call(false, Outcome::Success), Shed(CircuitOpen));
+        let id = member.acquire(HIGH);
+        member.service.release(id, Outcome::Failure, member.now);
+        assert_eq!(member.verdicts(), [(id, expected)]);
+    }
+}
+
+#[test]
+fn open_streams_count_only_against_the_maximum() {
+    let mut member = Member::new(json!({ "concurrency": { "max": 200 } }));
+    for _ in 0..200 {
+        let id = member.acquire(&[]);
+        assert_eq!(member.verdicts(), [(id, Admitted)]);
+        member.pass(TICK);
+        member.service.on_response(id, None, member.now);
+    }
+    let id = member.acquire(&[]);
+    member.pass(SECOND);
+    assert_eq!(member.verdicts(), [(id, Shed(QueueTimeout))]);
+}
+
+#[test]
 fn a_query_lowers_the_limit_and_the_rate_until_it_is_stale() {
     let signal = json!({ "url": "", "query": "", "target": 100 });
     let mut member = Member::new(json!({ "concurrency": { "max": 16 }, "prometheus": signal }));
