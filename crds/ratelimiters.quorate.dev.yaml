@@ -100,6 +100,328 @@ spec:
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+              backpressure:
+                description: |-
+                  Admission control: adaptive concurrency limits, priority queues and circuit breakers. Members reload changes without a
+                  restart.
+                nullable: true
+                properties:
+                  services:
+                    description: >-
+                      The protected services. Each has its own concurrency limit, queue and circuit
+                      breaker.
+                    items:
+                      description: A protected service.
+                      properties:
+                        circuitBreaker:
+                          default:
+                            enabled: true
+                            failurePercent: 50
+                            minRequests: 20
+                            openMs: 2000
+                            probes: 3
+                          description: Sheds all requests while most of them fail.
+                          properties:
+                            enabled:
+                              default: true
+                              description: If false, the breaker never opens.
+                              type: boolean
+                            failurePercent:
+                              default: 50
+                              description: The share of failed requests that opens the breaker.
+                              format: int64
+                              maximum: 100.0
+                              minimum: 1.0
+                              type: integer
+                            minRequests:
+                              default: 20
+                              description: The fewest requests from which that share is computed.
+                              format: int64
+                              maximum: 1000000.0
+                              minimum: 1.0
+                              type: integer
+                            openMs:
+                              default: 2000
+                              description: How long the breaker stays open before it admits probes.
+                              format: int64
+                              maximum: 3600000.0
+                              minimum: 100.0
+                              type: integer
+                            probes:
+                              default: 3
+                              description: Number of half-open probes, for all members together.
+                              format: int64
+                              maximum: 1000.0
+                              minimum: 1.0
+                              type: integer
+                          type: object
+                        concurrency:
+                          default:
+                            max: 10000
+                            min: 2
+                          description: >-
+                            The bounds of the adaptive limit on requests in flight. Equal bounds give a
+                            fixed limit.
+                          properties:
+                            max:
+                              default: 10000
+                              description: The highest limit.
+                              format: int64
+                              maximum: 1000000.0
+                              minimum: 1.0
+                              type: integer
+                            min:
+                              default: 2
+                              description: The lowest limit.
+                              format: int64
+                              maximum: 1000000.0
+                              minimum: 1.0
+                              type: integer
+                          type: object
+                        degrade:
+                          default: false
+                          description: >-
+                            Whether admitted requests carry the header `x-quorate-degrade` while the
+                            service is at its limit.
+                          type: boolean
+                        leaseSeconds:
+                          default: 60
+                          description: >-
+                            How long a permit that is acquired over HTTP lasts unless it is renewed or
+                            released.
+                          format: int64
+                          maximum: 86400.0
+                          minimum: 1.0
+                          type: integer
+                        load:
+                          default:
+                            targetPercent: 80
+                          description: The load that the service may report in the response header `x-quorate-load`.
+                          properties:
+                            targetPercent:
+                              default: 80
+                              description: The limit falls while the reported load is above this.
+                              format: int64
+                              maximum: 100.0
+                              minimum: 1.0
+                              type: integer
+                          type: object
+                        mode:
+                          default: Enforce
+                          description: Whether requests are really queued and shed.
+                          enum:
+                          - Enforce
+                          - Shadow
+                          type: string
+                        name:
+                          description: The service's name in requests and metrics.
+                          maxLength: 63
+                          minLength: 1
+                          type: string
+                        onPartition:
+                          default: Local
+                          description: >-
+                            The fallback in mode `Cluster` of a member that cannot renew its share of the
+                            limit.
+                          enum:
+                          - Local
+                          - Deny
+                          - Allow
+                          type: string
+                        priorities:
+                          description: |-
+                            Priority classes, highest first. A request gets the first one whose `when` matches. Other requests get the one without
+                            `when`, or else a lowest priority named `default`.
+                          items:
+                            description: A priority class.
+                            properties:
+                              name:
+                                description: The priority's name in metrics.
+                                maxLength: 63
+                                minLength: 1
+                                type: string
+                              when:
+                                description: >-
+                                  Conditions that must all match. With Envoy, a key is `path`, `method`, `host`,
+                                  `remote_address` or a lowercase header name.
+                                items:
+                                  description: >-
+                                    A condition on a descriptor value. Set exactly one of `value`, `prefix` and
+                                    `network`.
+                                  properties:
+                                    key:
+                                      description: The descriptor key, such as `path`.
+                                      maxLength: 253
+                                      minLength: 1
+                                      type: string
+                                    network:
+                                      description: Its value is an address or a subnet within this network, such as `10.0.0.0/8`.
+                                      maxLength: 64
+                                      nullable: true
+                                      type: string
+                                    prefix:
+                                      description: Its value starts with this prefix.
+                                      maxLength: 1024
+                                      nullable: true
+                                      type: string
+                                    value:
+                                      description: "Its value is exactly this. `*` is not a wildcard: use `prefix`."
+                                      maxLength: 1024
+                                      nullable: true
+                                      type: string
+                                  required:
+                                  - key
+                                  type: object
+                                maxItems: 8
+                                type: array
+                            required:
+                            - name
+                            type: object
+                          maxItems: 32
+                          type: array
+                        prometheus:
+                          description: A Prometheus query that the limit follows, such as consumer lag.
+                          nullable: true
+                          properties:
+                            intervalSeconds:
+                              default: 5
+                              description: The time between queries.
+                              format: int64
+                              maximum: 3600.0
+                              minimum: 1.0
+                              type: integer
+                            query:
+                              description: An instant query.
+                              maxLength: 4096
+                              minLength: 1
+                              type: string
+                            target:
+                              description: The limit falls while the result is above this whole number.
+                              format: int64
+                              minimum: 1.0
+                              type: integer
+                            url:
+                              description: The server's base URL, such as `http://prometheus.monitoring.svc:9090`.
+                              maxLength: 2048
+                              minLength: 1
+                              type: string
+                          required:
+                          - query
+                          - target
+                          - url
+                          type: object
+                        queue:
+                          default:
+                            maxLength: 1000
+                            timeoutMs: 1000
+                          description: The queue for requests above the limit.
+                          properties:
+                            maxLength:
+                              default: 1000
+                              description: Maximum number of waiting requests on each member.
+                              format: int64
+                              maximum: 1000000.0
+                              minimum: 1.0
+                              type: integer
+                            timeoutMs:
+                              default: 1000
+                              description: The longest wait. Envoy's `message_timeout` must be longer.
+                              format: int64
+                              maximum: 600000.0
+                              minimum: 1.0
+                              type: integer
+                          type: object
+                        retryBudget:
+                          default:
+                            minPerSecond: 10
+                            percent: 20
+                          description: Limits retries to a share of the first attempts.
+                          properties:
+                            minPerSecond:
+                              default: 10
+                              description: Retries per second that are allowed at any traffic.
+                              format: int64
+                              maximum: 1000000.0
+                              minimum: 0.0
+                              type: integer
+                            percent:
+                              default: 20
+                              description: Retries per 100 first attempts.
+                              format: int64
+                              maximum: 1000.0
+                              minimum: 0.0
+                              type: integer
+                          type: object
+                        tenants:
+                          description: Weighted fair queueing between tenants, within each priority.
+                          nullable: true
+                          properties:
+                            key:
+                              description: >-
+                                The descriptor key whose value is the tenant. Requests without it share one
+                                tenant.
+                              maxLength: 253
+                              minLength: 1
+                              type: string
+                            weights:
+                              description: Weights other than 1. The first match applies.
+                              items:
+                                description: The weight of matching tenants.
+                                properties:
+                                  weight:
+                                    description: The tenant's relative share of admissions.
+                                    format: int64
+                                    maximum: 1000.0
+                                    minimum: 1.0
+                                    type: integer
+                                  when:
+                                    description: Conditions that must all match.
+                                    items:
+                                      description: >-
+                                        A condition on a descriptor value. Set exactly one of `value`, `prefix` and
+                                        `network`.
+                                      properties:
+                                        key:
+                                          description: The descriptor key, such as `path`.
+                                          maxLength: 253
+                                          minLength: 1
+                                          type: string
+                                        network:
+                                          description: Its value is an address or a subnet within this network, such as `10.0.0.0/8`.
+                                          maxLength: 64
+                                          nullable: true
+                                          type: string
+                                        prefix:
+                                          description: Its value starts with this prefix.
+                                          maxLength: 1024
+                                          nullable: true
+                                          type: string
+                                        value:
+                                          description: "Its value is exactly this. `*` is not a wildcard: use `prefix`."
+                                          maxLength: 1024
+                                          nullable: true
+                                          type: string
+                                      required:
+                                      - key
+                                      type: object
+                                    maxItems: 8
+                                    type: array
+                                required:
+                                - weight
+                                type: object
+                              maxItems: 1000
+                              type: array
+                          required:
+                          - key
+                          type: object
+                      required:
+                      - name
+                      type: object
+                    maxItems: 256
+                    type: array
+                required:
+                - services
+                type: object
               image:
                 description: >-
                   Container image of the members. Defaults to the operator's image. Set it to
@@ -530,6 +852,22 @@ spec:
                 x-kubernetes-validations:
                 - message: pods.imagePullSecrets must be names of Secrets in the same namespace
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
+              policyApi:
+                description: >-
+                  Turns on the policy API, which lists the rules and overrides a tenant's limit.
+                  It needs mode `Cluster`.
+                nullable: true
+                properties:
+                  secretName:
+                    description: >-
+                      A Secret with the key `password`, other than that of `auth`. Members reload it
+                      when it changes.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                required:
+                - secretName
+                type: object
               replicas:
                 default: 1
                 description: |-
@@ -752,6 +1090,14 @@ spec:
                         type: string
                       maxItems: 16
                       type: array
+                    scaleWith:
+                      description: >-
+                        The name of a service in `backpressure.services`. The rule's limit is scaled
+                        down while that service is overloaded.
+                      maxLength: 63
+                      minLength: 1
+                      nullable: true
+                      type: string
                     sharing:
                       default: Owner
                       description: How members share the limit, in mode `Cluster`.
@@ -1118,6 +1464,10 @@ spec:
               rule: self.mode != 'Standalone' || self.replicas <= 1
             - message: "replicas must be 1, or 3 and more in mode Cluster: counter ownership needs a majority, and two members tolerate no failure"
               rule: self.mode != 'Cluster' || self.replicas != 2
+            - message: "policyApi needs mode Cluster, which may have one replica: other modes have no volume on which to keep overrides"
+              rule: "!has(self.policyApi) || self.mode == 'Cluster'"
+            - message: "policyApi.secretName must differ from auth.secretName: otherwise every client could raise its own limit"
+              rule: "!has(self.policyApi) || !has(self.auth) || self.policyApi.secretName != self.auth.secretName"
             - message: "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost"
               rule: (self.mode == 'Cluster') == (oldSelf.mode == 'Cluster')
             - message: "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)"
@@ -1308,6 +1658,47 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              overrideCount:
+                description: >-
+                  Number of tenant overrides that were set through the policy API and have not
+                  expired.
+                format: int64
+                nullable: true
+                type: integer
+              overrides:
+                description: The first 100 of them. The policy API lists all.
+                items:
+                  description: One tenant's limit under one rule.
+                  properties:
+                    active:
+                      description: False if the rule was removed, or edited so that the override no longer fits it.
+                      type: boolean
+                    burst:
+                      description: Bucket capacity. Defaults to `limit`.
+                      format: int64
+                      nullable: true
+                      type: integer
+                    expiresAt:
+                      description: The expiry time, in RFC 3339.
+                      nullable: true
+                      type: string
+                    limit:
+                      description: Requests allowed per period of the rule.
+                      format: int64
+                      type: integer
+                    rule:
+                      description: The rule's name.
+                      type: string
+                    tenant:
+                      description: The value of the rule's first `by` key.
+                      type: string
+                  required:
+                  - active
+                  - limit
+                  - rule
+                  - tenant
+                  type: object
+                type: array
               previousSpec:
                 description: "The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores."
                 nullable: true

@@ -33,6 +33,7 @@ rules:
   - geostores
   - jobqueues
   - kvstores
+  - streamprocessors
   verbs:
   - list
   - watch
@@ -46,6 +47,7 @@ rules:
   - geostores/status
   - jobqueues/status
   - kvstores/status
+  - streamprocessors/status
   verbs:
   - patch
 - apiGroups:
@@ -58,6 +60,7 @@ rules:
   - geostores/finalizers
   - jobqueues/finalizers
   - kvstores/finalizers
+  - streamprocessors/finalizers
   verbs:
   - update
 - apiGroups:
@@ -243,6 +246,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - get
   - list
@@ -274,6 +279,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - create
   - delete
@@ -306,6 +313,7 @@ spec:
       - geostores
       - jobqueues
       - kvstores
+      - streamprocessors
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

@@ -29,6 +29,7 @@ rules:
   - geostores
   - jobqueues
   - kvstores
+  - streamprocessors
   verbs:
   - list
   - watch
@@ -42,6 +43,7 @@ rules:
   - geostores/status
   - jobqueues/status
   - kvstores/status
+  - streamprocessors/status
   verbs:
   - patch
 - apiGroups:
@@ -54,6 +56,7 @@ rules:
   - geostores/finalizers
   - jobqueues/finalizers
   - kvstores/finalizers
+  - streamprocessors/finalizers
   verbs:
   - update
 - apiGroups:
@@ -260,6 +263,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - get
   - list
@@ -293,6 +298,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - create
   - delete
@@ -327,6 +334,7 @@ spec:
       - geostores
       - jobqueues
       - kvstores
+      - streamprocessors
   validations:
   - expression: >-
       has(namespaceObject.metadata.deletionTimestamp) ||

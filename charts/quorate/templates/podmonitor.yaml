@@ -29,6 +29,7 @@ spec:
       - geo-store
       - job-queue
       - kv-store
+      - stream-processor
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule

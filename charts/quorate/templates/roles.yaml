@@ -19,6 +19,7 @@ rules:
   - geostores
   - jobqueues
   - kvstores
+  - streamprocessors
   verbs:
   - list
   - watch
@@ -32,6 +33,7 @@ rules:
   - geostores/status
   - jobqueues/status
   - kvstores/status
+  - streamprocessors/status
   verbs:
   - patch
 - apiGroups:
@@ -44,6 +46,7 @@ rules:
   - geostores/finalizers
   - jobqueues/finalizers
   - kvstores/finalizers
+  - streamprocessors/finalizers
   verbs:
   - update
 - apiGroups:
@@ -195,6 +198,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - get
   - list
@@ -225,6 +230,8 @@ rules:
   - jobqueues/scale
   - kvstores
   - kvstores/scale
+  - streamprocessors
+  - streamprocessors/scale
   verbs:
   - create
   - delete
