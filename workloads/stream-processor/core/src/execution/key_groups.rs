@@ -12,11 +12,22 @@ use crate::planted::planted;
 use crate::state::keys::CONNECTOR_SLOT;
 use crate::state::overlay;
 
-/// A part of a key group's connectors. The value is the key of its snapshot.
+/// A snapshot is stored in pages, because an outbox has megabytes and the store copies values whole.
+const PAGES_PER_FILE: usize = 32;
+
+/// A part of a key group's connectors.
 #[derive(Clone, Copy)]
 pub enum Half {
     Sources = 0,
     Sinks = 1,
+}
+
+impl Half {
+    /// The key of one page of its snapshot.
+    fn key(self, page: usize) -> [u8; 5] {
+        let [a, b, c, d] = (page as u32).to_be_bytes();
+        [self as u8, a, b, c, d]
+    }
 }
 
 impl Execution {
@@ -65,29 +76,35 @@ impl Execution {
     }
 
     fn read_snapshot(&mut self, group: usize, half: Half) -> Result<Option<Bytes>, StateError> {
-        let mut value = Vec::new();
-        let exists = self
-            .state
-            .select(group, CONNECTOR_SLOT)
-            .get(&[half as u8], &mut value)?;
-        let snapshot = &mut self.snapshots[group][half as usize];
-        *snapshot = value.into();
-        Ok(exists.then(|| snapshot.clone()))
+        let state = self.state.select(group, CONNECTOR_SLOT);
+        let (mut pages, mut page) = (Vec::<Bytes>::new(), Vec::new());
+        while state.get(&half.key(pages.len()), &mut page)? {
+            pages.push(std::mem::take(&mut page).into());
+        }
+        let snapshot = (!pages.is_empty()).then(|| pages.concat().into());
+        self.snapshots[group][half as usize] = pages;
+        Ok(snapshot)
     }
 
-    /// Adds the snapshots that have changed to the epoch's state.
+    /// Adds the changed pages of the snapshots to the epoch's state.
     pub(super) fn snapshot_connectors(&mut self, half: Half) {
         for group in self.owned.iter() {
             let snapshot = match half {
                 Half::Sources => self.connectors.snapshot_sources(group as u32, self.epoch),
                 Half::Sinks => self.connectors.snapshot_sinks(group as u32, self.epoch),
             };
-            if self.snapshots[group][half as usize] != snapshot {
-                self.state
-                    .select(group, CONNECTOR_SLOT)
-                    .put(&[half as u8], &snapshot);
-                self.snapshots[group][half as usize] = snapshot;
+            let pages = snapshot.chunks(self.config.file_bytes / PAGES_PER_FILE);
+            let pages: Vec<_> = pages.map(|page| snapshot.slice_ref(page)).collect();
+            let state = self.state.select(group, CONNECTOR_SLOT);
+            let stored = &mut self.snapshots[group][half as usize];
+            for index in 0..pages.len().max(stored.len()) {
+                match pages.get(index) {
+                    page if page == stored.get(index) => {}
+                    Some(page) => state.put(&half.key(index), page),
+                    None => state.delete(&half.key(index)),
+                }
             }
+            *stored = pages;
         }
     }
 

@@ -44,8 +44,8 @@ pub struct Execution {
     vertices: Vec<Vertex>,
     pub connectors: Connectors,
     pub state: Overlay,
-    /// The latest snapshots of each key group's sources and sinks.
-    snapshots: Vec<[Bytes; 2]>,
+    /// The pages of the latest snapshots of each key group's sources and sinks.
+    snapshots: Vec<[Vec<Bytes>; 2]>,
     peers: Vec<Peer>,
     /// This worker's output watermark of each source and stateful node.
     watermarks: Vec<Watermark>,

@@ -5,6 +5,7 @@ use quorate_stream_sql::Value;
 use quorate_wire::stream_processor::*;
 
 use crate::embedded::TestCluster;
+use crate::state::keys::{CONNECTOR_SLOT, prefix};
 use crate::{Config, Input, Request, RequestError, Response};
 
 const SCRIPT: &str = "
@@ -94,8 +95,8 @@ fn problem_codes(test: &TestCluster) -> Vec<&str> {
 
 fn stored_keys(test: &TestCluster, member: usize) -> usize {
     let mut keys = 0;
-    let visit = &mut |_: &[u8], _: &[u8]| {
-        keys += 1;
+    let visit = &mut |key: &[u8], _: &[u8]| {
+        keys += usize::from(!key.starts_with(&prefix(key[0].into(), CONNECTOR_SLOT)));
         true
     };
     test.cluster

@@ -25,9 +25,9 @@ use writer::Writer;
 
 const CHUNK_BYTES: usize = 256 << 10;
 /// A worker's output since the last barrier from which it asks for an early checkpoint.
-const CHECKPOINT_BYTES: usize = 8 << 20;
+const CHECKPOINT_BYTES: usize = 2 << 20;
 /// A worker's unpublished output from which the sources stop.
-const MAX_UNPUBLISHED_BYTES: usize = 32 << 20;
+const MAX_UNPUBLISHED_BYTES: usize = 8 << 20;
 
 pub(super) struct Sinks {
     config: ConnectorConfig,
@@ -243,13 +243,12 @@ impl Sinks {
         self.outboxes().map(|it| it.bytes).sum::<usize>() >= MAX_UNPUBLISHED_BYTES
     }
 
+    /// False while an earlier epoch is unpublished, because the checkpoint would store it again.
     pub fn wants_checkpoint(&self) -> bool {
         let waiting = self.writers.iter().filter(|it| it.destination.exactly_once);
-        waiting
-            .flat_map(|it| it.outboxes.values())
-            .map(|it| it.open_bytes)
-            .sum::<usize>()
-            >= CHECKPOINT_BYTES
+        let mut outboxes = waiting.flat_map(|it| it.outboxes.values());
+        outboxes.clone().map(|it| it.open_bytes).sum::<usize>() >= CHECKPOINT_BYTES
+            && outboxes.all(|it| it.open_bytes == it.bytes)
     }
 
     pub fn is_drained(&self) -> bool {
