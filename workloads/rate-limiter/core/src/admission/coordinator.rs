@@ -133,11 +133,7 @@ impl Coordinator {
         let was_open = self.breaker.is_open();
         breaker::record(&mut self.breaker, report, spec, now);
         if self.breaker.is_open() && !was_open {
-            if self.exemption.is_serving(now) {
-                self.limit.pause(now);
-            } else {
-                self.limit.on_breaker_opened(now);
-            }
+            self.limit.on_breaker_opened(now);
         }
         let share = if now < self.grace_until {
             report.share
