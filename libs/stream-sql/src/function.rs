@@ -1,9 +1,11 @@
 //! The functions that a plan can call. The planner rewrites all other SQL functions to these.
+//! Fingerprints hash the variants' names, so a rename would orphan stored state.
 
 /// A scalar function or operator, with Flink's semantics.
 ///
 /// A null argument gives a null result unless noted. Arguments marked `T` share a representation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 pub enum Function {
     /// Two or more booleans, in three-valued logic.
     And,
@@ -183,6 +185,7 @@ pub enum Function {
 
 /// A field of a timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 pub enum TimeUnit {
     /// The calendar year.
     Year,
@@ -208,6 +211,7 @@ pub enum TimeUnit {
 
 /// An aggregate function. All of them skip nulls.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(strum::VariantNames))]
 pub enum AggregateFunction {
     /// Counts rows, or the values of its argument.
     Count,
@@ -225,4 +229,28 @@ pub enum AggregateFunction {
     LastValue,
     /// Strings in arrival order, joined by this separator.
     ListAgg(String),
+}
+
+#[cfg(test)]
+mod tests {
+    use strum::VariantNames;
+
+    use super::*;
+
+    #[test]
+    fn the_names_in_stored_fingerprints_are_recorded() {
+        let enums = [
+            ("Function", Function::VARIANTS),
+            ("TimeUnit", TimeUnit::VARIANTS),
+            ("AggregateFunction", AggregateFunction::VARIANTS),
+        ];
+        let names: Vec<_> = enums
+            .iter()
+            .flat_map(|(name, all)| all.iter().map(move |it| format!("{name}::{it}")))
+            .collect();
+        let recorded: Vec<_> = include_str!("../testdata/stored-names.txt")
+            .lines()
+            .collect();
+        assert_eq!(names, recorded, "add names, but never change one");
+    }
 }
