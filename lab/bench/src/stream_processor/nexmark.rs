@@ -11,7 +11,7 @@ use quorate_kind_clients::commit_log::fetch::{fetch, for_each_record, topic_curs
 use quorate_kind_clients::commit_log::producer::Producer;
 use serde_json::Value;
 
-use super::cluster::{Cluster, DEADLINE};
+use super::cluster::Cluster;
 use super::events::{Events, MAX_EVENTS};
 use super::flink::{self, Flink};
 use super::queries::{QUERIES, Query};
@@ -19,6 +19,8 @@ use crate::output::Output;
 use crate::usage;
 
 const BATCH: u64 = 2000;
+/// Flink takes many minutes for q7.
+const FLINK_DEADLINE: Duration = Duration::from_secs(3600);
 
 #[derive(Debug, Args)]
 pub struct NexmarkOptions {
@@ -26,7 +28,7 @@ pub struct NexmarkOptions {
     #[arg(long, value_delimiter = ',', value_parser = QUERIES.map(|query| query.name), default_values = QUERIES.map(|query| query.name))]
     queries: Vec<String>,
     /// Number of events that each query reads.
-    #[arg(long, default_value_t = 3_000_000, value_parser = value_parser!(u64).range(200_000..MAX_EVENTS))]
+    #[arg(long, default_value_t = 1_500_000, value_parser = value_parser!(u64).range(200_000..MAX_EVENTS))]
     events: u64,
     /// Run `nexmark` without Flink.
     #[arg(long)]
@@ -142,7 +144,7 @@ impl NexmarkOptions {
         flink.submit(&query.script(&cluster.broker, run))?;
         while !flink.has_finished()? {
             ensure!(
-                submitted.elapsed() < DEADLINE,
+                submitted.elapsed() < FLINK_DEADLINE,
                 "Flink does not finish {run}"
             );
             peak_bytes = peak_bytes.max(usage::rss_max(&[flink.pid()])?);
