@@ -101,15 +101,26 @@ fn state_returns_from_s3() -> Result<()> {
 #[test]
 #[ignore = "needs FUSE: make soak PART=pipelines"]
 fn checkpoints_continue_while_one_disk_hangs() -> Result<()> {
+    // The sixth member is outside the metadata group.
+    [3, 6].into_iter().try_for_each(hang_last_disk)
+}
+
+fn hang_last_disk(replicas: usize) -> Result<()> {
     let mut host = LocalHost::start("StreamProcessor")?;
     let disk = CrashFs::mount(&host.folder.path().join("state/volumes"), 4 << 30)?;
-    host.create(spec(json!({})))?;
+    host.create(json!({ "sql": SQL, "replicas": replicas }))?;
     let before = read_state(&host)?;
-    disk.inject(std::path::Path::new("default/data-demo-stp-2"), Fault::Hang)?;
+    let last = replicas - 1;
+    host.up
+        .wait("the last member owns key groups", DEADLINE, || {
+            Ok(host.resource()?["status"]["members"][last]["keyGroups"].as_u64() > Some(0))
+        })?;
+    let volume = format!("default/data-demo-stp-{last}");
+    disk.inject(std::path::Path::new(&volume), Fault::Hang)?;
     let failover = host.up.wait("the others take over", DEADLINE, || {
         let status = host.resource()?["status"].take();
         let groups = |member: usize| status["members"][member]["keyGroups"].as_u64();
-        Ok(groups(0).zip(groups(1)).is_some_and(|(a, b)| a + b == 128))
+        Ok((0..last).filter_map(groups).sum::<u64>() == 128)
     });
     let after = failover.and_then(|()| read_state(&host));
     disk.heal();

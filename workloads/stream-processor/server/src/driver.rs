@@ -18,6 +18,7 @@ use tokio::sync::watch;
 
 use crate::checkpoints::Checkpoints;
 use crate::clients::Clients;
+use crate::disk_probe::DiskProbe;
 use crate::handle::{Event, Handle, Responder};
 use crate::job_metrics::JobMetrics;
 use crate::transport::Links;
@@ -41,6 +42,7 @@ pub struct Driver {
     pub clients: Clients,
     pub coordinator: tokio::sync::mpsc::Sender<coordinator::Event>,
     pub raft: watch::Receiver<Arc<GroupsStatus>>,
+    pub disk: DiskProbe,
     pub view: watch::Sender<WorkerView>,
     pub metrics: JobMetrics,
     pub heartbeat: Heartbeat,
@@ -106,7 +108,8 @@ impl Driver {
         match effect {
             // A stalled disk would hold up every checkpoint. If this member is silent, the
             // coordinator counts it as failed, and the others take over.
-            Effect::Send(..) | Effect::Report(_) if self.raft.borrow().left_behind => {}
+            Effect::Send(..) | Effect::Report(_)
+                if self.raft.borrow().left_behind || self.disk.is_stalled() => {}
             Effect::Send(to, message) => self.links.send(to, message),
             Effect::Report(report) => drop(
                 self.coordinator

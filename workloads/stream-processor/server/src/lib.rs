@@ -8,6 +8,7 @@ mod backup;
 mod checkpoints;
 mod clients;
 mod coordinator;
+mod disk_probe;
 mod driver;
 mod handle;
 mod http;

@@ -21,6 +21,7 @@ use tokio::task::spawn_blocking;
 
 use crate::checkpoints::{Checkpoints, Directory};
 use crate::clients::Clients;
+use crate::disk_probe::DiskProbe;
 use crate::driver::{Driver, WorkerView};
 use crate::handle::{Event, Handle};
 use crate::job_metrics::JobMetrics;
@@ -121,6 +122,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         )?,
         coordinator: coordinator.events.clone(),
         raft: group.runtime().status(),
+        disk: DiskProbe::start(&settings.data_dir)?,
         view: watch::Sender::default(),
         metrics: JobMetrics::new(
             &member.registry,
