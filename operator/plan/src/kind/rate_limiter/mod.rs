@@ -94,11 +94,20 @@ impl Kind for RateLimiters {
     }
 
     fn classes() -> Vec<RequestClass> {
+        // A request for a permit queues on purpose, which must not spend the latency budget.
+        let routes = [
+            "/api/v1/check",
+            "/api/v1/check:batch",
+            "/api/v1/explain",
+            "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",
+        ];
+        let mut seconds = RequestClass::http("check", &["POST"]).seconds;
+        seconds.series = seconds.series.with("route", &routes);
         vec![RequestClass {
             name: "check",
             all: Series::of("quorate_rate_limiter_decisions_total"),
             failed: Series::of("quorate_rate_limiter_crowded_out_total"),
-            seconds: RequestClass::http("check", &["POST"]).seconds,
+            seconds,
         }]
     }
 
