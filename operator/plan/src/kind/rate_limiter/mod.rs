@@ -100,6 +100,7 @@ impl Kind for RateLimiters {
             "/api/v1/check:batch",
             "/api/v1/explain",
             "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",
+            "/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",
         ];
         let mut seconds = RequestClass::http("check", &["POST"]).seconds;
         seconds.series = seconds.series.with("route", &routes);
