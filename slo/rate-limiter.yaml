@@ -23,7 +23,7 @@ groups:
       objective: availability
   - record: quorate:requests:rate5m
     expr: >-
-      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[5m]))
+      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[5m]))
     labels:
       class: check
       kind: RateLimiter
@@ -32,7 +32,7 @@ groups:
       objective: latency
   - record: quorate:failures:rate5m
     expr: >-
-      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[5m])) - sum(rate(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",le="0.128"}[5m])) or vector(0)
+      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[5m])) - sum(rate(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",le="0.128"}[5m])) or vector(0)
     labels:
       class: check
       kind: RateLimiter
@@ -163,7 +163,7 @@ groups:
     expr: |-
       quorate:failures:ratio1h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.144
       and quorate:failures:ratio5m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.144
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",le="0.128"}[1h])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",le="0.128"}[1h])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -179,7 +179,7 @@ groups:
     expr: |-
       quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.06
       and quorate:failures:ratio30m{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.06
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",le="0.128"}[6h])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",le="0.128"}[6h])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -319,7 +319,7 @@ groups:
     expr: |-
       quorate:failures:ratio1d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.03
       and quorate:failures:ratio2h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.03
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",le="0.128"}[1d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",le="0.128"}[1d])) >= 10
     labels:
       class: check
       kind: RateLimiter
@@ -335,7 +335,7 @@ groups:
     expr: |-
       quorate:failures:ratio3d{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.01
       and quorate:failures:ratio6h{class="check",kind="RateLimiter",name="demo",namespace="default",objective="latency"} > 0.01
-      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",le="0.128"}[3d])) >= 10
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rlm-[0-9]+",listener="client",method="POST",route=~"/api/v1/check|/api/v1/check:batch|/api/v1/explain|/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit|/quorate.ratelimiter.v1.RateLimitBatchService/ShouldRateLimit",le="0.128"}[3d])) >= 10
     labels:
       class: check
       kind: RateLimiter
