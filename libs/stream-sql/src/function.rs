@@ -181,6 +181,28 @@ pub enum Function {
     Cardinality,
     /// `(array, element)`. A null element matches a null.
     ArrayContains,
+    /// `(array, separator [, replacement])`. Skips null elements without a replacement.
+    ArrayJoin,
+    /// `(STRING, entry pattern, key pattern)`. Both are valid literals that match no empty text.
+    StrToMap,
+    /// `(STRING, part [, query parameter])`, or null if the URL is malformed.
+    ParseUrl,
+    /// `(STRING)`, or null if an escape is malformed.
+    UrlDecode,
+    /// `(STRING)`, as in an HTML form.
+    UrlEncode,
+    /// `(STRING, bits)`, in hexadecimal. The length is a valid literal.
+    Sha2,
+    /// `(STRING)`.
+    ToBase64,
+    /// `(STRING)`. Fails unless it encodes UTF-8 text.
+    FromBase64,
+    /// Arguments as for `JsonValue`: whether the path has a value other than null.
+    JsonExists,
+    /// Arguments as for `JsonValue`: the object or array at the path, or null.
+    JsonQuery,
+    /// Whether to omit nulls, then each member's name, text, and whether to quote it. Never null.
+    JsonObject,
 }
 
 /// A field of a timestamp.

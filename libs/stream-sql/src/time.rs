@@ -80,6 +80,15 @@ impl Cursor<'_> {
         (digits > 0).then_some(value)
     }
 
+    /// Reads one of the names, and returns its index.
+    fn name(&mut self, names: &[&str]) -> Option<i64> {
+        let index = names
+            .iter()
+            .position(|name| self.0.starts_with(name.as_bytes()))?;
+        self.0 = &self.0[names[index].len()..];
+        Some(index as i64)
+    }
+
     fn fraction(&mut self) -> Option<i64> {
         let length = self.0.len();
         let value = self.number(9)?;
@@ -138,7 +147,7 @@ pub fn parse_timestamp(text: &str) -> Option<i64> {
     cursor.0.is_empty().then_some(micros)
 }
 
-/// A Java date pattern with numeric fields, such as `yyyy-MM-dd HH:mm:ss.SSS`.
+/// A Java date pattern in English, such as `yyyy-MM-dd HH:mm:ss.SSS`.
 #[derive(Clone, Debug)]
 pub struct Pattern(Vec<Part>);
 
@@ -148,15 +157,23 @@ enum Part {
     /// An index into `FIELD_LETTERS`, and a width.
     Field(usize, usize),
     Fraction(usize),
+    MonthName,
+    /// The hour from 1 to 12, and a width.
+    ClockHour(usize),
+    AmPm,
 }
 
+const MONTHS: [&str; 12] = [
+    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
+];
+const AM_PM: [&str; 2] = ["AM", "PM"];
 const FIELD_LETTERS: &str = "yMdHms";
 
 impl Pattern {
     /// Parses a pattern.
     ///
     /// # Errors
-    /// It has an unsupported letter or an open quote.
+    /// It has an unsupported letter, an open quote, or `h` without `a`.
     pub fn new(pattern: &str) -> Result<Self, String> {
         let (mut parts, mut quoted) = (Vec::new(), false);
         let mut letters = pattern.chars().peekable();
@@ -169,13 +186,21 @@ impl Pattern {
                 let width = 1 + std::iter::from_fn(|| letters.next_if_eq(&letter)).count();
                 parts.push(match (FIELD_LETTERS.find(letter), width) {
                     (Some(field @ 0), 2 | 4) | (Some(field @ 1..), 1 | 2) => Part::Field(field, width),
+                    (_, 3) if letter == 'M' => Part::MonthName,
+                    (_, 1 | 2) if letter == 'h' => Part::ClockHour(width),
+                    (_, 1) if letter == 'a' => Part::AmPm,
                     (None, ..=9) if letter == 'S' => Part::Fraction(width),
-                    _ => return Err(format!("`{}` is not supported in a date pattern; use yyyy, yy, MM, dd, HH, mm, ss and S", letter.to_string().repeat(width))),
+                    _ => return Err(format!("`{}` is not supported in a date pattern; use yyyy, yy, MMM, MM, dd, HH, hh, mm, ss, S and a", letter.to_string().repeat(width))),
                 });
             }
         }
         if quoted {
             return Err("the date pattern has an open quote".to_owned());
+        }
+        if parts.iter().any(|part| matches!(part, Part::ClockHour(_)))
+            && !parts.iter().any(|part| matches!(part, Part::AmPm))
+        {
+            return Err("`h` needs `a` in a date pattern; use HH for a 24-hour clock".to_owned());
         }
         Ok(Self(parts))
     }
@@ -199,6 +224,15 @@ impl Pattern {
                     text.push(letter);
                     continue;
                 }
+                Part::MonthName => {
+                    text.push_str(MONTHS[month as usize - 1]);
+                    continue;
+                }
+                Part::AmPm => {
+                    text.push_str(AM_PM[usize::from(time >= 12 * HOUR)]);
+                    continue;
+                }
+                Part::ClockHour(width) => ((time / HOUR + 11) % 12 + 1, width),
                 Part::Field(0, 2) => (year % 100, 2),
                 Part::Field(field, width) => (fields[field], width),
                 Part::Fraction(width) => (time % SECOND * 10_i64.pow(width as u32) / SECOND, width),
@@ -211,6 +245,7 @@ impl Pattern {
     /// Parses a timestamp.
     pub fn parse(&self, text: &str) -> Option<i64> {
         let mut cursor = Cursor(text.as_bytes());
+        let (mut clock_hour, mut half_day) = (None, None);
         let (mut fields, mut fraction) = ([1970, 1, 1, 0, 0, 0], 0);
         for part in &self.0 {
             match *part {
@@ -219,12 +254,23 @@ impl Pattern {
                         .0
                         .strip_prefix(letter.encode_utf8(&mut [0; 4]).as_bytes())?
                 }
+                Part::MonthName => fields[1] = cursor.name(&MONTHS)? + 1,
+                Part::AmPm => half_day = Some(cursor.name(&AM_PM)?),
+                Part::ClockHour(_) => {
+                    clock_hour = Some(cursor.number(2).filter(|hour| *hour <= 12)?)
+                }
                 Part::Field(0, 2) => fields[0] = 2000 + cursor.number(2)?,
                 Part::Field(field, width) => fields[field] = cursor.number(width.max(2))?,
                 Part::Fraction(_) => fraction = cursor.fraction()?,
             }
         }
         let [year, month, day, hour, minute, second] = fields;
+        let hour = clock_hour
+            .zip(half_day)
+            .map_or(hour, |(hour, half)| hour % 12 + half * 12);
+        if half_day.is_some_and(|half| half != hour / 12) {
+            return None;
+        }
         let micros = checked_date(year, month, day)? * DAY + checked_time(hour, minute, second)?;
         cursor.0.is_empty().then_some(micros + fraction)
     }

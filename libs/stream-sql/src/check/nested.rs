@@ -81,7 +81,14 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
                 DataType::Boolean,
             )
         }
-        ("JSON_VALUE", DataType::String, [path]) => {
+        ("JSON_OBJECT", DataType::Boolean, _) if rest.len().is_multiple_of(2) => {
+            let mut args = vec![first.clone()];
+            for member in rest.chunks_exact(2) {
+                args.extend(json_member(&member[0], &member[1])?);
+            }
+            (Function::JsonObject, args, DataType::String)
+        }
+        ("JSON_VALUE" | "JSON_EXISTS" | "JSON_QUERY", DataType::String, [path]) => {
             let mut args = json_path(constant(path, "JSON path")?).ok_or_else(|| {
                 CallError::Other(
                     "a JSON path supports only members and indexes, as in $.items[0].name"
@@ -89,7 +96,11 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
                 )
             })?;
             args.insert(0, first.clone());
-            (Function::JsonValue, args, DataType::String)
+            match name {
+                "JSON_EXISTS" => (Function::JsonExists, args, DataType::Boolean),
+                "JSON_QUERY" => (Function::JsonQuery, args, DataType::String),
+                _ => (Function::JsonValue, args, DataType::String),
+            }
         }
         _ => return Err(CallError::Arguments),
     };
@@ -113,6 +124,29 @@ fn count_fields(data_type: &DataType, depth: usize) -> usize {
             .sum(),
         _ => 0,
     }
+}
+
+/// The arguments of `JsonObject` for one member.
+fn json_member(key: &Expr, value: &Expr) -> Checked<[Expr; 3]> {
+    constant(key, "key of a JSON object")?;
+    let text = cast(value, &DataType::String);
+    let (text, quoted) = match &value.data_type {
+        DataType::String | DataType::Null => (
+            text,
+            !matches!(value.as_call(), Some((Function::JsonObject, _))),
+        ),
+        DataType::Boolean => (
+            Expr::call(Function::Lower, vec![text], DataType::String),
+            false,
+        ),
+        number if number.is_numeric() => (text, false),
+        other => {
+            return Err(CallError::Other(format!(
+                "JSON_OBJECT takes strings, numbers and booleans, not {other}"
+            )));
+        }
+    };
+    Ok([key.clone(), text, Expr::boolean(quoted)])
 }
 
 fn json_path(path: &str) -> Option<Vec<Expr>> {

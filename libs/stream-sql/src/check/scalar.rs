@@ -76,13 +76,15 @@ fn call(name: &str, args: &[Expr]) -> Checked {
         ("LOG2", [number]) => pair("LOG", &double(2.0), number),
         ("||" | "CONCAT", [_, ..]) => variadic(F::Concat, args, Text),
         ("CONCAT_WS", [_, _, ..]) => variadic(F::ConcatWs, args, Text),
+        ("STR_TO_MAP", [text]) => call(name, &[text.clone(), Expr::string(","), Expr::string("=")]),
         ("INSTR", [text, needle]) => pair("LOCATE", needle, text),
         ("BTRIM" | "LTRIM" | "RTRIM", [text]) => pair(name, text, &Expr::string(" ")),
         ("REGEXP_EXTRACT", [text, pattern]) => {
             call(name, &[text.clone(), pattern.clone(), Expr::bigint(0)])
         }
         (
-            "ROW" | "ARRAY" | "MAP" | "." | "[]" | "CARDINALITY" | "ARRAY_CONTAINS" | "JSON_VALUE",
+            "ROW" | "ARRAY" | "MAP" | "." | "[]" | "CARDINALITY" | "ARRAY_CONTAINS" | "JSON_VALUE"
+            | "JSON_EXISTS" | "JSON_QUERY" | "JSON_OBJECT",
             _,
         ) => nested::resolve(name, args),
         (
@@ -116,6 +118,24 @@ fn fixed(name: &str, args: &[Expr]) -> Checked {
         "REVERSE" => (F::Reverse, &[Text], 1, Text),
         "MD5" => (F::Md5, &[Text], 1, Text),
         "SHA256" => (F::Sha256, &[Text], 1, Text),
+        "SHA2" => (F::Sha2, &[Text, BigInt], 2, Text),
+        "TO_BASE64" => (F::ToBase64, &[Text], 1, Text),
+        "FROM_BASE64" => (F::FromBase64, &[Text], 1, Text),
+        "PARSE_URL" => (F::ParseUrl, &[Text, Text, Text], 2, Text),
+        "URL_DECODE" => (F::UrlDecode, &[Text], 1, Text),
+        "URL_ENCODE" => (F::UrlEncode, &[Text], 1, Text),
+        "ARRAY_JOIN" => (
+            F::ArrayJoin,
+            &[DataType::Array(Text.into()), Text, Text],
+            2,
+            Text,
+        ),
+        "STR_TO_MAP" => (
+            F::StrToMap,
+            &[Text, Text, Text],
+            3,
+            DataType::Map(Text.into(), Text.into()),
+        ),
         "CHAR_LENGTH" | "CHARACTER_LENGTH" => (F::CharLength, &[Text], 1, Int),
         "BTRIM" => (F::Trim, &[Text, Text], 2, Text),
         "LTRIM" => (F::LTrim, &[Text, Text], 2, Text),
@@ -141,15 +161,30 @@ fn fixed(name: &str, args: &[Expr]) -> Checked {
     if !(required..=parameters.len()).contains(&args.len()) {
         return Err(CallError::Arguments);
     }
-    if name.starts_with("REGEXP") {
-        regex_lite::Regex::new(constant(&args[1], "regular expression")?)
-            .map_err(|error| CallError::Other(format!("invalid regular expression: {error}")))?;
-    }
+    check_literals(function, args)?;
     let args = args
         .iter()
         .zip(parameters)
         .map(|(arg, parameter)| coerce(arg, parameter));
     Ok(Expr::call(function, args.collect::<Checked<_>>()?, result))
+}
+
+fn check_literals(function: F, args: &[Expr]) -> Checked<()> {
+    let regex = |index: usize| {
+        regex_lite::Regex::new(constant(&args[index], "regular expression")?)
+            .map_err(|error| CallError::Other(format!("invalid regular expression: {error}")))
+    };
+    let problem = match function {
+        F::Regexp | F::RegexpExtract | F::RegexpReplace => return regex(1).map(drop),
+        F::StrToMap if regex(1)?.is_match("") || regex(2)?.is_match("") => {
+            "a delimiter is a regular expression and must not match empty text; write | as [|]"
+        }
+        F::Sha2 if !matches!(args[1].as_int(), Some(224 | 256 | 384 | 512)) => {
+            "the hash length must be the literal 224, 256, 384 or 512"
+        }
+        _ => return Ok(()),
+    };
+    Err(CallError::Other(problem.to_owned()))
 }
 
 fn double(value: f64) -> Expr {

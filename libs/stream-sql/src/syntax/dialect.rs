@@ -3,7 +3,7 @@
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
-use sqlparser::ast::{Expr, Ident};
+use sqlparser::ast::{Expr, Ident, Value};
 use sqlparser::dialect::Dialect;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -36,6 +36,7 @@ impl FlinkDialect {
                 }
                 operands.into_iter().map(Expr::Identifier).collect()
             }
+            "JSON_OBJECT" => json_object(parser)?,
             "MAP" | "ARRAY" => {
                 parser.expect_token(&Token::LBracket)?;
                 let operands = parser.parse_comma_separated(Parser::parse_expr)?;
@@ -57,6 +58,24 @@ impl FlinkDialect {
             value: Box::new(Expr::Tuple(operands)),
         })
     }
+}
+
+/// The operands of `JSON_OBJECT`: whether to omit nulls, then alternating keys and values.
+fn json_object(parser: &mut Parser<'_>) -> Parsed<Vec<Expr>> {
+    parser.expect_token(&Token::LParen)?;
+    let mut operands = Vec::new();
+    let mut more = parser.peek_token_ref().token != Token::RParen;
+    while more {
+        accept(parser, "KEY");
+        operands.push(parser.parse_expr()?);
+        expect(parser, "VALUE")?;
+        operands.push(parser.parse_expr()?);
+        more = parser.consume_token(&Token::Comma);
+    }
+    let omit_nulls = !accept(parser, "NULL ON NULL") && accept(parser, "ABSENT ON NULL");
+    operands.insert(0, Expr::value(Value::Boolean(omit_nulls)));
+    parser.expect_token(&Token::RParen)?;
+    Ok(operands)
 }
 
 impl Dialect for FlinkDialect {
@@ -104,7 +123,9 @@ impl Dialect for FlinkDialect {
         match (word.as_str(), &parser.peek_nth_token_ref(1).token) {
             ("TABLE", Token::Word(_))
             | ("MAP" | "ARRAY", Token::LBracket)
-            | ("CAST" | "TRY_CAST", Token::LParen) => Some(self.parse_extension(parser, &word)),
+            | ("CAST" | "TRY_CAST" | "JSON_OBJECT", Token::LParen) => {
+                Some(self.parse_extension(parser, &word))
+            }
             // The parser would take these for column names, and report an error further on.
             ("FROM" | "WHERE" | "GROUP" | "AND" | "OR" | "THEN", _) => {
                 Some(parser.expected_ref("an expression", parser.peek_token_ref()))

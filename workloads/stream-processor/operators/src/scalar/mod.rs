@@ -3,9 +3,11 @@
 mod calendar;
 mod cast;
 pub(crate) mod decimal;
+mod json;
 mod numbers;
 mod patterns;
 mod strings;
+mod url;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -116,6 +118,7 @@ fn call(function: F, args: &[Expr], result: &DataType, row: &[Value], clock: Clo
         F::CurrentWatermark => Value::from_millis(clock.watermark),
         F::List => Value::List(all()?.into()),
         F::Map => map(&all()?),
+        F::JsonObject => json::object(&all()?)?,
         F::ConcatWs => strings::concat_with_separator(&all()?),
         F::ArrayContains => match &*arg(0)? {
             Value::List(elements) => Value::Bool(elements.contains(&*arg(1)?)),
@@ -183,6 +186,15 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         | F::RegexpReplace
         | F::DateFormat
         | F::ToTimestamp => patterns::call(function, values, result)?,
+        F::StrToMap => patterns::split_to_map(text(first), text(values[1]), text(values[2])),
+        F::ArrayJoin => strings::join(
+            list(first),
+            text(values[1]),
+            values.get(2).copied().map(text),
+        )?,
+        F::JsonValue | F::JsonExists | F::JsonQuery => {
+            json::call(function, text(first), &values[1..])?
+        }
         _ if first_type.is_floating() => numbers::transcendental(function, values),
         _ => strings::call(function, values)?,
     })

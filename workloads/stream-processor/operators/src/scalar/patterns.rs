@@ -8,7 +8,7 @@ use quorate_stream_sql::{DataType, Function as F, Value};
 use regex_lite::{NoExpand, Regex};
 
 use super::strings::check_size;
-use super::{Result, cast, int, string, text};
+use super::{Result, cast, int, map, string, text};
 
 // These patterns are literals, so the script bounds their number.
 thread_local! {
@@ -41,6 +41,27 @@ pub(super) fn call(function: F, values: &[&Value], result: &DataType) -> Result 
             )
         }),
     }
+}
+
+pub(super) fn split_to_map(subject: &str, between_entries: &str, after_key: &str) -> Value {
+    REGEXES.with_borrow_mut(|cache| {
+        let compile = |pattern: &str| Regex::new(pattern).ok();
+        let mut entries: Vec<_> = compiled(cache, between_entries, compile)
+            .split(subject)
+            .collect();
+        // Java drops trailing empty parts.
+        while entries.last() == Some(&"") {
+            entries.pop();
+        }
+        let after_key = compiled(cache, after_key, compile);
+        let pairs = entries
+            .into_iter()
+            .flat_map(|entry| match after_key.find(entry) {
+                Some(found) => [entry[..found.start()].into(), entry[found.end()..].into()],
+                None => [entry.into(), Value::Null],
+            });
+        map(&pairs.collect::<Vec<Value>>())
+    })
 }
 
 fn compiled<'a, T>(

@@ -1,14 +1,21 @@
 //! String functions. Positions and lengths count characters.
 
-use std::collections::BTreeMap;
-
+use base64::Engine;
+use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use quorate_stream_sql::{Function as F, Value};
-use serde_json::value::RawValue;
 
-use super::{EvalError, Result, int, string, text};
+use super::{EvalError, Result, int, string, text, url};
 
 /// Bounds the functions whose result can be far longer than their arguments.
 const MAX_RESULT_BYTES: usize = 16 << 20;
+
+/// Like Java's decoder, this accepts input without padding.
+const BASE64: GeneralPurpose = GeneralPurpose::new(
+    &base64::alphabet::STANDARD,
+    GeneralPurposeConfig::new()
+        .with_decode_allow_trailing_bits(true)
+        .with_decode_padding_mode(DecodePaddingMode::Indifferent),
+);
 
 pub(super) fn call(function: F, values: &[&Value]) -> Result {
     let (subject, second) = (text(values[0]), || text(values[1]));
@@ -89,7 +96,27 @@ pub(super) fn call(function: F, values: &[&Value]) -> Result {
         F::EndsWith => Value::Bool(subject.ends_with(second())),
         F::Md5 => hexadecimal(&<md5::Md5 as md5::Digest>::digest(subject)),
         F::Sha256 => hexadecimal(&<sha2::Sha256 as sha2::Digest>::digest(subject)),
-        F::JsonValue => json_value(subject, &values[1..]).map_or(Value::Null, string),
+        F::Sha2 => match number(1) {
+            224 => hexadecimal(&<sha2::Sha224 as sha2::Digest>::digest(subject)),
+            256 => hexadecimal(&<sha2::Sha256 as sha2::Digest>::digest(subject)),
+            384 => hexadecimal(&<sha2::Sha384 as sha2::Digest>::digest(subject)),
+            512 => hexadecimal(&<sha2::Sha512 as sha2::Digest>::digest(subject)),
+            _ => unreachable!("the planner checked the length"),
+        },
+        F::ToBase64 => {
+            check_size(subject.len().div_ceil(3) * 4)?;
+            string(BASE64.encode(subject))
+        }
+        F::FromBase64 => BASE64
+            .decode(subject)
+            .ok()
+            .and_then(|bytes| String::from_utf8(bytes).ok())
+            .map(string)
+            .ok_or_else(|| EvalError("FROM_BASE64 needs UTF-8 text in Base64".to_owned()))?,
+        F::ParseUrl => url::part(subject, second(), values.get(2).copied().map(text))
+            .map_or(Value::Null, Value::from),
+        F::UrlDecode => url::decode(subject).map_or(Value::Null, string),
+        F::UrlEncode => string(url::encode(subject)?),
         _ => unreachable!("{function:?} is not a string function"),
     })
 }
@@ -99,6 +126,16 @@ pub(super) fn concat_with_separator(values: &[Value]) -> Value {
     values[0]
         .as_str()
         .map_or(Value::Null, |separator| string(parts.join(separator)))
+}
+
+pub(super) fn join(elements: &[Value], separator: &str, for_null: Option<&str>) -> Result {
+    let parts: Vec<_> = elements
+        .iter()
+        .filter_map(|element| element.as_str().or(for_null))
+        .collect();
+    let separators = parts.len().saturating_sub(1) * separator.len();
+    check_size(separators + parts.iter().map(|part| part.len()).sum::<usize>())?;
+    Ok(string(parts.join(separator)))
 }
 
 pub(super) fn check_size(bytes: usize) -> Result<()> {
@@ -136,24 +173,4 @@ fn hexadecimal(bytes: &[u8]) -> Value {
             .map(|digit| char::from(b"0123456789abcdef"[usize::from(digit)]))
             .collect(),
     )
-}
-
-/// Works on the JSON text, so that a number keeps all of its digits.
-fn json_value(document: &str, path: &[&Value]) -> Option<String> {
-    let mut current: &RawValue = serde_json::from_str(document).ok()?;
-    for step in path {
-        current = match step.as_str() {
-            Some(name) => serde_json::from_str::<BTreeMap<String, &RawValue>>(current.get())
-                .ok()?
-                .get(name)?,
-            None => serde_json::from_str::<Vec<&RawValue>>(current.get())
-                .ok()?
-                .get(int(step) as usize)?,
-        };
-    }
-    match current.get().bytes().next()? {
-        b'{' | b'[' | b'n' => None,
-        b'"' => serde_json::from_str(current.get()).ok(),
-        _ => Some(current.get().to_owned()),
-    }
 }

@@ -29,8 +29,18 @@ fn evaluate(expression: &str) -> String {
 /// Each line holds an expression and what Flink 2.3.0 returns for it, cast to a string.
 #[test]
 fn expressions_have_flinks_results() {
+    check(include_str!("scalar.txt"));
+}
+
+/// These results follow Flink's and Java's rules, but were not recorded from a run of Flink.
+#[test]
+fn urls_json_and_encodings_are_converted() {
+    check(include_str!("conversions.txt"));
+}
+
+fn check(cases: &str) {
     let mut differences = Vec::new();
-    for line in include_str!("scalar.txt").lines() {
+    for line in cases.lines() {
         let (expression, expected) = line.split_once(" => ").unwrap();
         let actual = std::panic::catch_unwind(|| evaluate(expression)).ok();
         if actual.as_deref() != Some(expected) {
@@ -44,6 +54,10 @@ fn expressions_have_flinks_results() {
 fn oversized_results_fail_the_row() {
     for expression in [
         "REPEAT(s, 2000000000)",
+        "TO_BASE64(REPEAT(s, 1200000))",
+        "URL_ENCODE(REPEAT(s, 1200000))",
+        "JSON_OBJECT('a' VALUE REPEAT('ab', 8388608))",
+        "ARRAY_JOIN(SPLIT(REPEAT(s, 1000), 'l'), REPEAT(s, 1000))",
         "LPAD(s, 2000000000, 'x')",
         "REPLACE(REPEAT(s, 1000), 'l', REPEAT(s, 1000))",
         "REGEXP_REPLACE(REPEAT(s, 1000), 'l', REPEAT(s, 1000))",
