@@ -194,8 +194,8 @@ pub const PARTS: &[Part] = &[
                 PROCESSES,
                 &[
                     "--include-ignored",
-                    "rate_limiter::backpressure",
-                    "rate_limiter::policy",
+                    "rate_limiter::backpressure::",
+                    "rate_limiter::policy::",
                 ],
             ),
         ],
