@@ -139,9 +139,9 @@ fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
         gateway.send("/events//a", upgrade)?,
         gateway.accept("/events//a")?,
     );
-    let impatient = gateway.send("/pay/gone", "")?;
+    let cancelled = gateway.send("/pay/gone", "")?;
     gateway.wait_for(1, 1)?;
-    drop(impatient);
+    drop(cancelled);
     gateway.wait_for(1, 0)?;
 
     let low = gateway.send("/pay/../low", forged)?;

@@ -28,7 +28,7 @@ quorate_planted::bugs! {
     ProgressIgnored,
     /// The progress record is committed after the output, in a second transaction.
     ProgressInOwnTransaction,
-    /// Each owner of a sink shard has its own transactional ID, and fences nobody (FLINK-8086).
+    /// Each owner of a sink shard has its own transactional ID, so none is fenced (FLINK-8086).
     SinkNotFenced,
     /// A partition that has delivered no record yet does not hold back the watermark.
     SilentPartitionIgnored,

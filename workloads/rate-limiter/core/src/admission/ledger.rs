@@ -9,7 +9,7 @@ use crate::Micros;
 use crate::planted::planted;
 use crate::ring::TAKEOVER_DELAY;
 
-/// When a silent member's share is taken back. A coordinator that is cut off has stopped by then,
+/// When a silent member's share is reclaimed. A coordinator that is cut off has stopped by then,
 /// or it would grant itself the whole limit and keep that as its fallback.
 pub(super) const RECLAIM_AFTER: Micros = TAKEOVER_DELAY.as_micros() as Micros + 3 * TICK;
 const _: () = assert!(RECLAIM_AFTER >= SHARE_EXPIRY);
@@ -75,7 +75,7 @@ impl Ledger {
         self.holders.values().any(|it| now > it.heard_at + 5 * TICK)
     }
 
-    /// Takes back the shares of silent members and divides the limit anew.
+    /// Reclaims the shares of silent members and divides the limit anew.
     pub fn rebalance(&mut self, limit: u32, now: Micros) {
         self.holders
             .retain(|_, it| now < it.heard_at + RECLAIM_AFTER);

@@ -23,7 +23,7 @@ pub struct Peer {
     pub watermarks: Vec<Watermark>,
     pub barrier: u32,
     pub is_congested: bool,
-    /// What it was last told.
+    /// The watermarks last sent to it.
     pub sent_watermarks: Vec<Watermark>,
     sent_congestion: bool,
     /// Watermarks travel without rows no earlier than this.
