@@ -80,7 +80,12 @@ const MODULES: [Module; 6] = [
 ];
 
 /// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
-const SOAK_MODULES: [Module; 2] = [
+const SOAK_MODULES: [Module; 3] = [
+    Module {
+        name: "etcd-benchmark",
+        conda: &[],
+        binaries: &[("etcd-benchmark", "go.etcd.io/etcd/v3/tools/benchmark")],
+    },
     Module {
         name: "argo-rollouts",
         conda: &[],
@@ -242,7 +247,7 @@ impl Module {
     /// benchmark beside etcd.
     fn compile_flags(&self) -> &'static str {
         match self.name {
-            "etcd" | "kubernetes" => "-gcflags=all=-dwarf=false",
+            "etcd" | "etcd-benchmark" | "kubernetes" => "-gcflags=all=-dwarf=false",
             _ => "-gcflags=all=-dwarf=false -N -l",
         }
     }

@@ -1,4 +1,4 @@
-//! Three etcd members with their default settings, and a client of their gRPC API.
+//! Three etcd members with their default settings but an 8 GiB quota, and a client of their gRPC API.
 
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -13,7 +13,7 @@ use super::client::{KEYS, random_key};
 use crate::load::Client;
 use crate::process::Process;
 
-const HOSTS: [&str; 3] = ["127.0.77.1", "127.0.77.2", "127.0.77.3"];
+pub const HOSTS: [&str; 3] = ["127.0.77.1", "127.0.77.2", "127.0.77.3"];
 
 pub fn start(binary: &Path, folder: &Path) -> Result<Vec<Process>> {
     let cluster = HOSTS
@@ -22,7 +22,8 @@ pub fn start(binary: &Path, folder: &Path) -> Result<Vec<Process>> {
     let start = |host: &&str| {
         let flags = format!(
             "--name={host} --initial-cluster={cluster} --listen-peer-urls=http://{host}:2380 --initial-advertise-peer-urls=http://{host}:2380 \
-             --listen-client-urls=http://{host}:2379 --advertise-client-urls=http://{host}:2379 --log-level=error"
+             --listen-client-urls=http://{host}:2379 --advertise-client-urls=http://{host}:2379 --log-level=error \
+             --quota-backend-bytes=8589934592"
         );
         Process::start(
             Command::new(binary)

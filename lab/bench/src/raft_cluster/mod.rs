@@ -3,6 +3,7 @@
 mod client;
 mod cluster;
 mod etcd;
+mod etcd_api;
 mod large;
 
 use std::path::{Path, PathBuf};
@@ -32,7 +33,11 @@ const AFTER_A_KILL: Duration = Duration::from_secs(8);
 
 #[derive(Clone, Copy, Debug, clap::ValueEnum)]
 enum Scenario {
-    /// Writes by 100 and 500 clients, alternating with etcd 3.6, which is built with Go.
+    /// The etcd API beside etcd 3.6, both driven by etcd's `benchmark`.
+    EtcdApi,
+    /// Writes through the etcd API with many keys, beside etcd 3.6.
+    EtcdApiLarge,
+    /// Writes to `/kv` by 100 and 500 clients, alternating with etcd 3.6, which is built with Go.
     Etcd,
     /// Closed-loop and open-loop load, and failover time.
     Load,
@@ -49,12 +54,12 @@ enum Scenario {
 )]
 pub struct Bench {
     /// What to measure.
-    #[arg(value_enum, default_values = ["etcd", "load", "memory", "backup"], conflicts_with = "endpoints")]
+    #[arg(value_enum, default_values = ["etcd-api", "etcd", "load", "memory", "backup"], conflicts_with = "endpoints")]
     scenarios: Vec<Scenario>,
     /// How often the comparison with etcd is repeated.
     #[arg(long, default_value_t = 3)]
     rounds: usize,
-    /// The number of keys for `memory`.
+    /// The number of keys for `memory` and `etcd-api-large`.
     #[arg(long, default_value_t = 10_000_000)]
     keys: u64,
     /// A folder with `quorate` and `quorate-raft-cluster`, to use instead of building them.
@@ -113,6 +118,14 @@ impl Bench {
                 let own = tempfile::tempdir_in(folder.path())?;
                 let start = || cluster::start(&built, own.path(), &serde_json::json!({}));
                 match scenario {
+                    Scenario::EtcdApi => {
+                        let cases = etcd_api::small(self.value_bytes);
+                        etcd_api::compare(root, &built, own.path(), &cases, &mut out)?;
+                    }
+                    Scenario::EtcdApiLarge => {
+                        let cases = etcd_api::large(self.keys, self.value_bytes);
+                        etcd_api::compare(root, &built, own.path(), &cases, &mut out)?;
+                    }
                     Scenario::Etcd => self.compare(
                         &quorate_cluster::binary(root, "etcd")?,
                         own.path(),

@@ -1,0 +1,184 @@
+//! Drives a RaftCluster and etcd in turn with etcd's own `benchmark` tool.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::raft_cluster::KIND;
+use serde_json::json;
+
+use super::client::KEYS;
+use super::{cluster, etcd};
+use crate::output::Output;
+use crate::process::Process;
+use crate::usage;
+
+/// The most operations that etcd accepts in a transaction.
+const TXN_OPERATIONS: u64 = 128;
+
+/// One run of the tool.
+pub struct Case {
+    name: &'static str,
+    clients: u64,
+    /// The requests, or the events for a watch.
+    operations: u64,
+    arguments: String,
+}
+
+impl Case {
+    fn requests(name: &'static str, clients: u64, operations: u64, arguments: &str) -> Self {
+        Self {
+            name,
+            clients,
+            operations,
+            arguments: format!("{arguments} --total={operations}"),
+        }
+    }
+}
+
+/// Writes and reads of 10,000 keys, 10,000 watchers, and 10,000 leases.
+pub fn small(value_bytes: usize) -> Vec<Case> {
+    let sizes = format!("--key-space-size={KEYS} --val-size={value_bytes}");
+    let mut cases = Vec::new();
+    for (clients, total) in [(1, 2_000), (100, 40_000), (1_000, 40_000)] {
+        cases.extend([
+            Case::requests("put", clients, total, &format!("put {sizes}")),
+            Case::requests(
+                "txn",
+                clients,
+                total,
+                &format!("txn-put --txn-ops=2 {sizes}"),
+            ),
+            // The tool's keys contain zero bytes, which no argument can, so it reads a missing key.
+            Case::requests("read", clients, total, "range key --consistency=l"),
+        ]);
+    }
+    cases.push(Case {
+        name: "watch",
+        clients: 100,
+        operations: 200_000,
+        arguments: "watch --streams=100 --watch-per-stream=100 --watched-key-total=1000 \
+                    --key-space-size=1000 --sequential-keys --put-total=20000"
+            .into(),
+    });
+    // Each client holds one lease.
+    cases.push(Case::requests("lease", 10_000, 40_000, "lease-keepalive"));
+    cases
+}
+
+/// Loads this many keys, and then overwrites random ones.
+pub fn large(keys: u64, value_bytes: usize) -> Vec<Case> {
+    let sizes = format!("--key-space-size={keys} --val-size={value_bytes}");
+    let load = format!("txn-put --txn-ops={TXN_OPERATIONS} {sizes}");
+    vec![
+        Case::requests("load", 12, keys.div_ceil(TXN_OPERATIONS), &load),
+        Case::requests("put", 100, 100_000, &format!("put {sizes}")),
+        Case::requests("put", 1_000, 100_000, &format!("put {sizes}")),
+    ]
+}
+
+/// Runs the cases on each system alone, so that neither pays for the other's background work.
+pub fn compare(
+    root: &Path,
+    binaries: &Path,
+    folder: &Path,
+    cases: &[Case],
+    out: &mut Output,
+) -> Result<()> {
+    let tool = quorate_cluster::binary(root, "etcd-benchmark")?;
+    out.line("system  case  clients  per second  CPU µs each  RSS MiB")?;
+    {
+        let up = cluster::start(
+            binaries,
+            folder,
+            &json!({ "etcd": {}, "storage": { "size": "20Gi" } }),
+        )?;
+        let members = up.members()?;
+        ensure!(
+            !up.get(KIND, cluster::NAME)?["status"]["endpoints"]["etcd"].is_null(),
+            "the members do not serve etcd's API"
+        );
+        let hosts = members
+            .iter()
+            .map(|member| member.address.to_string())
+            .collect();
+        Target {
+            name: "ours",
+            tool: tool.clone(),
+            hosts,
+            pids: cluster::pids(&up)?,
+        }
+        .run(cases, out)?;
+    }
+    let members = etcd::start(&quorate_cluster::binary(root, "etcd")?, folder)?;
+    let pids = members.iter().map(Process::pid).collect::<Result<_>>()?;
+    Target {
+        name: "etcd",
+        tool,
+        hosts: etcd::HOSTS.map(String::from).into(),
+        pids,
+    }
+    .run(cases, out)
+}
+
+/// Three running members.
+struct Target {
+    name: &'static str,
+    tool: PathBuf,
+    hosts: Vec<String>,
+    pids: Vec<i32>,
+}
+
+impl Target {
+    fn run(&self, cases: &[Case], out: &mut Output) -> Result<()> {
+        // The first requests wait for the election.
+        self.rate(&Case::requests("warm-up", 3, 30, "put"))?;
+        for case in cases {
+            let before = usage::cpu(&self.pids)?;
+            let rate = self.rate(case)?;
+            let cpu = usage::cpu(&self.pids)? - before;
+            out.line(&format!(
+                "{:7} {:5} {:7} {rate:11.0} {:12.1} {:8}",
+                self.name,
+                case.name,
+                case.clients,
+                cpu.as_secs_f64() * 1e6 / case.operations as f64,
+                usage::rss_max(&self.pids)? >> 20
+            ))?;
+        }
+        Ok(())
+    }
+
+    /// Runs one case, and returns the operations per second that the tool reports last.
+    fn rate(&self, case: &Case) -> Result<f64> {
+        let endpoints: Vec<_> = self
+            .hosts
+            .iter()
+            .map(|host| format!("{host}:2379"))
+            .collect();
+        let connections = (case.clients / 100).max(3).min(case.clients);
+        let output = Command::new(&self.tool)
+            .args(case.arguments.split(' '))
+            .arg(format!("--endpoints={}", endpoints.join(",")))
+            .arg(format!("--clients={}", case.clients))
+            .arg(format!("--conns={connections}"))
+            // Otherwise a single client would measure which member happens to lead.
+            .arg(format!("--target-leader={}", case.clients == 1))
+            // The tool shares the cores with the members.
+            .env("GOGC", "400")
+            .output()?;
+        let report = String::from_utf8_lossy(&output.stdout);
+        ensure!(
+            output.status.success() && !report.contains("Error distribution"),
+            "{} failed on {}: {}{report}",
+            case.name,
+            self.name,
+            String::from_utf8_lossy(&output.stderr)
+        );
+        let rate = report
+            .lines()
+            .rev()
+            .find_map(|line| line.trim().strip_prefix("Requests/sec:"));
+        Ok(rate.context("the report has no rate")?.trim().parse()?)
+    }
+}
