@@ -12,7 +12,7 @@ use tokio_util::either::Either;
 use crate::tls::Tls;
 
 /// Bounds the TLS handshake, so that a silent client cannot hold a connection.
-const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Whether a TLS listener requires client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

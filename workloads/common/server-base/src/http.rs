@@ -4,7 +4,7 @@ pub mod admission;
 pub mod base64;
 pub mod body;
 pub mod etags;
-pub(crate) mod grpc;
+pub mod grpc;
 pub mod keys;
 pub mod linger;
 pub mod metrics;

@@ -26,8 +26,10 @@ pub const ADMIN_MAX_FDS: usize = ADMIN_MAX_CONNECTIONS + MAX_OVERFLOW_CONNECTION
 /// The running HTTP listeners.
 pub struct HttpListeners {
     tls: Option<Arc<Tls>>,
-    connections: ConnectionMetrics,
-    requests: HttpMetrics,
+    /// The connection metrics, also for a listener that a kind serves itself.
+    pub connections: ConnectionMetrics,
+    /// The request metrics.
+    pub requests: HttpMetrics,
     stop: CancellationToken,
     tasks: TaskTracker,
 }

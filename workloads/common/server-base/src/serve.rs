@@ -38,14 +38,14 @@ use crate::tls::Tls;
 use crate::write_timeout::WriteTimeout;
 
 /// How long a new connection has to send its first request's headers.
-const FIRST_HEADER_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
+pub const FIRST_HEADER_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 10 });
 /// How long a connection has to send each later request's headers. This also closes idle connections, since hyper cannot
 /// distinguish slow headers from none.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The HTTP/2 keep-alive ping interval.
 const PING_INTERVAL: Duration = Duration::from_secs(20);
 /// A connection is closed if the client reads nothing of a response for this long.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
+pub const WRITE_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 30 });
 /// HTTP/2 header list limit, large enough for fully percent-encoded keys.
 const MAX_HEAD_BYTES: u32 = 128 << 10;
 /// Concurrent streams per HTTP/2 connection.
@@ -93,8 +93,10 @@ pub struct Server {
 /// Connections by listener.
 #[derive(Clone, Debug)]
 pub struct ConnectionMetrics {
-    open: IntGaugeVec,
-    refused: IntCounterVec,
+    /// Open connections, by listener.
+    pub open: IntGaugeVec,
+    /// Refused connections, by listener and reason.
+    pub refused: IntCounterVec,
 }
 
 impl ConnectionMetrics {
@@ -118,8 +120,8 @@ impl ConnectionMetrics {
 }
 
 /// The HTTP/1 and HTTP/2 connection settings.
-fn protocols(is_low_memory: bool) -> auto::Builder<TokioExecutor> {
-    let mut builder = auto::Builder::new(TokioExecutor::new());
+pub fn protocols<E>(executor: E, is_low_memory: bool) -> auto::Builder<E> {
+    let mut builder = auto::Builder::new(executor);
     builder
         .http1()
         .timer(TokioTimer::new())
@@ -217,7 +219,7 @@ impl Connection {
         let conn = incoming.handshake().await;
         let conn = conn.inspect_err(|_| metrics.refused.with_label_values(&[name, "tls"]).inc())?;
         open.inc();
-        let builder = protocols(self.is_low_memory);
+        let builder = protocols(TokioExecutor::new(), self.is_low_memory);
         let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
         let routes = TowerToHyperService::new(self.routes);
         let (held, flow) = (ConnectionUsage::default(), StallDetector::default());
