@@ -217,7 +217,7 @@ impl EntryApplier<'_, '_> {
     }
 
     fn apply_to_machine(&mut self, index: Index, command: Bytes) -> Result<Outcome, StateError> {
-        let mut txn = Txn::new(self.group, self.overlay);
+        let mut txn = Txn::new(self.group, self.meta, self.overlay);
         let response = self.machine.apply(&mut txn, index, command)?;
         *self.notified |= txn.notified;
         for group in txn.created {

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use quorate_store::StateError;
 
 use crate::keys::{self, Space};
+use crate::meta::Meta;
 use crate::overlay::Overlay;
 use crate::request::Refused;
 use crate::types::GroupId;
@@ -23,6 +24,12 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     /// The feature level that a group must have reached before it accepts this command. Fails if [`Self::apply`] could
     /// not decode the command. A new command, and a new field of an existing one, need a new level.
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError>;
+
+    /// Whether the command is refused while free space is below the reserve. Commands that free
+    /// space, or that keep leases alive, must pass.
+    fn needs_space(&self, _command: &Bytes) -> bool {
+        true
+    }
 
     /// The value to store for a pair of a backup. `index` is the restored group's log index, far above any earlier one.
     fn restore_value(&self, _key: &[u8], value: Bytes, _index: u64) -> Result<Bytes, StateError> {
@@ -62,6 +69,7 @@ pub fn check_command(
 /// the configuration and the applied index. The group's [`machine_prefix`] is added to every key.
 pub struct Txn<'a, 'b> {
     group: GroupId,
+    meta: &'a Meta,
     overlay: &'a mut Overlay<'b>,
     /// The groups that this command has created on this member.
     pub(crate) created: Vec<GroupId>,
@@ -69,9 +77,10 @@ pub struct Txn<'a, 'b> {
 }
 
 impl<'a, 'b> Txn<'a, 'b> {
-    pub(crate) fn new(group: GroupId, overlay: &'a mut Overlay<'b>) -> Self {
+    pub(crate) fn new(group: GroupId, meta: &'a Meta, overlay: &'a mut Overlay<'b>) -> Self {
         Self {
             group,
+            meta,
             overlay,
             created: Vec::new(),
             notified: false,
@@ -81,6 +90,21 @@ impl<'a, 'b> Txn<'a, 'b> {
     /// The group whose command is applied.
     pub fn group(&self) -> GroupId {
         self.group
+    }
+
+    /// The group's feature level; 0 if it was never raised.
+    pub fn level(&self) -> u32 {
+        self.meta.level
+    }
+
+    /// The term of the preceding entry. A term starts with an empty entry, so it is this command's.
+    pub fn term(&self) -> u64 {
+        self.meta.applied.term
+    }
+
+    /// For how long the group has had a leader when this command was proposed. A restore resets it.
+    pub fn clock_ms(&self) -> u64 {
+        self.meta.clock_ms
     }
 
     /// Reports a [`crate::ReplicaChange`] once this command is applied.
@@ -134,7 +158,7 @@ impl<'a, 'b> Txn<'a, 'b> {
     }
 
     /// Removes the keys from `start` (inclusive) to `end` (exclusive). Use it only for rare, large
-    /// deletions: each empties the row cache, and slows reads until it is compacted.
+    /// deletions: each scans the row cache, and slows reads until it is compacted.
     pub fn delete_range(&mut self, start: &[u8], end: &[u8]) {
         self.overlay.delete_range(self.key(start)..self.key(end));
     }

@@ -165,7 +165,7 @@ impl<'a> Import<'a> {
             ..Configuration::default()
         };
         let mut overlay = Overlay::new(self.store);
-        let mut txn = Txn::new(group, &mut overlay);
+        let mut txn = Txn::new(group, &meta, &mut overlay);
         self.machine.finish_restore(&mut txn, meta.applied.index)?;
         assert!(txn.created.is_empty(), "only a command can create a group");
         for group in self.groups() {

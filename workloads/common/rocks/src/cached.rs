@@ -47,7 +47,7 @@ impl StateStore for CachedStore {
             match write {
                 BatchWrite::Put(key, value) => cache.update(key, Some(value)),
                 BatchWrite::Delete(key) => cache.update(key, None),
-                BatchWrite::DeleteRange(..) => cache.clear(),
+                BatchWrite::DeleteRange(start, end) => cache.invalidate(start, end),
             }
         }
         self.store.write(batch).inspect_err(|_| cache.clear())
@@ -106,8 +106,7 @@ struct RowCache {
 
 impl RowCache {
     fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        let (length, rest) = self.slots.get(&hash(key))?.split_first_chunk()?;
-        let (found, value) = rest.split_at(u16::from_le_bytes(*length).into());
+        let (found, value) = decode(self.slots.get(&hash(key))?)?;
         (found == key).then_some(value)
     }
 
@@ -136,6 +135,14 @@ impl RowCache {
         }
     }
 
+    fn invalidate(&mut self, start: &[u8], end: &[u8]) {
+        for slot in self.slots.values_mut() {
+            if decode(slot).is_some_and(|(key, _)| (start..end).contains(&key)) {
+                self.bytes -= std::mem::take(slot).len();
+            }
+        }
+    }
+
     fn evict(&mut self) {
         while self.bytes + self.order.len() * ROW_OVERHEAD_BYTES > self.max_bytes
             && let Some(oldest) = self.order.pop_front()
@@ -153,6 +160,11 @@ impl RowCache {
 
 fn hash(key: &[u8]) -> u64 {
     FixedState::default().hash_one(key)
+}
+
+fn decode(row: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (length, rest) = row.split_first_chunk()?;
+    Some(rest.split_at(u16::from_le_bytes(*length).into()))
 }
 
 fn encode(key: &[u8], value: &[u8]) -> Option<Box<[u8]>> {

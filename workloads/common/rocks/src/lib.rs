@@ -11,6 +11,7 @@ mod cached;
 mod error;
 mod options;
 mod recovery_point;
+mod space;
 #[cfg(test)]
 mod tests;
 
@@ -26,6 +27,7 @@ pub use cached::CachedStore;
 use error::state_error;
 pub use options::RocksOptions;
 use recovery_point::RecoveryPoint;
+pub use space::StoreSpace;
 
 /// The memtable is flushed after this many deletions, even if it is not full. Tombstones are never compacted in memory,
 /// and every scan has to skip them.
@@ -69,6 +71,11 @@ impl RocksStore {
     /// Lets a closed store with a damaged WAL open again, with the batches before the damage.
     pub fn accept_lost_writes(path: &Path) -> Result<(), StateError> {
         RecoveryPoint::open(path)?.reset()
+    }
+
+    /// A handle to the store's disk space.
+    pub fn space(&self) -> StoreSpace {
+        StoreSpace(Arc::clone(&self.db))
     }
 
     /// Bytes used by memtables, the block cache and table readers, as reported by RocksDB.

@@ -98,7 +98,6 @@ impl Group {
     ) -> Result<(), Refused> {
         let body = self.checked(body, ctx)?;
         if self.raft.role() == Role::Leader {
-            self.check_free_space(ctx)?;
             return self.propose(Origin::Client(correlation_id), body, ctx);
         }
         let command = Command {
@@ -165,7 +164,6 @@ impl Group {
         if !is_leader || !super::is_member(self.raft.configuration(), from) {
             return Err(self.no_leader());
         }
-        self.check_free_space(ctx)?;
         // An undecodable entry in the log would stop every member.
         let command = Command::decode(command).map_err(|error| {
             Refused::OutOfService(format!("the forwarded command cannot be decoded: {error}"))
@@ -186,12 +184,15 @@ impl Group {
 
     /// Refuses writes unless the leader and a quorum have free space. Every member must store what is in the log, and a
     /// member exits when its disk is completely full.
-    fn check_free_space(&self, ctx: &StepContext<'_>) -> Result<(), Refused> {
+    fn check_free_space(&self, body: &Body, ctx: &StepContext<'_>) -> Result<(), Refused> {
         let (me, health) = (ctx.shared.id, &ctx.shared.health);
         let has_room = |id| id == me || !health.is_peer_full(id);
-        match !health.is_full() && self.raft.configuration().is_quorum(has_room) {
-            true => Ok(()),
-            false => Err(Refused::ReadOnly),
+        if !health.is_full() && self.raft.configuration().is_quorum(has_room) {
+            return Ok(());
+        }
+        match (body, &ctx.shared.machine) {
+            (Body::Write { command, .. }, Some(machine)) if !machine.needs_space(command) => Ok(()),
+            _ => Err(Refused::ReadOnly),
         }
     }
 
@@ -217,6 +218,7 @@ impl Group {
         body: Body,
         ctx: &mut StepContext<'_>,
     ) -> Result<(), Refused> {
+        self.check_free_space(&body, ctx)?;
         self.check_level(&body, ctx)?;
         let leader_time = if planted!(SessionsByOwnClock) {
             ctx.now
