@@ -526,3 +526,23 @@
   spec: { tls: { secretName: s, allowedPeers: [admin.example.com, localhost] } }
   error: must not be a loopback name
   by: Guard
+- case: etcd with client certificates and without automatic compaction
+  spec: { etcd: { clientCaSecretName: ca }, history: { retentionMs: 0 }, tls: { secretName: s }, auth: { secretName: p } }
+- case: a client CA without TLS
+  spec: { etcd: { clientCaSecretName: ca }, auth: { secretName: p } }
+  error: etcd.clientCaSecretName needs tls
+- case: a client CA beside an open HTTP API
+  spec: { etcd: { clientCaSecretName: ca }, tls: { secretName: s } }
+  error: etcd.clientCaSecretName needs auth
+- case: a client CA in another namespace
+  spec: { etcd: { clientCaSecretName: a/b }, tls: { secretName: s }, auth: { secretName: p } }
+  error: etcd.clientCaSecretName must be the name of a Secret
+- case: too frequent progress notifications
+  spec: { etcd: { progressNotifyIntervalMs: 99 } }
+  error: etcd.progressNotifyIntervalMs must be 100 to
+- case: a negative retention
+  spec: { history: { retentionMs: -1 } }
+  error: history.retentionMs must be 0 to
+- case: a history that is never compacted
+  spec: { history: { retentionMs: 0 } }
+  error: history.retentionMs can be 0 only with etcd

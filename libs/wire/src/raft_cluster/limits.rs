@@ -103,3 +103,38 @@ pub const MAX_CONNECTIONS: Limit = Limit {
     max: 1 << 20,
     unit: Unit::Count,
 };
+
+/// The settings that a member gets only if the spec has their block, because older members refuse
+/// them.
+pub const OPTIONAL_LIMITS: [Limit; 3] = [
+    AUTH_TOKEN_TTL_MS,
+    HISTORY_RETENTION_MS,
+    PROGRESS_NOTIFY_INTERVAL_MS,
+];
+
+/// How long past revisions are kept. With 0, only clients compact the history.
+pub const HISTORY_RETENTION_MS: Limit = Limit {
+    field: "history.retentionMs",
+    default: 3_600_000,
+    min: 0,
+    max: 365 * 86_400_000,
+    unit: Unit::Milliseconds,
+};
+
+/// The interval of progress notifications on an idle etcd watch. The default is kubeadm's.
+pub const PROGRESS_NOTIFY_INTERVAL_MS: Limit = Limit {
+    field: "etcd.progressNotifyIntervalMs",
+    default: 5000,
+    min: 100,
+    max: 3_600_000,
+    unit: Unit::Milliseconds,
+};
+
+/// How long a token from etcd's `Authenticate` is valid. The default is etcd's.
+pub const AUTH_TOKEN_TTL_MS: Limit = Limit {
+    field: "etcd.authTokenTtlMs",
+    default: 300_000,
+    min: 1000,
+    max: 365 * 86_400_000,
+    unit: Unit::Milliseconds,
+};

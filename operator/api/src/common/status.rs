@@ -174,6 +174,20 @@ pub struct Endpoints {
     pub other: std::collections::BTreeMap<String, Vec<String>>,
 }
 
+impl Endpoints {
+    /// Adds an entry of [`Self::other`] to the schema of a kind's status.
+    pub(crate) fn declare(schema: &mut schemars::Schema, port: &str, description: &str) {
+        // `KubeSchema` also transforms schemas that hold a single other field.
+        if let Some(endpoints) = schema.pointer_mut("/properties/endpoints/properties") {
+            endpoints[port] = serde_json::json!({
+                "description": description,
+                "type": "array",
+                "items": { "type": "string" },
+            });
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

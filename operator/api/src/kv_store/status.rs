@@ -50,14 +50,7 @@ pub struct KvStoreMember {
     pub leader_ranges: Option<i64>,
 }
 
-/// Adds this kind's entry of [`crate::Endpoints::other`] to the schema.
 fn declare_dynamodb_endpoints(schema: &mut schemars::Schema) {
-    // `KubeSchema` also applies it to schemas that hold a single other field.
-    if let Some(endpoints) = schema.pointer_mut("/properties/endpoints/properties") {
-        endpoints["dynamodb"] = serde_json::json!({
-            "description": "The DynamoDB endpoint URL of each member, by IP address.",
-            "type": "array",
-            "items": { "type": "string" },
-        });
-    }
+    let description = "The DynamoDB endpoint URL of each member, by IP address.";
+    crate::Endpoints::declare(schema, "dynamodb", description);
 }

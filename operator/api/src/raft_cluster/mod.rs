@@ -1,8 +1,10 @@
 //! The RaftCluster custom resource: a replicated key-value store in one Raft group.
 
+mod etcd;
 mod spec;
 mod status;
 
+pub use etcd::{RaftClusterEtcd, RaftClusterHistory};
 pub use spec::*;
 pub use status::*;
 

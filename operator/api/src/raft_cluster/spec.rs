@@ -4,6 +4,9 @@ use quorate_wire::raft_cluster as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::etcd::{
+    CLIENT_CA, CLIENT_CA_NEEDS_AUTH, HISTORY_IS_COMPACTED, RaftClusterEtcd, RaftClusterHistory,
+};
 use crate::Storage;
 use crate::rules::{Rule, attach, attach_bounds, attach_constraints};
 use crate::spec::custom_resource;
@@ -57,15 +60,15 @@ pub const KEY_LIMIT_ONLY_GROWS: Rule = (
 
 /// SLO classes must be request classes that members count.
 pub const SLO_CLASSES: Rule = (
-    "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])",
-    "slo.classes must be read or write: GET and HEAD are reads, all other requests are writes",
+    "!has(self.classes) || self.classes.all(name, name in ['read', 'write', 'etcd'])",
+    "slo.classes must be read or write for the HTTP API, or etcd",
 );
 
 custom_resource! {
     /// A replicated key-value store: one raft group of 1, 3, 5 or 7 members.
     #[kube(
         kind = "RaftCluster",
-        doc = "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP.",
+        doc = "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP and etcd's v3 API.",
         status = "crate::RaftClusterStatus",
         shortname = "rcl",
         scale(
@@ -79,6 +82,7 @@ custom_resource! {
     )]
     #[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
+    #[x_kube(validation = CLIENT_CA, validation = CLIENT_CA_NEEDS_AUTH, validation = HISTORY_IS_COMPACTED)]
     pub struct RaftClusterSpec {
         /// Number of voting members. 3 tolerate one failure, 5 two, 7 three, and 1 none.
         #[serde(default = "default_members")]
@@ -88,6 +92,12 @@ custom_resource! {
         /// The volume of each member.
         #[serde(default)]
         pub storage: Storage,
+        /// Serves etcd's v3 API on port 2379, on the same keys as `/kv`. `etcd: {}` enables it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub etcd: Option<RaftClusterEtcd>,
+        /// Automatic compaction of past revisions. Its default also applies without this block.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub history: Option<RaftClusterHistory>,
         /// Scheduled and on-demand backups.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub backup: Option<crate::Backup>,
@@ -103,8 +113,8 @@ custom_resource! {
         /// Per-member limits. A request that exceeds one is refused with an error that names the limit.
         #[serde(default)]
         pub limits: RaftClusterLimits,
-        /// The password that clients must send as `Authorization: Bearer`. Without it, any client that can reach a member can
-        /// read and write.
+        /// The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. Without
+        /// it, any client that can reach a member can read and write.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub auth: Option<crate::Auth>,
     }

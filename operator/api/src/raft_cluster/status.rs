@@ -9,6 +9,7 @@ use crate::{GroupBootstrap, MemberSummary, Status};
 /// Observed state of a RaftCluster.
 #[derive(KubeSchema, Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
+#[schemars(transform = declare_etcd_endpoints)]
 pub struct RaftClusterStatus {
     /// Fields common to all kinds.
     #[serde(flatten)]
@@ -63,4 +64,9 @@ pub struct RaftClusterMember {
     /// How many committed entries it has yet to apply.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lag: Option<i64>,
+}
+
+fn declare_etcd_endpoints(schema: &mut schemars::Schema) {
+    let description = "The etcd client URL of each member, by IP address, if `spec.etcd` is set.";
+    crate::Endpoints::declare(schema, "etcd", description);
 }

@@ -1,4 +1,4 @@
-//! Renders the RaftCluster settings into the configuration file that the operator mounts into each pod.
+//! Renders the RaftCluster settings into the configuration file, flags and variables of each pod.
 
 use std::fmt::Write as _;
 
@@ -6,6 +6,38 @@ use quorate_wire::raft_cluster::LIMITS;
 use serde_json::json;
 
 use super::ValidRaftCluster;
+use super::constants::ETCD_PORT;
+use crate::common::auth::password_flag;
+use crate::pool::Secret;
+
+const CLIENT_CA_DIR: &str = "/etc/quorate-client-ca";
+
+/// The optional settings. An image that lacks one refuses to start, instead of ignoring it.
+pub(super) fn flags(valid: &ValidRaftCluster) -> Vec<String> {
+    let mut flags = Vec::from_iter(valid.auth.is_some().then(password_flag));
+    if let Some(history) = &valid.history {
+        flags.push(format!("--history-retention-ms={}", history.retention_ms));
+    }
+    if let Some(etcd) = &valid.etcd {
+        let interval = etcd.progress_notify_interval_ms;
+        flags.push(format!("--etcd-port={}", ETCD_PORT.number));
+        flags.push(format!("--etcd-progress-notify-interval-ms={interval}"));
+        flags.push(format!(
+            "--etcd-auth-token-ttl-ms={}",
+            etcd.auth_token_ttl_ms
+        ));
+    }
+    flags.extend(client_ca(valid).map(|it| format!("--etcd-client-ca-file={}/ca.crt", it.path)));
+    flags
+}
+
+pub(super) fn client_ca(valid: &ValidRaftCluster) -> Option<Secret> {
+    Some(Secret {
+        volume: "quorate-client-ca",
+        name: valid.etcd.as_ref()?.client_ca_secret_name.clone()?,
+        path: CLIENT_CA_DIR,
+    })
+}
 
 /// The kind-specific lines: the limits, and the allowed hosts and origins.
 pub(super) fn lines(valid: &ValidRaftCluster) -> String {

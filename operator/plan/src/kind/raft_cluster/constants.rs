@@ -27,8 +27,12 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     other_data: None,
 };
 
-pub(super) const PORTS: [Port; 4] = [
+/// Only with `spec.etcd`. Its name is also that of the listener and of its `status.endpoints`.
+pub(super) const ETCD_PORT: Port = Port::new("etcd", 2379, Audience::Clients);
+
+pub(super) const PORTS: [Port; 5] = [
     Port::new("client", 7070, Audience::Clients),
+    ETCD_PORT,
     Port::PEER,
     Port::ADMIN,
     Port::HEALTH,

@@ -1,10 +1,43 @@
-//! The RaftCluster-specific panels of its Grafana dashboard.
+//! The RaftCluster-specific alert and dashboard panels.
 
 use crate::group;
-use crate::slo::{KindPanels, Panel, Section};
+use crate::slo::{AlertCondition, AlertSpec, KindPanels, Panel, Section, Series, Severity};
 
 /// Followers learn of a commit only with the next message, so their commit latency says little.
 const IS_LEADER: &str = "quorate_group_groups_led{$pods} > 0";
+
+pub(super) fn hash_mismatch_alert() -> AlertSpec {
+    AlertSpec {
+        name: "QuorateHashMismatch",
+        severity: Severity::Page,
+        series: Series::of("quorate_raft_cluster_alarm").with("alarm", &["corrupt"]),
+        by: &[],
+        when: AlertCondition::Above(0),
+        minutes: 1,
+        summary: "the members hold different data, and no majority agrees".to_owned(),
+    }
+}
+
+fn key_value_panels() -> Vec<Panel> {
+    let gauge = |name: &str| format!("quorate_raft_cluster_{name}{{$pods}}");
+    vec![
+        Panel::chart("History", "short", "Revisions since the last compaction.").query(
+            format!("max({} - {})", gauge("revision"), gauge("compact_revision")),
+            "revisions",
+        ),
+        Panel::chart(
+            "Leases",
+            "short",
+            "Leases, including those of keys with a TTL.",
+        )
+        .query(format!("max({})", gauge("leases")), "leases"),
+        Panel::chart("Watchers", "short", "Open watches on each member.")
+            .query(format!("max by (pod) ({})", gauge("watchers")), "{{pod}}"),
+        Panel::chart("Alarms", "short", "Active etcd alarms.")
+            .query(format!("max by (alarm) ({})", gauge("alarm")), "{{alarm}}")
+            .alerts(&["QuorateHashMismatch"]),
+    ]
+}
 
 pub(super) fn panels() -> KindPanels {
     let p99 = |histogram: &str| {
@@ -50,12 +83,13 @@ pub(super) fn panels() -> KindPanels {
         .alerts(&["QuorateDiskAils"]),
     ];
     KindPanels {
-        requests: "HTTP requests from clients. Reads are GET and HEAD; writes are PUT, POST and DELETE.",
+        requests: "HTTP requests and unary etcd calls. Reads are GET and HEAD; writes are PUT, POST and DELETE.",
         errors: "Share of requests with a 5xx response.",
         latency: "Time from the request's headers to the response's headers.",
         health: vec![
             Section::new("Raft", group::raft_panels()),
             Section::new("Storage", storage),
+            Section::new("Keys", key_value_panels()),
         ],
     }
 }

@@ -14,7 +14,7 @@ use quorate_api::{RaftCluster, RaftClusterStatus, Status};
 use quorate_wire::GroupRequest;
 use serde_json::Value;
 
-use crate::common::auth::{export, password_flag, with_password};
+use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
@@ -24,7 +24,7 @@ use crate::{
     StoredObjects,
 };
 
-use constants::{GROUP, NAMES, PORTS};
+use constants::{ETCD_PORT, GROUP, NAMES, PORTS};
 pub use constants::{POOL, RaftClusters};
 pub use validate::{ValidRaftCluster, validate};
 
@@ -58,12 +58,14 @@ impl Kind for RaftClusters {
     }
 
     fn pools(valid: &ValidRaftCluster) -> Vec<Pool> {
+        let mut ports = PORTS.to_vec();
+        ports.retain(|port| port.name != ETCD_PORT.name || valid.etcd.is_some());
         let program = Program {
             binary: Self::BINARY,
-            ports: PORTS.to_vec(),
+            ports,
             is_zone_aware: false,
             environment: config::variables(valid),
-            secrets: Vec::new(),
+            secrets: Vec::from_iter(config::client_ca(valid)),
             config: config::lines(valid),
             live_file: None,
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
@@ -71,7 +73,7 @@ impl Kind for RaftClusters {
         };
         let program = with_password(program, valid.auth.as_ref());
         vec![Pool {
-            flags: Vec::from_iter(valid.auth.is_some().then(password_flag)),
+            flags: config::flags(valid),
             survivor: valid.survivor.clone(),
             ..Pool::new(&valid.common, POOL, valid.members, program)
         }]
@@ -85,6 +87,7 @@ impl Kind for RaftClusters {
         vec![
             RequestClass::http("read", &["GET", "HEAD"]),
             RequestClass::http("write", &["PUT", "POST", "DELETE"]),
+            RequestClass::of_listener("etcd", ETCD_PORT.name, &["POST"]),
         ]
     }
 
@@ -100,7 +103,9 @@ impl Kind for RaftClusters {
     }
 
     fn alerts(valid: &ValidRaftCluster) -> Vec<AlertSpec> {
-        group::alerts(valid.limits.lag_bound_entries)
+        let mut alerts = group::alerts(valid.limits.lag_bound_entries);
+        alerts.push(dashboard::hash_mismatch_alert());
+        alerts
     }
 
     fn decide(

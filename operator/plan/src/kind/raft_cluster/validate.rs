@@ -23,6 +23,8 @@ pub struct ValidRaftCluster {
     pub(super) timing: Checked<api::RaftClusterTiming>,
     pub(super) snapshots: Checked<api::RaftClusterSnapshots>,
     pub(super) limits: Checked<api::RaftClusterLimits>,
+    pub(super) etcd: Option<api::RaftClusterEtcd>,
+    pub(super) history: Option<api::RaftClusterHistory>,
     pub(super) auth: Option<api::Auth>,
     pub(super) allowed_hosts: Vec<String>,
     pub(super) allowed_origins: Vec<String>,
@@ -69,6 +71,8 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         limits: Checked::new(spec.limits.clone()),
         allowed_hosts,
         allowed_origins,
+        etcd: spec.etcd.clone(),
+        history: spec.history.clone(),
         auth: spec.auth.clone(),
         is_legacy: legacy::is_legacy(resource),
     };

@@ -6,7 +6,7 @@ mod tests;
 use jiff::Timestamp;
 use quorate_api::{MemberSummary, RaftCluster, RaftClusterMember, RaftClusterStatus};
 
-use super::constants::{GROUP, RaftClusters};
+use super::constants::{ETCD_PORT, GROUP, RaftClusters};
 use super::legacy;
 use crate::group::{self, Group, LeaderView};
 use crate::pool::{self, Member, MemberSet, ObservedMembers, View, saturating};
@@ -62,6 +62,9 @@ pub(super) fn report(
         None => "http",
     };
     pool::report_status(pools, scheme, &mut status.common);
+    let urls = pool::endpoint_urls(pools, scheme, ETCD_PORT.name);
+    let etcd = (!urls.is_empty()).then(|| (ETCD_PORT.name.to_owned(), urls));
+    status.common.endpoints.other = etcd.into_iter().collect();
     let Some(observed_members) = pools.first() else {
         return;
     };

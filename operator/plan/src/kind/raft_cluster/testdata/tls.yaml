@@ -10,3 +10,5 @@ spec:
   members: 3
   tls:
     secretName: demo-certificates
+  etcd: { clientCaSecretName: client-ca }
+  history: { retentionMs: 600000 }
