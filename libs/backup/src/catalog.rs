@@ -15,7 +15,7 @@ const DAMAGED: &str = "damaged.txt";
 
 /// A backup that has all its manifests.
 pub struct Backup {
-    store: BackupStore,
+    pub(crate) store: BackupStore,
     name: String,
     manifests: Vec<Manifest>,
 }
@@ -35,7 +35,9 @@ impl Backup {
                 .map(|part| part.contents.time)
                 .min()
                 .unwrap_or_default(),
-            bytes: parts().map(|part| part.bytes).fold(0, u64::saturating_add),
+            bytes: parts()
+                .flat_map(|part| [part.bytes, part.chunk_bytes.unwrap_or(0)])
+                .fold(0, u64::saturating_add),
             failed_verification: self.is_marked_damaged()?,
         })
     }
@@ -50,7 +52,7 @@ impl Backup {
     /// Reads all data and checks it. The result is recorded in the store, for listings and retention.
     pub fn verify(&self) -> Result<()> {
         let (store, mark) = (&self.store, self.store.folder(&self.name)?.join(DAMAGED));
-        match self.read(|_| Ok(())) {
+        match self.read_all() {
             Ok(()) => {
                 if self.is_marked_damaged().unwrap_or(false) {
                     // With read-only access the mark stays, which only makes retention keep more.
@@ -67,6 +69,16 @@ impl Backup {
                 )),
             },
         }
+    }
+
+    fn read_all(&self) -> Result<()> {
+        if self.manifests[0].chunk_bytes.is_none() {
+            return self.read(|_| Ok(()));
+        }
+        self.index()?
+            .chunks
+            .iter()
+            .try_for_each(|chunk| self.store.read_chunk(chunk).map(drop))
     }
 
     /// Lists the folder, because S3 may answer a request for a missing object with 403.

@@ -6,6 +6,7 @@
 //! NAME/part-0.data   key-value records in compressed, checksummed blocks
 //! NAME/part-0.json   the manifest, written only after the data was read back and verified
 //! NAME/damaged.txt   why the last verification failed, if it did
+//! _chunks-ID/NAME.SHA256.SIZE   data that the incremental backups of one resource share
 //! ```
 //!
 //! The kinds define what the records mean. All calls of [`BackupStore`] block, and need the context
@@ -17,6 +18,7 @@ mod blocks;
 mod bucket;
 mod catalog;
 mod download;
+mod incremental;
 mod manifest;
 mod part;
 mod reloading_bucket;
@@ -28,6 +30,7 @@ mod tests;
 
 pub use bucket::Bucket;
 pub use catalog::Backup;
+pub use incremental::{ChunkSink, Index};
 pub use manifest::Contents;
 pub use part::Sink;
 pub use reloading_bucket::ReloadingBucket;

@@ -7,6 +7,8 @@ use serde_json::Value;
 
 /// The version of the manifest and of the block encoding.
 pub(crate) const FORMAT: u64 = 1;
+/// The version of a part with chunks. An older reader would verify it without them.
+pub(crate) const INCREMENTAL_FORMAT: u64 = 2;
 
 /// What a part holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -29,6 +31,9 @@ pub(crate) struct Manifest {
     pub contents: Contents,
     pub bytes: u64,
     pub sha256: String,
+    /// The stored size of its chunks, if it is incremental.
+    #[serde(rename = "chunkBytes", skip_serializing_if = "Option::is_none")]
+    pub chunk_bytes: Option<u64>,
 }
 
 impl Manifest {
@@ -37,8 +42,8 @@ impl Manifest {
         let json: Value = serde_json::from_slice(json).context("its manifest is corrupt")?;
         let format = json["format"].as_u64().unwrap_or(FORMAT);
         ensure!(
-            format <= FORMAT,
-            "it has the newer format {format}, and this version reads only {FORMAT}; use a newer version"
+            format <= INCREMENTAL_FORMAT,
+            "it has the newer format {format}, and this version reads up to {INCREMENTAL_FORMAT}; use a newer version"
         );
         serde_json::from_value(json).context("its manifest is corrupt")
     }

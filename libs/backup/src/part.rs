@@ -8,7 +8,7 @@ use ring::digest::{self, SHA256};
 
 use crate::blocks::{self, BLOCK_BYTES};
 use crate::download::Download;
-use crate::manifest::{Contents, FORMAT, Manifest};
+use crate::manifest::{Contents, FORMAT, INCREMENTAL_FORMAT, Manifest};
 use crate::store::BackupStore;
 
 /// S3 accepts 10,000 chunks, so a part can have 156 GiB.
@@ -28,6 +28,17 @@ impl BackupStore {
         contents: Contents,
         export: impl FnOnce(Sink<'_>) -> Result<()>,
     ) -> Result<()> {
+        self.write_records(name, part, contents, None, export)
+    }
+
+    pub(crate) fn write_records(
+        &self,
+        name: &str,
+        part: BackupPart,
+        contents: Contents,
+        chunk_bytes: Option<u64>,
+        export: impl FnOnce(Sink<'_>) -> Result<()>,
+    ) -> Result<()> {
         if self.manifest(name, part.index)?.is_some() {
             return Ok(());
         }
@@ -45,7 +56,8 @@ impl BackupStore {
         };
         self.wait(upload.finish())?;
         let manifest = Manifest {
-            format: FORMAT,
+            format: chunk_bytes.map_or(FORMAT, |_| INCREMENTAL_FORMAT),
+            chunk_bytes,
             part,
             contents,
             bytes,
@@ -136,7 +148,7 @@ impl BackupStore {
     }
 }
 
-fn hex(digest: digest::Context) -> String {
+pub(crate) fn hex(digest: digest::Context) -> String {
     digest
         .finish()
         .as_ref()

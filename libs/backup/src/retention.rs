@@ -33,7 +33,7 @@ impl BackupStore {
                 good += usize::from(!is_suspect);
             }
         }
-        result
+        result.and(self.prune_chunks(suffix, latest))
     }
 
     /// Deletes the manifests first, so that an interrupted deletion leaves an incomplete backup.

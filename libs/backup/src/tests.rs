@@ -5,7 +5,7 @@ use std::path::Path;
 
 use quorate_wire::BackupPart;
 
-use crate::{BackupStore, Contents};
+use crate::{BackupStore, Contents, Index};
 
 fn with_store(test: impl FnOnce(&BackupStore, &Path)) {
     let (runtime, folder) = (
@@ -78,8 +78,8 @@ fn every_truncation_every_changed_byte_and_a_newer_format_are_refused() {
             fs::write(&file, changed).unwrap();
             assert!(error_of(store, "a").contains("is corrupt"));
         }
-        fs::write(folder.join("a/part-0.json"), r#"{"format": 2}"#).unwrap();
-        assert!(error_of(store, "a").contains("newer format 2"));
+        fs::write(folder.join("a/part-0.json"), r#"{"format": 3}"#).unwrap();
+        assert!(error_of(store, "a").contains("newer format 3"));
         assert!(error_of(store, "../a").contains("lower-case letters"));
     });
 }
@@ -160,5 +160,71 @@ fn a_backup_that_failed_verification_does_not_count_until_it_passes() {
         store.open("2-own").unwrap().verify().unwrap();
         assert!(!has_failed());
         assert_eq!(rotate(store, "3-own", 2), ["2-own", "3-own"]);
+    });
+}
+
+/// Writes a backup with one new chunk and the newest of its base. Returns whether it had a base.
+fn increment(store: &BackupStore, name: &str) -> bool {
+    let mut has_base = false;
+    let written = store.write_incremental(name, contents(0, 1), |base, put| {
+        has_base = base.is_some();
+        let reused = base.and_then(|mut base| base.chunks.pop_last());
+        Ok(Index {
+            data: name.into(),
+            chunks: reused.into_iter().chain([put(name.as_bytes())?]).collect(),
+        })
+    });
+    written.unwrap();
+    has_base
+}
+
+fn chunk_files(folder: &Path) -> Vec<std::path::PathBuf> {
+    let mut files: Vec<_> = fs::read_dir(folder.join("_chunks-own"))
+        .unwrap()
+        .map(|it| it.unwrap().path())
+        .collect();
+    files.sort();
+    files
+}
+
+#[test]
+fn a_chunk_stays_while_any_backup_needs_it() {
+    with_store(|store, folder| {
+        let had_bases = ["0-other", "1-own", "2-own", "3-own"].map(|name| increment(store, name));
+        assert_eq!(had_bases, [false, false, true, true]);
+        let failed = store.write_incremental("4-own", contents(0, 1), |_, put| {
+            put(b"orphan")?;
+            anyhow::bail!("no leader")
+        });
+        assert!(failed.is_err());
+        for (keep, latest, chunks) in [(2, "3-own", 4), (2, "4-own", 3), (1, "4-own", 2)] {
+            store.prune("-own", keep, latest).unwrap();
+            assert_eq!(chunk_files(folder).len(), chunks);
+        }
+        let backup = store.open("3-own").unwrap();
+        let chunks = backup.index().unwrap().chunks;
+        assert_eq!(
+            Vec::from_iter(chunks.iter().map(|it| backup.chunk(it).unwrap())),
+            [b"2-own", b"3-own"]
+        );
+        store.open("0-other").unwrap().verify().unwrap();
+    });
+}
+
+#[test]
+fn a_damaged_or_missing_chunk_is_reported_and_not_reused() {
+    with_store(|store, folder| {
+        increment(store, "1-own");
+        increment(store, "2-own");
+        let file = &chunk_files(folder)[0];
+        let mut data = fs::read(file).unwrap();
+        data[6] ^= 1;
+        fs::write(file, data).unwrap();
+        assert!(error_of(store, "1-own").contains("is corrupt"));
+        assert!(!increment(store, "3-own"));
+        assert!(increment(store, "4-own"));
+        fs::remove_file(&chunk_files(folder)[3]).unwrap();
+        assert!(!increment(store, "5-own"));
+        assert!(error_of(store, "4-own").contains("is missing"));
     });
 }

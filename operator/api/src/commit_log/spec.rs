@@ -62,6 +62,7 @@ custom_resource! {
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
     )]
     #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE, validation = CLIENT_CA, validation = EXTERNAL_AUTH)]
+    #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct CommitLogSpec {
         /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3
         /// or more, the default replication factor is 3, and clients continue when any one broker is lost with its volume. Scaling up
@@ -88,8 +89,15 @@ custom_resource! {
         /// How partitions move between brokers.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub rebalance: Option<CommitLogRebalance>,
+        /// Scheduled and on-demand backups. They are incremental.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
     }
     slo_classes = SLO_CLASSES;
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
     describe {
         /// Container image of the brokers. Defaults to the operator's image. Set it to control when brokers are upgraded.
         image,

@@ -17,6 +17,9 @@ pub struct CommitLogStatus {
     /// The metadata Raft group, if there are several brokers. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,
+    /// The state of backups and of the restore.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<crate::BackupStatus>,
     /// The addresses of `spec.listeners.external`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_listener: Option<ExternalListenerStatus>,

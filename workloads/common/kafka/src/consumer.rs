@@ -26,6 +26,16 @@ crate::message! {
         topics: Vec<String>,
     }
 
+    /// A subscription of version 1 or later (KIP-429).
+    struct CooperativeSubscription {
+        /// The fields of version 0.
+        subscription: Subscription,
+        /// The assignor's own data.
+        user_data: Option<Bytes>,
+        /// The partitions that the member still consumes.
+        owned: Vec<TopicPartitions>,
+    }
+
     /// A member's assignment.
     struct ConsumerAssignment {
         /// The schema version.
@@ -51,6 +61,24 @@ pub fn assigned_partitions(part: &Bytes) -> BTreeSet<(String, i32)> {
         partitions.map(move |index| (topic.name.clone(), index))
     });
     partitions.collect()
+}
+
+/// The partitions that a member keeps during a rebalance, from its encoded subscription.
+#[must_use]
+pub fn owned_partitions(metadata: &Bytes) -> Vec<TopicPartitions> {
+    let decoded = read::<CooperativeSubscription>(metadata).ok();
+    decoded
+        .filter(|it| it.subscription.format >= 1)
+        .map_or_else(Vec::new, |it| it.owned)
+}
+
+/// Whether an encoded assignment has more than partitions, so that only its assignor can make one.
+#[must_use]
+pub fn has_assignor_data(assignment: &Bytes) -> bool {
+    let mut reader = Reader::new(assignment.clone(), MAX_ELEMENTS);
+    let data = ConsumerAssignment::read(&mut reader, FORMAT)
+        .and_then(|_| Option::<Bytes>::read(&mut reader, FORMAT));
+    !assignment.is_empty() && !data.is_ok_and(|data| data.is_none_or(|data| data.is_empty()))
 }
 
 /// Encodes a subscription to these topics.

@@ -35,7 +35,7 @@ pub use builder::{
 };
 pub use consumer::{
     CONSUMER_PROTOCOL_TYPE, assigned_partitions, encode_assignment, encode_subscription,
-    subscribed_topics,
+    has_assignor_data, owned_partitions, subscribed_topics,
 };
 pub use error::ErrorCode;
 pub use filter::Filtered;

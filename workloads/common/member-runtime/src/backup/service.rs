@@ -7,13 +7,13 @@ use anyhow::{Context, Result, ensure};
 use axum::extract::Request;
 use axum::routing::post;
 use axum::{Json, Router};
-use quorate_backup::{Backup, Contents, Sink};
+use quorate_backup::{Backup, BackupStore, Contents, Sink};
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, busy};
 use quorate_wire::{
-    BackupDestination, BackupProgress, BackupRequest, BackupSummary, MemberProblem, MemberStatus,
-    RESTORE_FAILED, RestoreSource,
+    BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary, MemberProblem,
+    MemberStatus, RESTORE_FAILED, RestoreSource,
 };
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
@@ -42,6 +42,32 @@ pub trait Snapshot {
 
     /// Produces its records.
     fn export(self, sink: Sink<'_>) -> Result<()>;
+}
+
+/// The source of a member's part. A kind with incremental backups implements it in place of
+/// [`Snapshot`].
+pub trait PartWriter {
+    /// Writes and verifies the part.
+    fn write_part(
+        self,
+        store: &BackupStore,
+        name: &str,
+        part: BackupPart,
+        contents: Contents,
+    ) -> Result<()>;
+}
+
+impl<S: Snapshot> PartWriter for S {
+    fn write_part(
+        self,
+        store: &BackupStore,
+        name: &str,
+        part: BackupPart,
+        mut contents: Contents,
+    ) -> Result<()> {
+        (contents.partitions, contents.partition_count) = self.partitions();
+        store.write_part(name, part, contents, |sink| self.export(sink))
+    }
 }
 
 /// The backup service of a member; clones share it.
@@ -79,7 +105,7 @@ impl Backups {
     }
 
     /// `POST /admin/backup`. `snapshot` may block.
-    pub fn routes<S: Snapshot>(
+    pub fn routes<S: PartWriter>(
         &self,
         snapshot: impl Fn() -> Result<S> + Clone + Send + Sync + 'static,
     ) -> Router {
@@ -90,7 +116,7 @@ impl Backups {
         Router::new().route(BACKUP_ROUTE, post(handler))
     }
 
-    fn start<S: Snapshot>(
+    fn start<S: PartWriter>(
         &self,
         request: BackupRequest,
         snapshot: impl Fn() -> Result<S> + Send + 'static,
@@ -125,7 +151,7 @@ impl Backups {
         Ok(())
     }
 
-    fn run<S: Snapshot>(
+    fn run<S: PartWriter>(
         &self,
         request: &BackupRequest,
         snapshot: impl Fn() -> Result<S>,
@@ -165,14 +191,14 @@ impl Backups {
             }
         };
         let (time, snapshot) = (unix_seconds(), snapshot()?);
-        let (partitions, partition_count) = snapshot.partitions();
+
         let contents = Contents {
             kind: self.kind.into(),
             time,
-            partitions,
-            partition_count,
+            partitions: vec![0],
+            partition_count: 1,
         };
-        let written = store.write_part(name, part, contents, |sink| snapshot.export(sink));
+        let written = snapshot.write_part(&store, name, part, contents);
         // Also after a failure, which the remains of earlier attempts may have caused.
         prune();
         written.and_then(|()| store.summaries(&destination.suffix))
