@@ -80,6 +80,7 @@ const SANS_IO: &[&str] = &[
     "multi-raft-core",
     "ring",
     "resp",
+    "lua",
     "kafka",
     "kafka-client",
     "avro",

@@ -1,4 +1,5 @@
-//! The parts of the Cache spec that say where a value comes from if it is not in memory: the disk tier and HTTP origins.
+//! The parts of the Cache spec that say where a value comes from if it is not in memory: the disk tier, snapshots and HTTP
+//! origins.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::KubeSchema;
@@ -27,6 +28,21 @@ const ORIGIN_TIMEOUT: Rule = (
     "self >= 1 && self <= 10000",
     "origins.timeoutMs must be 1 to 10000: clients wait for this long",
 );
+
+const SNAPSHOT_INTERVAL: Rule = (
+    "self >= 1",
+    "persistence.intervalSeconds must be at least 1: it is the time between two snapshots",
+);
+
+/// Snapshots of a member's keys, on shutdown and at an interval. `storage.size` must hold twice `memory`, besides the tier.
+#[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CachePersistence {
+    /// The time from the end of one snapshot to the start of the next. A crash loses the writes since the last complete one.
+    #[serde(default = "default_interval_seconds")]
+    #[x_kube(validation = SNAPSHOT_INTERVAL)]
+    pub interval_seconds: i32,
+}
 
 /// A second tier for strings that are evicted from memory.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -64,6 +80,10 @@ pub struct CacheOrigin {
     /// Whether `SET` and `DEL` are sent to the origin, as `PUT` and `DELETE`, before they are acknowledged.
     #[serde(default)]
     pub write_through: bool,
+}
+
+fn default_interval_seconds() -> i32 {
+    300
 }
 
 fn default_ttl_seconds() -> i32 {

@@ -5,7 +5,7 @@ use quorate_wire::cache as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::backends::{CacheOrigin, CacheTier};
+use super::backends::{CacheOrigin, CachePersistence, CacheTier};
 use crate::rules::{Rule, attach_bounds};
 use crate::spec::custom_resource;
 use crate::{Auth, Storage};
@@ -53,10 +53,21 @@ pub const TLS_IMMUTABLE: Rule = (
      may change)",
 );
 
-/// A standalone member has a volume only for its tier, and a StatefulSet's volumes cannot change.
+/// A standalone member has a volume only for its tier and its snapshots, and a StatefulSet's volumes cannot change.
 pub const TIER_IMMUTABLE: Rule = (
-    "self.mode == 'Cluster' || has(self.tier) == has(oldSelf.tier)",
-    "tier cannot be added to or removed from an existing cache in mode Standalone: create a new cache (tier.size may change)",
+    "self.mode == 'Cluster' || (has(self.tier) || has(self.persistence)) == (has(oldSelf.tier) || has(oldSelf.persistence))",
+    "tier cannot be added to or removed from an existing cache in mode Standalone, nor can persistence, unless the other one \
+     keeps the volume: create a new cache (their fields may change)",
+);
+/// A restarted member of a cluster copies its keys from its shard.
+const PERSISTENCE_NEEDS_STANDALONE: Rule = (
+    "!has(self.persistence) || self.mode == 'Standalone'",
+    "persistence is for mode Standalone: in a cluster, replicas keep the keys during a restart",
+);
+/// A restored member must keep its keys, and only the clients know which shard has which key.
+const BACKUP_NEEDS_PERSISTENCE: Rule = (
+    "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && self.shards == 1",
+    "backup and restoreFrom need persistence and one shard: add persistence: {} and set shards to 1",
 );
 /// Only evicted values reach the tier.
 pub const TIER_NEEDS_EVICTION: Rule = (
@@ -137,7 +148,10 @@ custom_resource! {
         validation = MODE_IMMUTABLE,
         validation = TLS_IMMUTABLE,
         validation = TIER_IMMUTABLE,
-        validation = TIER_NEEDS_EVICTION
+        validation = TIER_NEEDS_EVICTION,
+        validation = PERSISTENCE_NEEDS_STANDALONE,
+        validation = BACKUP_NEEDS_PERSISTENCE,
+        validation = crate::RESTORE_ONLY_AT_CREATION
     )]
     pub struct CacheSpec {
         /// Whether members run independently or as a Redis Cluster.
@@ -156,7 +170,8 @@ custom_resource! {
         /// When a write is acknowledged, in mode `Cluster`.
         #[serde(default)]
         pub replication: Replication,
-        /// The volume of each member in mode `Cluster` or with `tier`. It holds the slot map and the tier.
+        /// The volume of each member in mode `Cluster` or with `tier` or `persistence`. It holds the slot map, the tier and the
+        /// snapshots.
         /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
         #[serde(default = "Storage::disposable")]
         pub storage: Storage,
@@ -174,7 +189,8 @@ custom_resource! {
         #[serde(default)]
         #[x_kube(validation = TTL_JITTER)]
         pub ttl_jitter_percent: i32,
-        /// Requests per second from which a key counts as hot in the metric `quorate_cache_hot_keys`. A change needs no restart.
+        /// Requests per second from which a key counts as hot, for the metric `quorate_cache_hot_keys` and for HTTP reads with
+        /// `maxStalenessMs`. A change needs no restart.
         #[serde(default = "default_hot_key_requests")]
         #[x_kube(validation = HOT_KEY_REQUESTS)]
         pub hot_key_requests: i32,
@@ -195,12 +211,22 @@ custom_resource! {
         /// A second tier on each member's volume. Evicted strings move there, and return to memory when they are read.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub tier: Option<CacheTier>,
+        /// Snapshots on each member's volume, in mode `Standalone`. A planned restart then keeps the keys and the tier.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub persistence: Option<CachePersistence>,
+        /// Scheduled and on-demand backups. They need `persistence` and one shard.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub backup: Option<crate::Backup>,
+        /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub restore_from: Option<crate::RestoreFrom>,
         /// HTTP services from which missing keys are read, by key prefix.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         #[schemars(length(max = 16))]
         pub origins: Vec<CacheOrigin>,
     }
     slo_classes = SLO_CLASSES;
+    wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
     describe {
         /// Resource requests and limits of each member. Memory is raised to what `memory` needs.
         resources,
@@ -271,9 +297,10 @@ pub struct CacheLimits {
     pub max_clients: i64,
     /// The longest key, in bytes.
     pub max_key_bytes: i64,
-    /// The largest value, in bytes: a string, or one element of a hash, list, set or sorted set.
+    /// The largest value, in bytes: a string, or one element of a hash, list, set, sorted set or stream.
     pub max_value_bytes: i64,
-    /// The largest hash, list, set or sorted set, in bytes: its elements plus up to 10 bytes each. A write beyond it gets an
+    /// The largest hash, list, set, sorted set or stream, in bytes: its elements plus up to 10 bytes each (a stream: about 30).
+    /// A write beyond it gets an
     /// error. Without it, a collection may fill `memory`.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(extend("x-kubernetes-validations" = [{ "rule": MAX_COLLECTION_BYTES.0, "message": MAX_COLLECTION_BYTES.1 }]))]

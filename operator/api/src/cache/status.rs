@@ -13,6 +13,9 @@ pub struct CacheStatus {
     /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
+    /// Its backups.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub backup: Option<crate::BackupStatus>,
     /// How many shards have a pod. The scale subresource reports this as its current replicas.
     #[serde(default)]
     pub shards: i32,

@@ -4,7 +4,7 @@
 //! journal of changes ([`change`]) for replicas. [`slot`] maps keys to hash slots, and [`cluster`] assigns slots to nodes.
 //!
 //! The layers, from the bottom up: `memory` (slab pages), `collection`, `eviction`, `keyspace`, `session`, `services` (ACL,
-//! pub/sub, tracking), [`command`], `script`, `engine`, [`cluster`].
+//! pub/sub, tracking), [`command`], `engine`, [`cluster`].
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
@@ -15,7 +15,6 @@ mod collection;
 pub mod command;
 mod command_stats;
 mod config;
-mod double;
 mod encoding;
 mod engine;
 mod event_classes;
@@ -28,7 +27,6 @@ mod origin;
 mod planted;
 mod pubsub;
 mod push;
-mod script;
 mod services;
 mod session;
 mod settings;
@@ -50,8 +48,9 @@ pub use origin::Origin;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use push::{Outbox, Publication, Push};
+pub use quorate_lua::Stopwatch;
 pub use session::{IoMode, Session};
-pub use settings::{Settings, Stopwatch};
+pub use settings::Settings;
 pub use slot::{SLOTS, Slots};
 
 /// Milliseconds since the epoch, by the wall clock.

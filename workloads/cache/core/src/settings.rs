@@ -2,15 +2,12 @@
 
 use std::time::Duration;
 
+pub use quorate_lua::REDIS_VERSION;
+use quorate_lua::Stopwatch;
+
 use crate::event_classes::EventClasses;
 use crate::eviction::Eviction;
 use crate::origin::Origin;
-
-/// The Redis version reported to clients, which use it to choose features. The commands here behave as in that version.
-pub const REDIS_VERSION: &str = "7.0.15";
-
-/// Reads a monotonic clock. A script runs within one step of the engine, so its time limit needs more than `now`.
-pub type Stopwatch = fn() -> Duration;
 
 /// The engine's configuration.
 #[derive(Clone, Debug)]

@@ -55,6 +55,7 @@ impl Index<usize> for Args<'_> {
     type Output = [u8];
 
     /// Panics if the index is out of range. The caller must check the arity first.
+    #[inline]
     fn index(&self, at: usize) -> &[u8] {
         let span = &self.spans[at];
         &self.bytes[span.start as usize..span.end as usize]

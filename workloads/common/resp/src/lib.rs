@@ -6,11 +6,13 @@
 
 mod args;
 mod connection;
+pub mod double;
 pub mod glob;
 mod inline;
 mod number;
 mod parser;
 mod reply;
+pub mod sorted_set;
 
 pub use args::{Args, Request, Span};
 pub use connection::{Connection, PasswordCheck, ServerInfo};

@@ -119,6 +119,7 @@ impl Parser {
         self.read_bulks(bytes)
     }
 
+    #[inline]
     fn read_bulks(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         while let Some(missing @ 1..) = self.missing {
             match bytes.get(self.at) {
@@ -150,6 +151,7 @@ impl Parser {
         Ok(Some(self.at))
     }
 
+    #[cold]
     fn read_inline(&mut self, bytes: &[u8]) -> Result<Option<usize>, ProtocolError> {
         // The bytes before `at` were searched already.
         let Some(length) = bytes[self.at..].iter().position(|byte| *byte == b'\n') else {
@@ -171,6 +173,7 @@ impl Parser {
         Ok(Some(end + 1))
     }
 
+    #[inline]
     fn reset(&mut self) {
         self.spans.clear();
         // Release the capacity that a request with very many arguments needed.
@@ -190,6 +193,7 @@ impl Parser {
     }
 
     /// The arguments of the request that the last [`Parser::read`] completed in these bytes.
+    #[inline]
     pub fn args<'a>(&'a self, bytes: &'a [u8]) -> Args<'a> {
         match &self.line {
             Some(request) => request.args(),

@@ -49,6 +49,7 @@ impl<'a> Reply<'a> {
     }
 
     /// Whether this many more bytes fit. If not, they count as omitted.
+    #[inline]
     fn fits(&mut self, bytes: usize) -> bool {
         let fits = self.out.len() + bytes <= self.end;
         if !fits {
@@ -61,7 +62,25 @@ impl<'a> Reply<'a> {
         self.version == Version::Resp2
     }
 
+    #[inline]
     fn header(&mut self, kind: u8, number: i64) {
+        // Nearly all numbers are short, and an array of fixed length is appended without a call.
+        let digit = |place: i64| b'0' + (number / place % 10) as u8;
+        match number {
+            0..10 => self.append([kind, digit(1), b'\r', b'\n']),
+            10..100 => self.append([kind, digit(10), digit(1), b'\r', b'\n']),
+            _ => self.long_header(kind, number),
+        }
+    }
+
+    #[inline]
+    fn append<const N: usize>(&mut self, bytes: [u8; N]) {
+        if self.fits(N) {
+            self.out.extend_from_slice(&bytes);
+        }
+    }
+
+    fn long_header(&mut self, kind: u8, number: i64) {
         let decimal = Decimal::of(number);
         let digits = decimal.bytes();
         if !self.fits(digits.len() + 3) {
@@ -74,6 +93,7 @@ impl<'a> Reply<'a> {
     }
 
     /// `+OK`.
+    #[inline]
     pub fn ok(&mut self) {
         self.out.extend_from_slice(b"+OK\r\n");
     }

@@ -1,11 +1,11 @@
 //! Redis's `ACL` command. A change applies to one member, until it restarts or its ACL file changes.
 
 use quorate_resp::Reply;
+use quorate_resp::double;
 
 use super::permissions::is_command;
 use super::{Call, CommandError, Done, all, find};
 use crate::acl::{CATEGORIES, User};
-use crate::double;
 use crate::session::DEFAULT_USER;
 
 fn reply_words<W: AsRef<[u8]>>(reply: &mut Reply<'_>, words: impl IntoIterator<Item = W>) {

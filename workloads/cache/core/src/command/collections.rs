@@ -2,12 +2,11 @@
 
 use std::ops::Range;
 
-use quorate_resp::{Reply, Version, glob};
+use quorate_resp::{Reply, Version, double, glob};
 
 use super::keys::Scan;
 use super::{Call, CommandError, Done};
 use crate::collection::{Collection, ENCODED_OVERHEAD, Edit};
-use crate::double;
 use crate::keyspace::Key;
 use crate::memory::{EntryAddr, Kind};
 
@@ -104,18 +103,6 @@ impl Call<'_> {
     pub(super) fn choice(&self, at: usize, words: [&str; 2]) -> Result<bool, CommandError> {
         let found = words.iter().position(|word| self.arg_is(at, word));
         found.map(|index| index == 1).ok_or(CommandError::Syntax)
-    }
-}
-
-/// Resolves inclusive indexes, which count from the end if they are negative.
-pub(super) fn index_range(start: i64, stop: i64, len: usize) -> Range<usize> {
-    let len = len as i64;
-    let absolute = |index: i64| if index < 0 { index + len } else { index };
-    let (start, stop) = (absolute(start).max(0), absolute(stop).min(len - 1));
-    if start > stop {
-        0..0
-    } else {
-        start as usize..stop as usize + 1
     }
 }
 

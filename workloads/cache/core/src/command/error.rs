@@ -83,21 +83,11 @@ pub(crate) enum CommandError {
     #[error("ERR Number of keys can't be greater than number of args")]
     TooManyKeys,
     #[error(
-        "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX"
-    )]
-    LimitByRank,
-    #[error("ERR syntax error, WITHSCORES not supported in combination with BYLEX")]
-    ScoresByLex,
-    #[error(
         "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is."
     )]
     BitfieldType,
     #[error("BUSYKEY Target key name already exists.")]
     BusyKey,
-    #[error("NOSCRIPT No matching script. Please use EVAL.")]
-    NoScript,
-    #[error("NOTBUSY No scripts in execution right now.")]
-    NotBusy,
     #[error("NOPERM this user has no permissions to run the '{0}' command")]
     NoPermission(String),
     #[error("NOPERM this user has no permissions to access one of the {0}s used as arguments")]
@@ -149,6 +139,13 @@ impl CommandError {
 
     pub fn other(detail: impl Into<String>) -> Self {
         Self::Other(detail.into())
+    }
+}
+
+/// An error line that starts with its code.
+impl From<&'static str> for CommandError {
+    fn from(line: &'static str) -> Self {
+        Self::Coded(line.into())
     }
 }
 

@@ -1,6 +1,6 @@
 //! Redis hash commands: `HSET`, `HGET`, `HSCAN` and others.
 
-use quorate_resp::{Decimal, Version, glob, integer};
+use quorate_resp::{Decimal, Version, double, glob, integer};
 
 use super::keys::Scan;
 use super::{Call, CommandError, Done, numbers};
@@ -156,7 +156,7 @@ pub(super) fn hincrby(call: &mut Call<'_>) -> Done {
 pub(super) fn hincrbyfloat(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
     let (name, by) = (call.arg(2), call.arg(3));
-    if numbers::float(by).is_some_and(f64::is_infinite) {
+    if double::parse(by).is_some_and(f64::is_infinite) {
         return Err(CommandError::other("value is NaN or Infinity").into());
     }
     let hash = call.lookup(&key, Kind::Hash)?;

@@ -1,6 +1,8 @@
 //! Redis list commands, except for the pops.
 
-use super::collections::{directed, index_range};
+use quorate_resp::sorted_set::index_range;
+
+use super::collections::directed;
 use super::{Call, CommandError, Done};
 use crate::collection::Edit;
 use crate::encoding::pack;

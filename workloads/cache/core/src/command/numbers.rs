@@ -1,6 +1,6 @@
 //! Redis counter commands (`INCR` and its variants), and the float arithmetic of `INCRBYFLOAT` and `HINCRBYFLOAT`.
 
-use quorate_resp::{Decimal, integer};
+use quorate_resp::{Decimal, double, integer};
 
 use super::{Call, CommandError, Done};
 use crate::memory::Kind;
@@ -56,8 +56,8 @@ const DIGITS: u32 = 17;
 /// Redis's `long double`.
 pub(super) fn sum(old: &[u8], by: &[u8], error: CommandError) -> Result<String, CommandError> {
     let (old_float, by_float) = (
-        float(old).ok_or(error)?,
-        float(by).ok_or(CommandError::NotFloat)?,
+        double::parse(old).ok_or(error)?,
+        double::parse(by).ok_or(CommandError::NotFloat)?,
     );
     if let (Some(old), Some(by)) = (fixed(old), fixed(by))
         && let Some(sum) = old.checked_add(by)
@@ -69,12 +69,6 @@ pub(super) fn sum(old: &[u8], by: &[u8], error: CommandError) -> Result<String, 
         true => Ok(format!("{sum}")),
         false => Err(CommandError::NotFinite),
     }
-}
-
-/// Reads a number as C does: no spaces, no `nan`.
-pub(super) fn float(text: &[u8]) -> Option<f64> {
-    let text = std::str::from_utf8(text).ok()?;
-    text.parse::<f64>().ok().filter(|number| !number.is_nan())
 }
 
 /// A number in units of 10^-17, if it is written without exponent and fits.

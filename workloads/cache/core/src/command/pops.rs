@@ -2,15 +2,15 @@
 
 use std::ops::Range;
 
-use quorate_resp::Version;
+use quorate_resp::{Version, double};
 
 use super::collections::directed;
-use super::{Call, CommandError, Done, Flags, Stop, numbers};
+use super::{Call, CommandError, Done, Flags, Stop};
+use crate::Millis;
 use crate::blocking::Block;
 use crate::collection::Edit;
 use crate::keyspace::Key;
 use crate::memory::{EntryAddr, Kind};
-use crate::{Millis, double};
 
 const SIDES: [&str; 2] = ["left", "right"];
 
@@ -81,7 +81,7 @@ fn timeout(call: &Call<'_>, at: usize) -> Result<Option<Millis>, CommandError> {
     if !call.command.flags.has(Flags::BLOCKING) {
         return Ok(None);
     }
-    match numbers::float(call.arg(at)) {
+    match double::parse(call.arg(at)) {
         None => Err(CommandError::other(
             "timeout is not a float or out of range",
         )),

@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use quorate_resp::double;
+
 use super::collections::reply_members;
 use super::sets::reply_set;
-use super::{Call, CommandError, Done, numbers};
+use super::{Call, CommandError, Done};
 use crate::collection::{Collection, Edit};
 use crate::hashing::Hashing;
 use crate::keyspace::WriteError;
@@ -64,7 +66,7 @@ impl Options {
             if combines && call.arg_is(at, "weights") && more >= keys.len() {
                 for weight in &mut options.weights {
                     at += 1;
-                    *weight = numbers::float(call.arg(at))
+                    *weight = double::parse(call.arg(at))
                         .ok_or_else(|| CommandError::other("weight value is not a float"))?;
                 }
             } else if combines && call.arg_is(at, "aggregate") {

@@ -1,72 +1,33 @@
 //! Redis commands on single members of sorted sets.
 
-use super::{Call, CommandError, Done, numbers};
+use quorate_resp::double;
+use quorate_resp::sorted_set::Add;
+
+use super::{Call, Done};
 use crate::collection::Edit;
-use crate::double;
 use crate::memory::Kind;
 
 /// ZADD and ZINCRBY.
 pub(super) fn zadd(call: &mut Call<'_>) -> Done {
-    const OPTIONS: [&str; 6] = ["nx", "xx", "gt", "lt", "ch", "incr"];
-    let (mut options, mut first) = ([false; 6], 2);
-    while let Some(option) = OPTIONS.iter().position(|word| call.arg_is(first, word)) {
-        options[option] = true;
-        first += 1;
-    }
-    let [
-        only_new,
-        only_existing,
-        only_greater,
-        only_less,
-        counts_changes,
-        increments,
-    ] = options;
-    let increments = increments || call.command.name == "zincrby";
-    let pairs = call.args.from(first);
-    let conflict = match () {
-        () if pairs.is_empty() || pairs.len() % 2 == 1 => Some("syntax error"),
-        () if only_new && only_existing => {
-            Some("XX and NX options at the same time are not compatible")
-        }
-        () if u8::from(only_new) + u8::from(only_greater) + u8::from(only_less) > 1 => {
-            Some("GT, LT, and/or NX options at the same time are not compatible")
-        }
-        () if increments && pairs.len() > 2 => {
-            Some("INCR option supports a single increment-element pair")
-        }
-        () => None,
-    };
-    if let Some(conflict) = conflict {
-        return Err(CommandError::other(conflict).into());
-    }
-    let scores: Option<Vec<f64>> = pairs.iter().step_by(2).map(numbers::float).collect();
-    let scores = scores.ok_or(CommandError::NotFloat)?;
-    let (key, members) = (call.key(1), || pairs.from(1).iter().step_by(2));
+    let (key, add) = (call.key(1), Add::parse(call.command.name, call.args)?);
     let found = call.lookup(&key, Kind::SortedSet)?;
     let (mut count, mut last_score) = (0, None);
-    if found.is_some() || !only_existing {
-        call.keyspace.events.name = increments.then_some("zincr");
-        let addr = call.prepare(&key, found, members())?;
-        for (member, score) in members().zip(scores) {
+    if found.is_some() || !add.only_existing {
+        call.keyspace.events.name = add.increments.then_some("zincr");
+        let addr = call.prepare(&key, found, add.members.iter().map(|(member, _)| *member))?;
+        for &(member, score) in &add.members {
             let old = call.keyspace.score(Some(addr), member);
-            if old.map_or(only_existing, |_| only_new) {
+            let Some(score) = add.new_score(old, score)? else {
                 continue;
-            }
-            let score = score + old.filter(|_| increments).unwrap_or(0.0);
-            if score.is_nan() {
-                return Err(CommandError::other("resulting score is not a number (NaN)").into());
-            }
-            if old.is_some_and(|old| only_greater && score <= old || only_less && score >= old) {
-                continue;
-            }
+            };
             last_score = Some(score);
             if old != last_score {
                 call.keyspace.edit(&key, addr, Edit::Add(member, score));
-                count += i64::from(old.is_none() || counts_changes);
+                count += i64::from(old.is_none() || add.counts_changes);
             }
         }
     }
-    match increments {
+    match add.increments {
         true => double::reply(&mut call.reply, last_score),
         false => call.reply.integer(count),
     }

@@ -3,15 +3,14 @@
 use std::rc::Rc;
 use std::time::Duration;
 
-use quorate_resp::{Args, Reply, Version, integer};
+use quorate_lua::{Abort, Host, Interpreter, NO_SCRIPT, Script, Stopwatch, key_count};
+use quorate_resp::{Args, Reply, Version};
 
 use super::Engine;
 use super::reply::PendingReply;
 use crate::command::{self, Command, CommandError, Done, Flags, Stop};
 use crate::keyspace::WriteError;
 use crate::push::Push;
-use crate::script::{Abort, Host, Interpreter, Script};
-use crate::settings::Stopwatch;
 use crate::{Session, Settings};
 
 /// The Lua heap may take 1/N of the memory.
@@ -67,49 +66,10 @@ impl Engine {
     }
 
     pub(super) fn script(&mut self, args: Args<'_>, mut reply: Reply<'_>) -> Done {
-        let option = args
-            .get(2)
-            .filter(|word| word.len() < 8)
-            .map(<[u8]>::to_ascii_lowercase);
-        match (
-            &args[1].to_ascii_lowercase()[..],
-            args.len(),
-            option.as_deref(),
-        ) {
-            (b"load", 3, _) => reply.text(
-                &self
-                    .interpreter()?
-                    .load(&args[2], true)
-                    .map_err(CommandError::Coded)?
-                    .sha,
-            ),
-            (b"exists", 3.., _) => {
-                let interpreter = self.interpreter()?;
-                reply.array(args.len() - 2);
-                args.from(2)
-                    .iter()
-                    .for_each(|sha| reply.integer(interpreter.find(sha).is_some().into()));
-            }
-            (b"flush", 2, _) | (b"flush", 3, Some(b"sync" | b"async")) => {
-                self.scripting.interpreter = None;
-                reply.ok();
-            }
-            // No request runs beside a script.
-            (b"kill", 2, _) => return Err(CommandError::NotBusy.into()),
-            (b"help", 2, _) => {
-                reply.array(4);
-                for line in [
-                    "EXISTS <sha1> ...",
-                    "FLUSH [ASYNC|SYNC]",
-                    "KILL",
-                    "LOAD <script>",
-                ] {
-                    reply.simple(line);
-                }
-            }
-            _ => return Err(CommandError::subcommand("script", &args[1]).into()),
-        }
-        Ok(())
+        Ok(self
+            .interpreter()?
+            .script_command(args, &mut reply)
+            .map_err(CommandError::Coded)?)
     }
 
     /// EVAL, EVALSHA and their read-only forms.
@@ -120,14 +80,10 @@ impl Engine {
         args: Args<'_>,
         out: &mut Vec<u8>,
     ) -> Done {
-        let keys = match integer(&args[2]).ok_or(CommandError::NotInteger)? {
-            ..0 => return Err(CommandError::other("Number of keys can't be negative").into()),
-            keys if keys as usize > args.len() - 3 => return Err(CommandError::TooManyKeys.into()),
-            keys => keys as usize,
-        };
+        let keys = key_count(args)?;
         let interpreter = self.interpreter()?;
         let script = match command.name.starts_with("evalsha") {
-            true => interpreter.find(&args[1]).ok_or(CommandError::NoScript)?,
+            true => interpreter.find(&args[1]).ok_or(NO_SCRIPT)?,
             false => interpreter
                 .load(&args[1], false)
                 .map_err(CommandError::Coded)?,

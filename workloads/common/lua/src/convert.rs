@@ -1,10 +1,9 @@
 //! Converts between Lua values and RESP, by the rules of Redis's Lua API.
 
 use mlua::{Error, IntoLua, Lua, Result, Table, Value};
-use quorate_resp::{Decimal, Reply, Request, integer};
+use quorate_resp::{Decimal, Reply, Request, double, integer};
 
 use super::limits::{Abort, Limits};
-use crate::double;
 
 /// How deep tables may nest in a reply, JSON or MessagePack.
 pub(super) const MAX_DEPTH: usize = 128;

@@ -1,6 +1,8 @@
 //! The Lua 5.1 interpreter behind `EVAL`, with its script cache. It reaches the keyspace only through a [`Host`].
+#![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod bit;
+mod commands;
 mod convert;
 mod dispatcher;
 mod json;
@@ -23,9 +25,10 @@ use quorate_resp::{Args, Reply, Request, Version};
 
 use self::limits::Limits;
 use self::sandbox::{CHUNK_NAME, Sandbox, root_cause};
-use crate::settings::Stopwatch;
 
-pub(crate) use limits::Abort;
+pub use commands::{NO_SCRIPT, key_count};
+pub use limits::{Abort, Stopwatch};
+pub use sandbox::REDIS_VERSION;
 
 /// The capacity that the buffers for commands keep between scripts.
 const RETAINED_BYTES: usize = 16 << 10;
@@ -35,7 +38,7 @@ const UNCHECKED_BYTES: usize = 4 << 10;
 const STRING_BYTES: usize = 48;
 
 /// Runs the commands of a script.
-pub(crate) trait Host {
+pub trait Host {
     /// Runs a command and appends its reply, which may be an error.
     fn call(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result<(), Abort>;
     /// Whether the user may run a command; `None` if it is unknown.
@@ -44,10 +47,14 @@ pub(crate) trait Host {
 
 /// The flags of a script's `#!lua` line.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct ScriptFlags {
+pub struct ScriptFlags {
+    /// Whether the script has that line.
     pub is_declared: bool,
+    /// `no-writes`: write commands are refused.
     pub no_writes: bool,
+    /// `allow-oom`: it also runs at the memory limit.
     pub allow_oom: bool,
+    /// `no-cluster`: it is refused in cluster mode.
     pub no_cluster: bool,
 }
 
@@ -91,8 +98,10 @@ impl ScriptFlags {
 
 /// A compiled script.
 #[derive(Debug)]
-pub(crate) struct Script {
+pub struct Script {
+    /// The SHA-1 of its source, in hexadecimal.
     pub sha: String,
+    /// The flags of its first line.
     pub flags: ScriptFlags,
     /// Set by `SCRIPT LOAD`. Other scripts are evicted when the cache is full.
     is_pinned: Cell<bool>,
@@ -100,8 +109,9 @@ pub(crate) struct Script {
     function: mlua::RegistryKey,
 }
 
+/// A Lua state and its compiled scripts. Its errors are Redis error lines.
 #[derive(Debug)]
-pub(crate) struct Interpreter {
+pub struct Interpreter {
     sandbox: Sandbox,
     limits: Rc<Limits>,
     scripts: RefCell<BTreeMap<Vec<u8>, Rc<Script>>>,
@@ -112,6 +122,7 @@ pub(crate) struct Interpreter {
 }
 
 impl Interpreter {
+    /// Starts Lua with a heap of at most `max_bytes`. `seed` seeds `math.random`.
     pub fn new(max_bytes: usize, stopwatch: Stopwatch, seed: u64) -> Result<Self, String> {
         let limits = Rc::new(Limits {
             stopwatch,
@@ -130,14 +141,17 @@ impl Interpreter {
         })
     }
 
+    /// The size of the heap.
     pub fn bytes(&self) -> usize {
         self.sandbox.lua.used_memory()
     }
 
+    /// The number of cached scripts.
     pub fn count_scripts(&self) -> usize {
         self.scripts.borrow().len()
     }
 
+    /// Looks up a cached script by its SHA-1.
     pub fn find(&self, sha: &[u8]) -> Option<Rc<Script>> {
         let scripts = self.scripts.borrow();
         scripts
@@ -209,12 +223,13 @@ impl Interpreter {
     }
 
     /// Runs a script and writes its result or error. The first `keys` of `args` are its keys.
+    /// After an abort, the caller must discard the reply and undo the script's writes.
     pub fn run(
         &self,
         script: &Script,
         (keys, args): (usize, Args<'_>),
         deadline: Duration,
-        host: &mut impl Host,
+        host: &mut dyn Host,
         reply: &mut Reply<'_>,
     ) -> Result<(), Abort> {
         let Sandbox {
@@ -273,7 +288,7 @@ impl Interpreter {
     fn dispatch(
         &self,
         lua: &Lua,
-        host: &mut impl Host,
+        host: &mut dyn Host,
         protocol: Option<u8>,
         values: Variadic<Value>,
     ) -> mlua::Result<(Value, bool)> {

@@ -12,6 +12,8 @@ use super::dispatcher::Dispatcher;
 use super::limits::{Abort, Limits};
 use super::{bit, json, json_decode, msgpack, pattern, pcall, structs};
 
+/// The Redis version whose scripting API the sandbox provides.
+pub const REDIS_VERSION: &str = "7.0.15";
 /// The name of every script in error messages.
 pub(super) const CHUNK_NAME: &str = "@user_script";
 /// One instruction can copy the whole heap, so the time is checked often.
@@ -96,10 +98,8 @@ impl Sandbox {
 
 fn libraries(lua: &Lua, limits: &Rc<Limits>) -> Result<Table> {
     let redis = lua.create_table_from([("sha1hex", define(lua, limits, sha1hex)?)])?;
-    redis.set("REDIS_VERSION", crate::settings::REDIS_VERSION)?;
-    let parts = crate::settings::REDIS_VERSION
-        .split('.')
-        .flat_map(str::parse::<u32>);
+    redis.set("REDIS_VERSION", REDIS_VERSION)?;
+    let parts = REDIS_VERSION.split('.').flat_map(str::parse::<u32>);
     redis.set(
         "REDIS_VERSION_NUM",
         parts.fold(0, |number, part| number << 8 | part),

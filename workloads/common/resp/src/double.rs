@@ -1,8 +1,15 @@
 //! Floating-point numbers as Redis writes them: the shortest text that reads back as the same number.
 
-use quorate_resp::{Reply, Version};
+use crate::{Reply, Version};
 
-pub(crate) fn format(number: f64) -> String {
+/// Reads a number as C does: no spaces, no `nan`.
+pub fn parse(text: &[u8]) -> Option<f64> {
+    let text = std::str::from_utf8(text).ok()?;
+    text.parse::<f64>().ok().filter(|number| !number.is_nan())
+}
+
+/// Formats a number.
+pub fn format(number: f64) -> String {
     match number.abs() {
         ..9e18 if number.fract() == 0.0 => (number as i64).to_string(),
         1e-6..9e18 => number.to_string(),
@@ -12,7 +19,7 @@ pub(crate) fn format(number: f64) -> String {
 }
 
 /// Replies with a number, or null.
-pub(crate) fn reply(reply: &mut Reply<'_>, number: Option<f64>) {
+pub fn reply(reply: &mut Reply<'_>, number: Option<f64>) {
     match (number.map(format), reply.version) {
         (None, _) => reply.null(),
         (Some(text), Version::Resp2) => reply.bulk(text.as_bytes()),

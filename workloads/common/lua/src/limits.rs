@@ -5,19 +5,23 @@ use std::time::Duration;
 
 use mlua::{Error, Result};
 
-use crate::settings::Stopwatch;
+/// Reads a monotonic clock. A script runs within one step of a core, so its time limit needs more than `now`.
+pub type Stopwatch = fn() -> Duration;
 
 /// Why a script was aborted. The text is the Redis error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(crate) enum Abort {
+pub enum Abort {
+    /// The deadline has passed.
     #[error(
         "ERR Script exceeded the execution time limit (lua-time-limit). Its writes were undone."
     )]
     Time,
+    /// The heap, a reply or the writes are too large.
     #[error("OOM Script exceeded its memory limit. Its writes were undone.")]
     Memory,
+    /// Some member could not apply one of its writes.
     #[error(
-        "TRYAGAIN This script needs feature level 2, which starts once all members are upgraded and ready"
+        "TRYAGAIN This script needs a higher feature level, which starts once all members are upgraded and ready"
     )]
     FeatureLevel,
 }
