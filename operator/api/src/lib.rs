@@ -19,6 +19,7 @@ pub mod rate_limiter;
 pub mod rules;
 pub mod spec;
 pub mod stream_processor;
+pub mod web_app;
 
 pub use cache::{
     Acknowledge, Cache, CacheAcl, CacheLimits, CacheMember, CacheMode, CacheOrigin, CacheSpec,

@@ -4,7 +4,7 @@ mod auth;
 mod backup;
 mod logging;
 mod monitoring;
-mod network_policy;
+pub(crate) mod network_policy;
 mod pods;
 mod rebuild;
 mod rollout;
@@ -32,8 +32,8 @@ pub use rollout::{
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
 pub use status::{
-    ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status, UNOBSERVED_GENERATION,
-    condition, remove_condition, set_condition,
+    BindingReference, ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status,
+    UNOBSERVED_GENERATION, condition, remove_condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer};

@@ -64,7 +64,7 @@ fn selector() -> Schema {
     }})
 }
 
-fn peers(_: &mut SchemaGenerator) -> Schema {
+pub(crate) fn peers(_: &mut SchemaGenerator) -> Schema {
     list(json_schema!({ "type": "object", "properties": {
         "podSelector": selector(),
         "namespaceSelector": selector(),
@@ -72,7 +72,7 @@ fn peers(_: &mut SchemaGenerator) -> Schema {
     }}))
 }
 
-fn egress_rules(generator: &mut SchemaGenerator) -> Schema {
+pub(crate) fn egress_rules(generator: &mut SchemaGenerator) -> Schema {
     let number = json_schema!({ "type": "integer", "minimum": 1, "maximum": 65535 });
     let port = json_schema!({ "type": "object", "properties": {
         "port": number,

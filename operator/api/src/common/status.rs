@@ -79,6 +79,9 @@ pub struct Status {
     /// Where the cluster can be reached.
     #[serde(default)]
     pub endpoints: Endpoints,
+    /// The Service Binding Secret for clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub binding: Option<BindingReference>,
     /// How many pods there are.
     #[serde(default)]
     pub replicas: i32,
@@ -130,6 +133,13 @@ pub struct Status {
     /// Whether any member has a listener that should use TLS but has no certificates.
     #[serde(default)]
     pub insecure: bool,
+}
+
+/// The Secret of a Provisioned Service, as servicebinding.io defines it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct BindingReference {
+    /// The Secret's name.
+    pub name: String,
 }
 
 /// The fields of a member's status entry that are common to all kinds.
