@@ -32,7 +32,7 @@ pub use bucket::Bucket;
 pub use catalog::Backup;
 pub use incremental::{ChunkSink, Index};
 pub use manifest::Contents;
-pub use part::Sink;
+pub use part::{Sink, encode_part};
 pub use reloading_bucket::ReloadingBucket;
 pub use s3::S3Credentials;
 pub use store::BackupStore;

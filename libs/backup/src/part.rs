@@ -47,7 +47,11 @@ impl BackupStore {
                 .put_multipart(&self.file(name, part.index, "data")?),
         )?;
         let mut upload = WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES);
-        let (bytes, sha256) = match self.upload(&mut upload, export) {
+        let mut emit = |block| {
+            upload.put(block);
+            self.wait(upload.wait_for_capacity(2))
+        };
+        let (bytes, sha256) = match encode_blocks(export, &mut emit) {
             Ok(uploaded) => uploaded,
             Err(error) => {
                 let _ = self.wait(upload.abort());
@@ -71,33 +75,6 @@ impl BackupStore {
                 .put(&self.file(name, part.index, "json")?, json.into()),
         )
         .map(drop)
-    }
-
-    /// Returns the size and the digest.
-    fn upload(
-        &self,
-        upload: &mut WriteMultipart,
-        export: impl FnOnce(Sink<'_>) -> Result<()>,
-    ) -> Result<(u64, String)> {
-        let (mut records, mut bytes, mut digest) = (Vec::new(), 0, digest::Context::new(&SHA256));
-        let mut flush = |records: &mut Vec<u8>| {
-            let block = blocks::encode(records);
-            records.clear();
-            bytes += block.len() as u64;
-            digest.update(&block);
-            upload.put(block);
-            self.wait(upload.wait_for_capacity(2))
-        };
-        export(&mut |key, value| {
-            blocks::put_record(&mut records, key, value);
-            if records.len() < BLOCK_BYTES {
-                Ok(())
-            } else {
-                flush(&mut records)
-            }
-        })?;
-        flush(&mut records)?;
-        Ok((bytes, hex(digest)))
     }
 
     pub(crate) fn manifest(&self, name: &str, part: usize) -> Result<Option<Manifest>> {
@@ -155,4 +132,47 @@ pub(crate) fn hex(digest: digest::Context) -> String {
         .iter()
         .map(|byte| format!("{byte:02x}"))
         .collect()
+}
+
+/// Returns the size and the digest.
+fn encode_blocks(
+    export: impl FnOnce(Sink<'_>) -> Result<()>,
+    emit: &mut dyn FnMut(Bytes) -> Result<()>,
+) -> Result<(u64, String)> {
+    let (mut records, mut bytes, mut digest) = (Vec::new(), 0, digest::Context::new(&SHA256));
+    let mut flush = |records: &mut Vec<u8>| {
+        let block = blocks::encode(records);
+        records.clear();
+        bytes += block.len() as u64;
+        digest.update(&block);
+        emit(block)
+    };
+    export(&mut |key, value| {
+        blocks::put_record(&mut records, key, value);
+        if records.len() < BLOCK_BYTES {
+            Ok(())
+        } else {
+            flush(&mut records)
+        }
+    })?;
+    flush(&mut records)?;
+    Ok((bytes, hex(digest)))
+}
+
+/// Encodes a backup of one part without a store. It emits `part-0.data` and returns `part-0.json`.
+pub fn encode_part(
+    contents: Contents,
+    export: impl FnOnce(Sink<'_>) -> Result<()>,
+    emit: &mut dyn FnMut(Bytes) -> Result<()>,
+) -> Result<Vec<u8>> {
+    let (bytes, sha256) = encode_blocks(export, emit)?;
+    let part = BackupPart { index: 0, count: 1 };
+    Ok(serde_json::to_vec_pretty(&Manifest {
+        format: FORMAT,
+        part,
+        contents,
+        bytes,
+        sha256,
+        chunk_bytes: None,
+    })?)
 }
