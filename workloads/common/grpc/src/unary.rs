@@ -1,4 +1,4 @@
-//! Reads unary gRPC calls with a timeout and admission control. tonic's servers wait forever for the rest of a
+//! Reads gRPC calls with a timeout and admission control. tonic's servers wait forever for the rest of a
 //! message, and buffer it outside any memory limit.
 
 use std::convert::Infallible;
@@ -8,7 +8,8 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::Response;
-use bytes::Bytes;
+use bytes::{Buf, Bytes, BytesMut};
+use futures::stream::BoxStream;
 use futures::{Stream, StreamExt, stream};
 use http::header::{CONTENT_LENGTH, CONTENT_TYPE};
 use http::{HeaderMap, HeaderName, HeaderValue};
@@ -23,7 +24,7 @@ use tonic::metadata::GRPC_CONTENT_TYPE;
 /// How long a client has to send a request body.
 pub const BODY_TIMEOUT: Duration = Duration::from_secs(5);
 /// The length of gRPC's message prefix: a compression flag and a 4-byte length.
-const PREFIX: usize = 5;
+pub const PREFIX: usize = 5;
 
 /// Reads unary requests.
 pub struct Unary {
@@ -77,25 +78,53 @@ impl Unary {
         body: Body,
     ) -> Result<Bytes, ReadError> {
         let read = timeout(BODY_TIMEOUT, self.message(usage, body)).await;
-        read.map_err(|_| Status::deadline_exceeded("the message came too slowly"))?
+        read.map_err(|_| too_slow())?
     }
 
     async fn message(&self, usage: &ConnectionUsage, mut body: Body) -> Result<Bytes, ReadError> {
-        let (mut bytes, mut admitted) = (Vec::new(), None);
-        while let Some(Ok(frame)) = body.frame().await {
-            bytes.extend_from_slice(&frame.into_data().unwrap_or_default());
-            let Some((prefix, rest)) = bytes.split_first_chunk() else {
-                continue;
-            };
-            let length = self.length(*prefix)?;
-            if rest.len() >= length {
-                return Ok(Bytes::from(bytes).slice(PREFIX..PREFIX + length));
-            }
-            if admitted.is_none() {
-                admitted = Some(self.admit(usage, length)?);
+        self.complete(usage, &mut body, &mut BytesMut::new()).await
+    }
+
+    /// Reads the next message of a client stream, or `None` at its end. `buffer` keeps the bytes
+    /// that follow. The stream may idle between messages, but not within one.
+    pub async fn next(
+        &self,
+        usage: &ConnectionUsage,
+        body: &mut Body,
+        buffer: &mut BytesMut,
+    ) -> Result<Option<Bytes>, ReadError> {
+        while buffer.is_empty() {
+            if !read_frame(body, buffer).await {
+                return Ok(None);
             }
         }
-        Err(Status::internal("the request ends before its message").into())
+        let read = timeout(BODY_TIMEOUT, self.complete(usage, body, buffer)).await;
+        read.map_err(|_| too_slow())?.map(Some)
+    }
+
+    /// Reads until `buffer` begins with a whole message, and removes it.
+    async fn complete(
+        &self,
+        usage: &ConnectionUsage,
+        body: &mut Body,
+        buffer: &mut BytesMut,
+    ) -> Result<Bytes, ReadError> {
+        let mut admitted = None;
+        loop {
+            if let Some((prefix, rest)) = buffer.split_first_chunk() {
+                let length = self.length(*prefix)?;
+                if rest.len() >= length {
+                    buffer.advance(PREFIX);
+                    return Ok(buffer.split_to(length).freeze());
+                }
+                if admitted.is_none() {
+                    admitted = Some(self.admit(usage, length)?);
+                }
+            }
+            if !read_frame(body, buffer).await {
+                return Err(Status::internal("the request ends before its message").into());
+            }
+        }
     }
 
     fn length(&self, [compressed, length @ ..]: [u8; PREFIX]) -> Result<usize, ReadError> {
@@ -115,6 +144,20 @@ impl Unary {
                 .admit(usage, &length_header, length, "body", "max-request-bytes");
         admitted.map_err(|refusal| Status::resource_exhausted(refusal.problem.detail))
     }
+}
+
+/// Appends the body's next frame. False at its end.
+async fn read_frame(body: &mut Body, buffer: &mut BytesMut) -> bool {
+    let Some(Ok(frame)) = body.frame().await else {
+        return false;
+    };
+    buffer.extend_from_slice(&frame.into_data().unwrap_or_default());
+    true
+}
+
+/// The error after [`BODY_TIMEOUT`].
+pub fn too_slow() -> Status {
+    Status::deadline_exceeded("the message came too slowly")
 }
 
 /// Encodes a unary response or an error status.
@@ -140,11 +183,16 @@ pub fn reply_body(body: Body) -> Response {
 pub fn reply_stream<M: Message + 'static>(
     messages: impl Stream<Item = Result<M, Status>> + Send + 'static,
 ) -> Response {
-    let messages = messages.chain(stream::iter([Err(Status::ok(""))]));
-    let frames = stream::unfold(Some(Box::pin(messages)), |messages| async {
+    reply_chunks(messages.map(|message| Ok(prefixed(&message?))).boxed())
+}
+
+/// Like [`reply_stream`], for [`prefixed`] messages that are joined or split in any way.
+pub fn reply_chunks(chunks: BoxStream<'static, Result<Bytes, Status>>) -> Response {
+    let messages = chunks.chain(stream::iter([Err(Status::ok(""))]));
+    let frames = stream::unfold(Some(messages), |messages| async {
         let mut messages = messages?;
         Some(match messages.next().await? {
-            Ok(message) => (Frame::data(prefixed(&message)), Some(messages)),
+            Ok(message) => (Frame::data(message), Some(messages)),
             Err(status) => {
                 let mut trailers = HeaderMap::new();
                 // The status code is added first, and only a message that is no valid header can fail.
@@ -158,10 +206,17 @@ pub fn reply_stream<M: Message + 'static>(
 
 /// Encodes a message with gRPC's length prefix.
 pub fn prefixed(message: &impl Message) -> Bytes {
-    let message = message.encode_to_vec();
-    [&[0][..], &(message.len() as u32).to_be_bytes(), &message]
-        .concat()
-        .into()
+    let length = message.encoded_len();
+    let mut bytes = Vec::with_capacity(PREFIX + length);
+    bytes.extend_from_slice(&prefix(length));
+    message.encode_raw(&mut bytes);
+    bytes.into()
+}
+
+/// The prefix of an uncompressed message of this length.
+pub fn prefix(length: usize) -> [u8; PREFIX] {
+    let [a, b, c, d] = (length as u32).to_be_bytes();
+    [0, a, b, c, d]
 }
 
 fn response(body: Body) -> Response {
