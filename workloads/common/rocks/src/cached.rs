@@ -97,7 +97,7 @@ impl Read for CachedStore {
 #[derive(Default)]
 struct RowCache {
     /// By hash: the key's length, the key and the value, in one allocation. An invalidated slot is empty.
-    slots: HashMap<u64, Box<[u8]>>,
+    slots: HashMap<u64, Box<[u8]>, foldhash::fast::RandomState>,
     /// The slots' hashes, oldest first.
     order: VecDeque<u64>,
     bytes: usize,
@@ -126,6 +126,12 @@ impl RowCache {
     /// Replaces or invalidates a row, if it has a slot.
     fn update(&mut self, key: &[u8], value: Option<&[u8]>) {
         if let Some(slot) = self.slots.get_mut(&hash(key)) {
+            if let Some(value) = value
+                && decode(slot).is_some_and(|(found, old)| found == key && old.len() == value.len())
+            {
+                let start = slot.len() - value.len();
+                return slot[start..].copy_from_slice(value);
+            }
             let row = value
                 .and_then(|value| encode(key, value))
                 .unwrap_or_default();

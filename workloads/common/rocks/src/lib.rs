@@ -37,6 +37,7 @@ const MAX_DELETIONS: usize = 8192;
 pub struct RocksStore {
     db: Arc<DB>,
     write_options: WriteOptions,
+    get_options: ReadOptions,
     /// Present if the store has a WAL.
     recovery_point: Option<RecoveryPoint>,
     /// Approximate number of deletions since the last flush.
@@ -46,15 +47,29 @@ pub struct RocksStore {
 impl RocksStore {
     /// Opens or creates the store. Only one instance in one process can have it open.
     pub fn open(path: &Path, options: &RocksOptions) -> Result<Self, StateError> {
+        Self::open_tuned(path, options, "")
+    }
+
+    /// Like [`RocksStore::open`], with overrides in the format of RocksDB's option strings.
+    pub fn open_tuned(
+        path: &Path,
+        options: &RocksOptions,
+        overrides: &str,
+    ) -> Result<Self, StateError> {
+        let mut tuned = options.to_rocksdb();
+        if !overrides.is_empty() {
+            tuned = tuned
+                .get_options_from_string(overrides)
+                .map_err(state_error)?;
+        }
         let recovery_point = options
             .write_ahead_log
             .then(|| RecoveryPoint::open(path))
             .transpose()?;
         if let Some(point) = &recovery_point {
-            point.check_files(&options.to_rocksdb(), path)?;
+            point.check_files(&tuned, path)?;
         }
-        let db = DB::open(&options.to_rocksdb(), path)
-            .map_err(|error| error::open_error(path, error))?;
+        let db = DB::open(&tuned, path).map_err(|error| error::open_error(path, error))?;
         if let Some(point) = &recovery_point {
             point.check(&db)?;
         }
@@ -63,9 +78,15 @@ impl RocksStore {
         Ok(RocksStore {
             db: Arc::new(db),
             write_options,
+            get_options: ReadOptions::default(),
             recovery_point,
             deletions: AtomicUsize::new(0),
         })
+    }
+
+    /// Sets whether point reads add their blocks to the block cache, as they do by default.
+    pub fn set_fill_cache(&mut self, fills: bool) {
+        self.get_options.fill_cache(fills);
     }
 
     /// Lets a closed store with a damaged WAL open again, with the batches before the damage.
@@ -150,7 +171,10 @@ impl StateStore for RocksStore {
 
 impl Read for RocksStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        let found = self.db.get_pinned(key).map_err(state_error)?;
+        let found = self
+            .db
+            .get_pinned_opt(key, &self.get_options)
+            .map_err(state_error)?;
         Ok(found.map(|value| Bytes::copy_from_slice(&value)))
     }
 
