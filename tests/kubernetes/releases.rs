@@ -170,8 +170,9 @@ fn start(
         name: "demo",
     };
     spec["image"] = json!(OLD_IMAGE);
-    // Some examples set this field, which their kind's released CRD lacks.
+    // Some examples set these fields, which their kind's released CRD lacks.
     spec["allowedHosts"] = Value::Null;
+    spec["etcd"] = Value::Null;
     let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
     let load = Load::start(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))

@@ -527,7 +527,7 @@
   error: must not be a loopback name
   by: Guard
 - case: etcd with client certificates and without automatic compaction
-  spec: { etcd: { clientCaSecretName: ca }, history: { retentionMs: 0 }, tls: { secretName: s }, auth: { secretName: p } }
+  spec: { etcd: { clientCaSecretName: ca }, history: { retentionMs: 0, maxBytes: 0 }, tls: { secretName: s }, auth: { secretName: p } }
 - case: a client CA without TLS
   spec: { etcd: { clientCaSecretName: ca }, auth: { secretName: p } }
   error: etcd.clientCaSecretName needs tls
@@ -544,5 +544,8 @@
   spec: { history: { retentionMs: -1 } }
   error: history.retentionMs must be 0 to
 - case: a history that is never compacted
-  spec: { history: { retentionMs: 0 } }
-  error: history.retentionMs can be 0 only with etcd
+  spec: { history: { retentionMs: 0, maxBytes: 0 } }
+  error: can both be 0 only with etcd
+- case: too frequent hash checks
+  spec: { timing: { hashCheckIntervalMs: 999 } }
+  error: timing.hashCheckIntervalMs must be 1000

@@ -104,15 +104,17 @@ pub const MAX_CONNECTIONS: Limit = Limit {
     unit: Unit::Count,
 };
 
-/// The settings that a member gets only if the spec has their block, because older members refuse
+/// The settings that a member gets only if the spec has them, because older members refuse
 /// them.
-pub const OPTIONAL_LIMITS: [Limit; 3] = [
+pub const OPTIONAL_LIMITS: [Limit; 5] = [
+    HASH_CHECK_INTERVAL_MS,
+    HISTORY_MAX_BYTES,
     AUTH_TOKEN_TTL_MS,
     HISTORY_RETENTION_MS,
     PROGRESS_NOTIFY_INTERVAL_MS,
 ];
 
-/// How long past revisions are kept. With 0, only clients compact the history.
+/// How long past revisions are kept. 0 means no limit.
 pub const HISTORY_RETENTION_MS: Limit = Limit {
     field: "history.retentionMs",
     default: 3_600_000,
@@ -134,6 +136,24 @@ pub const PROGRESS_NOTIFY_INTERVAL_MS: Limit = Limit {
 pub const AUTH_TOKEN_TTL_MS: Limit = Limit {
     field: "etcd.authTokenTtlMs",
     default: 300_000,
+    min: 1000,
+    max: 365 * 86_400_000,
+    unit: Unit::Milliseconds,
+};
+
+/// The size of the history above which it is compacted early. 0 means no limit.
+pub const HISTORY_MAX_BYTES: Limit = Limit {
+    field: "history.maxBytes",
+    default: 256 * MIB,
+    min: 0,
+    max: i64::MAX,
+    unit: Unit::Bytes,
+};
+
+/// How often the members compare hashes of their data.
+pub const HASH_CHECK_INTERVAL_MS: Limit = Limit {
+    field: "timing.hashCheckIntervalMs",
+    default: 3_600_000,
     min: 1000,
     max: 365 * 86_400_000,
     unit: Unit::Milliseconds,

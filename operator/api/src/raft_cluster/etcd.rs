@@ -21,8 +21,8 @@ pub(super) const CLIENT_CA_NEEDS_AUTH: Rule = (
 
 /// `/kv` cannot compact.
 pub(super) const HISTORY_IS_COMPACTED: Rule = (
-    "!has(self.history) || self.history.retentionMs != 0 || has(self.etcd)",
-    "history.retentionMs can be 0 only with etcd: otherwise no client could compact the history",
+    "!has(self.history) || self.history.retentionMs != 0 || self.history.maxBytes != 0 || has(self.etcd)",
+    "history.retentionMs and history.maxBytes can both be 0 only with etcd: otherwise no client could compact the history",
 );
 
 const CLIENT_CA_NAME: Rule = (
@@ -51,9 +51,10 @@ pub struct RaftClusterEtcd {
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 #[schemars(transform = history_rules)]
 pub struct RaftClusterHistory {
-    /// How long a past revision can be read and watched, in milliseconds. With 0, only etcd clients
-    /// compact the history.
+    /// How long a past revision can be read and watched, in milliseconds. 0 means no limit.
     pub retention_ms: i64,
+    /// The size of the history above which it is compacted early, in bytes. 0 means no limit.
+    pub max_bytes: i64,
 }
 
 impl Default for RaftClusterEtcd {
@@ -70,6 +71,7 @@ impl Default for RaftClusterHistory {
     fn default() -> Self {
         Self {
             retention_ms: limits::HISTORY_RETENTION_MS.default,
+            max_bytes: limits::HISTORY_MAX_BYTES.default,
         }
     }
 }

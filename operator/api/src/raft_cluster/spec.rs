@@ -95,7 +95,7 @@ custom_resource! {
         /// Serves etcd's v3 API on port 2379, on the same keys as `/kv`. `etcd: {}` enables it.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub etcd: Option<RaftClusterEtcd>,
-        /// Automatic compaction of past revisions. Its default also applies without this block.
+        /// Automatic compaction of past revisions. Its defaults also apply without this block.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub history: Option<RaftClusterHistory>,
         /// Scheduled and on-demand backups.
@@ -137,6 +137,9 @@ pub struct RaftClusterTiming {
     pub election_timeout_ms: i64,
     /// The leader's heartbeat interval, in milliseconds.
     pub heartbeat_interval_ms: i64,
+    /// How often the members compare hashes of their data, in milliseconds; by default every hour.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub hash_check_interval_ms: Option<i64>,
 }
 
 /// Log compaction thresholds. The log is compacted when either is reached.
@@ -194,6 +197,7 @@ impl Default for RaftClusterTiming {
         Self {
             election_timeout_ms: limits::ELECTION_TIMEOUT_MS.default,
             heartbeat_interval_ms: limits::HEARTBEAT_INTERVAL_MS.default,
+            hash_check_interval_ms: None,
         }
     }
 }
@@ -230,6 +234,7 @@ impl Default for RaftClusterLimits {
 
 fn timing_rules(schema: &mut schemars::Schema) {
     attach_bounds(schema, "timing", &limits::LIMITS);
+    attach_bounds(schema, "timing", &limits::OPTIONAL_LIMITS);
     attach_constraints(schema, "timing", &limits::CONSTRAINTS);
 }
 

@@ -17,6 +17,10 @@ pub(super) fn flags(valid: &ValidRaftCluster) -> Vec<String> {
     let mut flags = Vec::from_iter(valid.auth.is_some().then(password_flag));
     if let Some(history) = &valid.history {
         flags.push(format!("--history-retention-ms={}", history.retention_ms));
+        flags.push(format!("--history-max-bytes={}", history.max_bytes));
+    }
+    if let Some(interval) = valid.timing.hash_check_interval_ms {
+        flags.push(format!("--hash-check-interval-ms={interval}"));
     }
     if let Some(etcd) = &valid.etcd {
         let interval = etcd.progress_notify_interval_ms;

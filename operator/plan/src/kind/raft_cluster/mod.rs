@@ -20,8 +20,8 @@ use crate::group::{self, Voters};
 use crate::pool::{KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
-    StoredObjects,
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Refusal, Rules,
+    StatefulKind, StoredObjects,
 };
 
 use constants::{ETCD_PORT, GROUP, NAMES, PORTS};
@@ -31,7 +31,7 @@ pub use validate::{ValidRaftCluster, validate};
 /// Startup replays the log, which is slow on a slow disk.
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
-impl Kind for RaftClusters {
+impl StatefulKind for RaftClusters {
     type Resource = RaftCluster;
     type Valid = ValidRaftCluster;
     type Status = RaftClusterStatus;

@@ -13,8 +13,8 @@ use super::super::super::{POOL, RaftClusters};
 use crate::slo::Slo;
 use crate::testing::{healthy_group, healthy_member, healthy_voter};
 use crate::{
-    Action, AnyKind, AnyStatus, Decision, Desired, Env, Erased, GROUP_MARK, INCARNATION, Kind,
-    Object, Objects, Observed, PoolStage, Refusal, Stage, StatusResponse, Template,
+    Action, AnyKind, AnyStatus, Decision, Desired, Env, Erased, GROUP_MARK, INCARNATION, Object,
+    Objects, Observed, PoolStage, Refusal, Stage, StatefulKind, StatusResponse, Template,
 };
 use quorate_api::RaftClusterStatus;
 
