@@ -47,6 +47,7 @@ impl ClientConfig {
                 Protocol::RedisCluster => config.add_redis(port, is_cluster, credentials)?,
                 Protocol::Kafka => config.add_kafka(port, credentials)?,
                 Protocol::Http(_) => config.add_http(port, profile, credentials)?,
+                Protocol::Etcd => config.add_etcd(port, credentials),
                 Protocol::DynamoDb => config.add_dynamodb(port, credentials),
             }
         }
@@ -214,6 +215,17 @@ impl ClientConfig {
             "(. {environment}; aws dynamodb list-tables --endpoint-url {url})"
         ));
         self.set("AWS_ENDPOINT_URL_DYNAMODB", url);
+    }
+
+    fn add_etcd(&mut self, port: u16, credentials: Option<&Credentials>) {
+        self.set("ETCDCTL_ENDPOINTS", format!("http://{LOOPBACK}:{port}"));
+        if let Some(credentials) = credentials {
+            self.set("ETCDCTL_USER", "root");
+            self.set("ETCDCTL_PASSWORD", &credentials.secret);
+        }
+        let environment = quote(&self.folder.path().join("env").to_string_lossy());
+        self.examples
+            .push(format!("(. {environment}; etcdctl endpoint status)"));
     }
 
     fn set(&mut self, variable: &'static str, value: impl Into<String>) {

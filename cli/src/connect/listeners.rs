@@ -83,10 +83,10 @@ impl Listeners {
         );
         client.set_nodelay(true)?;
 
-        let (Service { port, protocol }, upstream) = (self.service, self.upstream.clone());
+        let (Service { port, protocol, .. }, upstream) = (self.service, self.upstream.clone());
         let ports = move |host: &str| self.listen(self.upstream.route_to(host), 0);
         let protocol = match protocol {
-            Protocol::DynamoDb => Protocol::Http(None),
+            Protocol::DynamoDb | Protocol::Etcd => Protocol::Http(None),
             other => other,
         };
         if let Protocol::Http(links) = protocol {

@@ -31,6 +31,7 @@ use client_config::ClientConfig;
 use listeners::Listeners;
 use profile::LOOPBACK;
 use tls::Tls;
+pub(crate) use tls::read_identity;
 use upstream::{Route, Upstream};
 
 const WATCH_RETRY_INTERVAL: Duration = Duration::from_secs(1);
@@ -57,6 +58,8 @@ pub(crate) async fn connect_with(
         .get(resource_type, Some(client.namespace()), Some(name))
         .await?;
     let mut pods = client.watch(Query::pods_of(&resource));
+    let profile = &profile.enabled_in(&resource["spec"]);
+    profile.validate(&args)?;
     let access = Access::new(client, resource_type, resource);
 
     pods.next().await?;

@@ -19,7 +19,7 @@ type ReadCredentials =
 /// A kind's client ports and credentials.
 pub(super) struct Profile {
     pub kind: &'static str,
-    /// The main protocol comes first.
+    /// The main protocol comes first, and an optional one last.
     pub services: &'static [Service],
     /// The accepted values of [`ConnectArgs::identity_flag`].
     pub flags: &'static [&'static str],
@@ -33,6 +33,15 @@ pub(super) struct Profile {
 }
 
 impl Profile {
+    /// The profile without the optional service, if the spec lacks the field named after its port.
+    pub fn enabled_in(&self, spec: &serde_json::Value) -> Self {
+        let services = match self.services {
+            [others @ .., last] if last.is_optional && spec[last.port].is_null() => others,
+            all => all,
+        };
+        Self { services, ..*self }
+    }
+
     /// Refuses flags that would have no effect on this kind.
     pub fn validate(&self, args: &ConnectArgs) -> Result<()> {
         let kind = self.kind;
@@ -57,11 +66,16 @@ impl Profile {
 pub(super) struct Service {
     pub port: &'static str,
     pub protocol: Protocol,
+    pub is_optional: bool,
 }
 
 impl Service {
     pub const fn new(port: &'static str, protocol: Protocol) -> Self {
-        Self { port, protocol }
+        Self {
+            port,
+            protocol,
+            is_optional: false,
+        }
     }
 }
 
@@ -76,6 +90,8 @@ pub(super) enum Protocol {
     Http(Option<BodyLinks>),
     /// HTTP with SigV4. The proxy changes no signed header.
     DynamoDb,
+    /// gRPC and its JSON gateway. `MemberList` is not rewritten.
+    Etcd,
 }
 
 impl Protocol {
@@ -85,6 +101,7 @@ impl Protocol {
             Self::Kafka => "Kafka",
             Self::Http(_) => "HTTP",
             Self::DynamoDb => "DynamoDB",
+            Self::Etcd => "etcd",
         }
     }
 }

@@ -69,13 +69,14 @@ pub(super) fn is_untrusted(error: &anyhow::Error) -> bool {
     )
 }
 
-fn read_identity((certificate, key): (&Path, &Path)) -> Result<Arc<SingleCertAndKey>> {
+/// Reads a client certificate and its key.
+pub(crate) fn read_identity((certificate, key): (&Path, &Path)) -> Result<Arc<SingleCertAndKey>> {
     let chain = CertificateDer::pem_file_iter(certificate)
         .and_then(Iterator::collect::<Result<Vec<_>, _>>)
         .with_context(|| format!("cannot read a certificate from {}", certificate.display()))?;
     let key = PrivateKeyDer::from_pem_file(key)
         .with_context(|| format!("cannot read a private key from {}", key.display()))?;
     let pair = CertifiedKey::from_der(chain, key, &rustls::crypto::ring::default_provider())
-        .context("--cert and --key are not a certificate and its key")?;
+        .context("the files are not a certificate and its key")?;
     Ok(Arc::new(pair.into()))
 }

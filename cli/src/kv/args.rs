@@ -41,7 +41,7 @@ pub(super) enum KvCommand {
         /// The value. Without it, standard input is read.
         #[arg(allow_negative_numbers = true)]
         value: Option<OsString>,
-        /// Deletes the key after this many seconds (KvStore).
+        /// Deletes the key after this many seconds.
         #[arg(long, value_name = "SECONDS")]
         ttl: Option<u64>,
         #[command(flatten)]
@@ -78,6 +78,35 @@ pub(super) enum KvCommand {
         #[arg(short, long, value_enum, default_value_t)]
         output: Format,
     },
+    /// Copies the keys and leases of a running etcd into an empty RaftCluster.
+    ///
+    /// It follows etcd until its writers stop, and prints the last revision. Keys keep their
+    /// revisions. The RaftCluster refuses other writes meanwhile. An interrupted import can be run
+    /// again.
+    #[command(after_help = "Example:\n  quorate kv import --from http://127.0.0.1:2379")]
+    Import(ImportArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// The client URLs of etcd's members.
+    #[arg(long, required = true, value_name = "URL", value_delimiter = ',')]
+    pub from: Vec<http::Uri>,
+    /// etcd's CA certificate, for https URLs.
+    #[arg(long, value_name = "FILE")]
+    pub from_ca: Option<PathBuf>,
+    /// A client certificate to present to etcd.
+    #[arg(long, value_name = "FILE", requires_all = ["from_key", "from_ca"])]
+    pub from_cert: Option<PathBuf>,
+    /// The key of that certificate.
+    #[arg(long, value_name = "FILE", requires = "from_cert")]
+    pub from_key: Option<PathBuf>,
+    /// An etcd user that may read all keys. Its password is read from ETCDCTL_PASSWORD.
+    #[arg(long, value_name = "NAME")]
+    pub from_user: Option<String>,
+    /// Finishes when etcd has had no write for this many seconds.
+    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    pub idle: u64,
 }
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]

@@ -31,6 +31,9 @@ async fn run(endpoints: Endpoints, command: KvCommand) -> Result<()> {
             options,
             output,
         } => read::list(&endpoints, prefix, &read_query(options), "version", output).await,
+        KvCommand::Import(_) => {
+            bail!("a KvStore cannot import from etcd; select another resource with --of")
+        }
         KvCommand::Watch { .. } => bail!("a KvStore has no watches; poll with `get` or `list`"),
     }
 }

@@ -2,6 +2,8 @@
 
 mod args;
 mod backend;
+mod etcd_source;
+mod import;
 mod kv_store;
 mod output;
 mod password;

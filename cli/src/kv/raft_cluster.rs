@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::args::{Format, KvCommand, ReadOptions, WriteOptions, read_value};
 use super::backend::Backend;
+use super::import::import;
 use super::output::{emit, pair};
 use super::read;
 
@@ -28,11 +29,9 @@ async fn run(client: Client, command: KvCommand) -> Result<()> {
             value,
             ttl,
             options,
-        } => {
-            ensure!(ttl.is_none(), "--ttl does not apply to a RaftCluster");
-            write(&client, &key, Some(read_value(value)?), &options).await
-        }
-        KvCommand::Delete { key, options } => write(&client, &key, None, &options).await,
+        } => write(&client, &key, Some(read_value(value)?), ttl, &options).await,
+        KvCommand::Delete { key, options } => write(&client, &key, None, None, &options).await,
+        KvCommand::Import(args) => import(&client.0, &args).await,
         KvCommand::List {
             prefix,
             options,
@@ -73,6 +72,7 @@ async fn write(
     client: &Client,
     key: &OsStr,
     value: Option<Bytes>,
+    ttl: Option<u64>,
     options: &WriteOptions,
 ) -> Result<()> {
     ensure!(options.table.is_empty(), NO_TABLES);
@@ -81,7 +81,7 @@ async fn write(
         revision => ("if-match", format!("\"{revision}\"")),
     });
     let revision = client
-        .write(key.as_encoded_bytes(), value, condition)
+        .write(key.as_encoded_bytes(), value, ttl, condition)
         .await?;
     emit(format!("{revision}\n"))
 }

@@ -79,7 +79,7 @@ async fn count(client: &Client, counter: &Counter) -> Result<()> {
     while !counter.is_done.get() {
         let (next, started) = (counter.value.get() + 1, Instant::now());
         let revision = client
-            .write(b"counter", Some(next.to_string().into()), condition)
+            .write(b"counter", Some(next.to_string().into()), None, condition)
             .await?;
         condition = Some(("if-match", format!("\"{revision}\"")));
         counter.value.set(next);

@@ -22,8 +22,10 @@ impl Client {
         &self,
         key: &[u8],
         value: Option<Bytes>,
+        ttl_seconds: Option<u64>,
         condition: Option<(&str, String)>,
     ) -> Result<u64> {
+        let query = ttl_seconds.map_or(String::new(), |ttl| format!("?ttl={ttl}"));
         let opened = self
             .0
             .send(Request::post("/sessions").body(Bytes::new())?, true, None)
@@ -39,7 +41,7 @@ impl Client {
         };
         let request = Request::builder()
             .method(method)
-            .uri(format!("/kv/{}", escape(key)));
+            .uri(format!("/kv/{}{query}", escape(key)));
         let request = condition
             .into_iter()
             .fold(request, |request, (name, value)| {

@@ -38,7 +38,7 @@ pub(super) fn profile(kind: &str) -> Result<&'static Profile> {
 mod tests {
     #[test]
     fn every_kind_has_a_profile() {
-        for kind in quorate_plan::kinds() {
+        for kind in quorate_plan::stateful_kinds() {
             super::profile(&kind.names().kind).unwrap();
         }
     }

@@ -5,7 +5,13 @@ use crate::connect::profile::{Profile, Protocol, Service};
 
 pub(super) const PROFILE: Profile = Profile {
     kind: "RaftCluster",
-    services: &[Service::new("client", Protocol::Http(None))],
+    services: &[
+        Service::new("client", Protocol::Http(None)),
+        Service {
+            is_optional: true,
+            ..Service::new("etcd", Protocol::Etcd)
+        },
+    ],
     flags: &[],
     credentials: |access, _| Box::pin(Credentials::shared_password(access)),
     example_path: "/kv",
