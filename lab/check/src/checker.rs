@@ -39,6 +39,8 @@ pub enum Checker {
     Bank,
     /// Fencing tokens are unique and increase, and writes with stale tokens are rejected.
     Lock,
+    /// Watches deliver every write once, in the order of revisions.
+    Watch,
     /// Replicated data types merge correctly, and keep their session and quorum guarantees.
     Crdt,
     /// A Kafka-style log loses, duplicates and reorders no record.

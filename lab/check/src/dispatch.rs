@@ -10,7 +10,7 @@ use crate::checker::Checker;
 use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
 use crate::{
     bank, command, convergence, counter, jobs, linearizable, lock, log, mixed_levels, ordering,
-    pipeline, queue, rate, serializable, set,
+    pipeline, queue, rate, serializable, set, watch,
 };
 
 /// Checks a history. An operation that the checker cannot interpret is an error.
@@ -50,6 +50,7 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
         Checker::Set => set::check(history, meter),
         Checker::Bank => bank::check(history, meter),
         Checker::Lock => lock::check(history, meter),
+        Checker::Watch => watch::check(history, meter),
         Checker::Crdt => crate::geo_store::check_history(history, meter),
         Checker::Log => log::check(history, meter),
         Checker::Queue => queue::check(history, meter),
@@ -89,6 +90,7 @@ pub fn infer(history: &History) -> Result<Vec<Checker>> {
         ),
         (has("submit"), Checker::Jobs),
         (has("produce"), Checker::Pipeline),
+        (has("watch"), Checker::Watch),
         (has("take"), Checker::Rate),
         (any("acquire", |o| o.result.is_number()), Checker::Lock),
         (

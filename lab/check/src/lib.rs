@@ -31,6 +31,7 @@ mod set;
 mod synthetic;
 #[cfg(test)]
 mod test_history;
+mod watch;
 
 pub use budget::{Budget, Exhausted};
 pub use checker::Checker;

@@ -116,7 +116,7 @@ impl Operation {
             ("txn", Value::Array(steps)) => steps.iter().all(|step| step[0] == "r"),
             (f, _) => matches!(
                 f,
-                "read" | "eventual-read" | "quorum-read" | "get" | "poll" | "committed"
+                "read" | "eventual-read" | "quorum-read" | "get" | "poll" | "watch" | "committed"
             ),
         }
     }

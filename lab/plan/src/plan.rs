@@ -173,6 +173,7 @@ fn applies(checker: &Checker, workload: WorkloadName) -> bool {
         Checker::Set => workload == Set,
         Checker::Bank => workload == Bank,
         Checker::Lock => workload == Lock,
+        Checker::Watch => workload == WorkloadName::Watch,
         Checker::Crdt => workload == Crdt,
         Checker::Log => workload == Log,
         Checker::Queue => workload == Queue,

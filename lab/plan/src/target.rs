@@ -17,6 +17,8 @@ pub enum Target {
         spec: Value,
         /// The `spec` of the resource that this kind needs, such as its brokers.
         dependency: Option<Value>,
+        /// A protocol that the clients use instead of the kind's own API.
+        protocol: Option<Protocol>,
     },
     /// Another system, whose nodes the lab starts as local processes.
     External {
@@ -28,8 +30,9 @@ pub enum Target {
 }
 
 /// The client protocol of another system.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, strum::IntoStaticStr)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Protocol {
     /// The gRPC API of etcd v3.
     Etcd,
@@ -44,11 +47,15 @@ impl Target {
     pub fn name(&self) -> &str {
         match self {
             Self::Resource { kind, .. } => kind,
-            Self::External { protocol, .. } => match protocol {
-                Protocol::Etcd => "etcd",
-                Protocol::Redis => "redis",
-                Protocol::Kafka => "kafka",
-            },
+            Self::External { protocol, .. } => protocol.into(),
+        }
+    }
+
+    /// The protocol that replaces a kind's own API. The members' port has the same name.
+    pub fn other_protocol(&self) -> Option<&'static str> {
+        match self {
+            Self::Resource { protocol, .. } => protocol.map(Into::into),
+            Self::External { .. } => None,
         }
     }
 }
@@ -71,10 +78,11 @@ impl TryFrom<Fields> for Target {
 
     fn try_from(fields: Fields) -> Result<Self, Self::Error> {
         match (fields.kind, fields.spec, fields.protocol, fields.nodes) {
-            (Some(kind), spec, None, None) => {
+            (Some(kind), spec, protocol @ (None | Some(Protocol::Etcd)), None) => {
                 let spec = Value::Object(spec.unwrap_or_default());
                 Ok(Self::Resource {
                     kind,
+                    protocol,
                     spec,
                     dependency: fields.dependency.map(Value::Object),
                 })
@@ -84,7 +92,9 @@ impl TryFrom<Fields> for Target {
             {
                 Ok(Self::External { protocol, nodes })
             }
-            _ => Err("give either `kind` with an optional `spec`, or `protocol` with `nodes`"),
+            _ => Err(
+                "give either `kind` with an optional `spec` and `protocol: etcd`, or `protocol` with `nodes`",
+            ),
         }
     }
 }

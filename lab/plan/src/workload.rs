@@ -80,6 +80,8 @@ pub enum WorkloadName {
     ListAppend,
     /// Leases with fencing tokens, and writes under them.
     Lock,
+    /// Writes, and watches that resume on other nodes.
+    Watch,
     /// Counters, sets with removes, and registers, whose values show which updates they include.
     Crdt,
     /// Sends and polls of a Kafka-style log.

@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_kind_clients::discovery::PortForwards;
 use quorate_resource_client::Access;
 
@@ -11,13 +11,18 @@ use crate::endpoints::{Endpoints, Node, Trust};
 use crate::registry::credentials;
 
 impl Endpoints {
-    /// The current members of a resource, with its CA and its login.
-    pub async fn discover(access: &Access) -> Result<Self> {
+    /// The current members of a resource, with its CA and its login. `protocol` names an optional
+    /// port, and the field of the spec that opens it.
+    pub async fn discover(access: &Access, protocol: Option<&str>) -> Result<Self> {
+        if let Some(name) = protocol {
+            let is_open = access.resource()["spec"][name].is_object();
+            ensure!(is_open, "target.protocol: the resource needs spec.{name}");
+        }
         let forwards = PortForwards::of(access).await?;
         let trust = access.trust_anchor().await?;
         let credentials = credentials(access).await?;
         let nodes = access.members().await?.into_iter().filter_map(|member| {
-            let port = member.port("client")?;
+            let port = member.port(protocol.unwrap_or("client"))?;
             let address = match forwards {
                 Some(_) => format!("{}:{port}", member.name),
                 None => SocketAddr::new(member.ip?, port).to_string(),

@@ -40,6 +40,7 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
             kind,
             spec,
             dependency,
+            ..
         } if is_existing => {
             ensure!(
                 Manifest::new(kind, spec, dependency.as_ref())?
@@ -54,6 +55,7 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
             kind,
             spec,
             dependency,
+            ..
         } => {
             ensure!(
                 host.is_kubernetes() || !dependency.iter().chain([spec]).any(names_secret),
@@ -64,7 +66,11 @@ pub(super) fn admit(plan: &Plan, seed: u64, host: &HostArgs, args: &RunArgs) -> 
         }
     };
     let config = Config {
-        system: plan.target.name().to_owned(),
+        system: plan
+            .target
+            .other_protocol()
+            .unwrap_or(plan.target.name())
+            .to_owned(),
         spec,
         workload: plan.workload.clone(),
         concurrency: plan.concurrency,

@@ -81,10 +81,10 @@ impl Cluster {
         })
     }
 
-    pub async fn endpoints(&self) -> Result<Endpoints> {
+    pub async fn endpoints(&self, target: &quorate_lab_plan::Target) -> Result<Endpoints> {
         match self {
             Self::Resource(resource, _) => {
-                Endpoints::discover(&resource.read_serving().await?).await
+                Endpoints::discover(&resource.read_serving().await?, target.other_protocol()).await
             }
             Self::External(cluster) => {
                 let nodes = cluster.endpoints().into_iter();

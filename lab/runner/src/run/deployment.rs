@@ -54,6 +54,7 @@ impl<'a> Deployment<'a> {
                 kind,
                 spec,
                 dependency,
+                ..
             } => Manifest::new(kind, spec, dependency.as_ref())?,
             Target::External { nodes, .. } => return self.start_external(nodes).await,
         };

@@ -53,7 +53,12 @@ pub(super) async fn execute(
 ) -> Result<Recording> {
     let recorder = Arc::new(Recorder::default());
     let start = async {
-        quorate_lab_workloads::start(config, cluster.endpoints().await?, recorder.clone()).await
+        quorate_lab_workloads::start(
+            config,
+            cluster.endpoints(&plan.target).await?,
+            recorder.clone(),
+        )
+        .await
     };
     progress(&format!(
         "running {} clients for {}",
@@ -242,7 +247,7 @@ impl Execution<'_> {
 
     async fn refresh_endpoints(&self) {
         // While the API server is unreachable, the clients keep the last known nodes.
-        if let Ok(endpoints) = self.cluster.endpoints().await {
+        if let Ok(endpoints) = self.cluster.endpoints(&self.plan.target).await {
             self.load.set_endpoints(endpoints);
         }
     }

@@ -26,6 +26,7 @@ pub fn admit(plan: &Plan, features: &Features) -> Result<()> {
         deletes,
         timeout: _,
     } = plan.workload;
+    allow("target.protocol", plan.target.other_protocol(), &[])?;
     allow("workload.type", Some(name), features.workloads)?;
     allow("workload.reads", reads, features.reads)?;
     allow("workload.writes", writes, features.writes)?;

@@ -104,6 +104,7 @@ pub(crate) fn checkers(config: &Config) -> Vec<Checker> {
         Bank => Checker::Bank,
         ListAppend => Checker::StrictSerializable,
         Lock => Checker::Lock,
+        WorkloadName::Watch => Checker::Watch,
         Mixed => return vec![Checker::MixedLevels, Checker::Convergence],
         _ => return Vec::new(),
     }]
