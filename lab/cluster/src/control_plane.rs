@@ -9,7 +9,7 @@ use serde_json::json;
 use super::addresses::{HOST, SERVICES};
 use super::build::Binaries;
 use super::paths::{ClusterPaths, write};
-use super::process;
+use super::{process, storage};
 
 /// Overrides of the cluster's defaults.
 #[derive(Debug, Default, clap::Args, Serialize, Deserialize)]
@@ -26,6 +26,10 @@ pub struct Options {
     #[arg(long)]
     #[serde(default)]
     pub minimal: bool,
+    /// Replaces etcd with a three-member RaftCluster, whose leader is killed every 30 s.
+    #[arg(long, env = "QUORATE_TEST_ON_QUORATE")]
+    #[serde(default)]
+    pub on_quorate: bool,
     /// A CNI plugin in place of `bridge`: it gets the pods' range from the same IPAM and no other option.
     #[arg(long, value_name = "PROGRAM")]
     pub cni: Option<PathBuf>,
@@ -51,6 +55,7 @@ impl Options {
             node_grace: self.node_grace,
             enforce_owner_references: self.enforce_owner_references,
             minimal: self.minimal,
+            on_quorate: self.on_quorate,
             cni: found(&self.cni)?,
             service_proxy: found(&self.service_proxy)?,
             scheduler: found(&self.scheduler)?,
@@ -78,17 +83,22 @@ pub fn start_api(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -
         &paths.state().join("audit-policy.json"),
         audit_policy(options).to_string(),
     )?;
-    process::start(
-        paths,
-        "etcd",
-        &binaries.path("etcd")?,
-        &etcd(paths, options),
-    )?;
+    let etcd_servers = if options.on_quorate {
+        storage::start(paths)?
+    } else {
+        process::start(
+            paths,
+            "etcd",
+            &binaries.path("etcd")?,
+            &etcd(paths, options),
+        )?;
+        format!("http://{HOST}:2379")
+    };
     process::start(
         paths,
         "apiserver",
         &binaries.path("kube-apiserver")?,
-        &apiserver(paths, options),
+        &apiserver(paths, options, &etcd_servers),
     )?;
     Ok(())
 }
@@ -144,7 +154,7 @@ fn etcd(paths: &ClusterPaths, options: &Options) -> Vec<String> {
     ]
 }
 
-fn apiserver(paths: &ClusterPaths, options: &Options) -> Vec<String> {
+fn apiserver(paths: &ClusterPaths, options: &Options, etcd_servers: &str) -> Vec<String> {
     let plugins = match options.enforce_owner_references {
         true => "NodeRestriction,OwnerReferencesPermissionEnforcement",
         false => "NodeRestriction",
@@ -155,7 +165,7 @@ fn apiserver(paths: &ClusterPaths, options: &Options) -> Vec<String> {
         format!("--bind-address={HOST}"),
         format!("--advertise-address={HOST}"),
         "--secure-port=6443".into(),
-        format!("--etcd-servers=http://{HOST}:2379"),
+        format!("--etcd-servers={etcd_servers}"),
         format!("--service-cluster-ip-range={SERVICES}"),
         format!("--tls-cert-file={}", file("apiserver.crt")),
         format!("--tls-private-key-file={}", file("apiserver.key")),

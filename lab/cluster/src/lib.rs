@@ -17,6 +17,7 @@ mod node;
 mod paths;
 mod process;
 mod status;
+mod storage;
 mod volumes;
 
 use std::path::{Path, PathBuf};
@@ -77,6 +78,12 @@ pub enum Cluster {
     /// The volume provisioner; `up` starts it.
     #[command(hide = true)]
     Provision(volumes::Provision),
+    /// Kills the leaders of `up --on-quorate`, which starts it.
+    #[command(hide = true)]
+    KillLeaders {
+        /// The state folder of `quorate up`.
+        state: PathBuf,
+    },
 }
 
 /// Which node.
@@ -91,6 +98,9 @@ impl Cluster {
     pub fn run(&self, root: impl FnOnce() -> Result<PathBuf>) -> Result<()> {
         if let Self::Provision(provision) = self {
             return provision.run();
+        }
+        if let Self::KillLeaders { state } = self {
+            return storage::kill_leaders(state);
         }
         let root = &root()?;
         let paths = ClusterPaths::for_user()?;
@@ -118,7 +128,7 @@ impl Cluster {
             Self::ArgoRollouts(options) => {
                 require_running(&paths).and_then(|()| argo_rollouts::install(root, &paths, options))
             }
-            Self::Status | Self::Build | Self::Provision(_) => Ok(()),
+            Self::Status | Self::Build | Self::Provision(_) | Self::KillLeaders { .. } => Ok(()),
         }
     }
 }
@@ -227,6 +237,7 @@ fn down(paths: &ClusterPaths) -> Result<()> {
             .map(|p| p.pid)
             .collect())
     })?;
+    storage::stop(paths)?;
     for node in Node::ALL {
         cgroups::remove(node)?;
     }

@@ -32,7 +32,9 @@ const REGISTRIES: [&str; 12] = [
 ];
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
-const KIND_SPECIFIC: [&str; 4] = [
+const KIND_SPECIFIC: [&str; 5] = [
+    // Only RaftCluster can replace the test cluster's etcd.
+    "lab/cluster/src/storage.rs",
     // The SQL of a StreamProcessor. Its errors point to that spec.
     "libs/stream-sql",
     // The Raft simulation runs the key-value store.

@@ -27,7 +27,7 @@ use Step::{Cargo, FindPlantedBugs, Simulate};
 impl Step {
     /// Whether it starts a Kubernetes.
     pub fn is_on_kubernetes(&self) -> bool {
-        matches!(self, Cargo(what, _) if *what == KUBERNETES)
+        matches!(self, Cargo(what, _) if what.starts_with(KUBERNETES))
     }
 }
 
@@ -54,6 +54,15 @@ const KUBERNETES: &[&str] = &[
     "--workspace",
     "--test",
     "kubernetes",
+];
+const KUBERNETES_ON_QUORATE: &[&str] = &[
+    "test",
+    "--profile=fast",
+    "--locked",
+    "--workspace",
+    "--test",
+    "kubernetes",
+    "--config=env.QUORATE_TEST_ON_QUORATE='true'",
 ];
 const BINARIES: Step = Cargo(
     &[
@@ -641,6 +650,29 @@ pub const PARTS: &[Part] = &[
                     "outside_clients_follow_a_commit_log",
                     "every_kind_is_upgraded_and_scaled_under_load",
                 ],
+            ),
+        ],
+    },
+    Part {
+        name: "etcd",
+        about: "the tests of Kubernetes' storage and of etcd's clients, Patroni, imports, and the etcd plans under every fault",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--ignored", "--nocapture", "raft_cluster::etcd::"],
+            ),
+        ],
+    },
+    Part {
+        name: "on-quorate",
+        about: "`make e2e` on a Kubernetes whose etcd is a RaftCluster that keeps losing its leader",
+        steps: &[
+            BINARIES,
+            VARIANTS,
+            Cargo(
+                KUBERNETES_ON_QUORATE,
+                &["--nocapture", "--test-threads", "1"],
             ),
         ],
     },
