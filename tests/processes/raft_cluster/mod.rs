@@ -4,6 +4,7 @@
 mod cluster;
 
 mod disk_full;
+mod etcd;
 mod experiments;
 mod gray_failure;
 mod http2;

@@ -1,0 +1,37 @@
+# Installs the tool NAME-VERSION into the current folder.
+set -eu
+sources=$(dirname "$0") version=${1##*-}
+case ${1%-*} in
+etcd)
+  export CGO_ENABLED=0 GOFLAGS='-trimpath -buildvcs=false -gcflags=all=-dwarf=false'
+  module=$sources/../../../../xtask/modules/etcd
+  go -C "$module" build -o "$PWD/etcd" go.etcd.io/etcd/server/v3
+  go -C "$module" build -o "$PWD/etcdctl" go.etcd.io/etcd/etcdctl/v3
+  ./etcd --version | grep -F "$version"
+  ;;
+kubernetes-storage-tests)
+  cp -rT --no-preserve=mode "$(go mod download -json "k8s.io/apiserver@v$version" | jq -r .Dir)" module
+  cp "$sources/test_server.go" module/pkg/storage/etcd3/testserver/
+  CGO_ENABLED=0 GOGC=400 go -C module test -c -vet=off -trimpath -gcflags='all=-dwarf=false -N -l' \
+    -ldflags='-s -w' -o ../ ./pkg/storage/{etcd3,cacher}
+  rm -r module
+  ;;
+rust-etcd-client)
+  cargo info -q "etcd-client@$version" >/dev/null
+  crates=("${CARGO_HOME:-$HOME/.cargo}"/registry/cache/*/"etcd-client-$version.crate")
+  tar -xf "${crates[0]}" --strip-components 1
+  CARGO_PROFILE_DEV_DEBUG=0 cargo test --no-run --target-dir target --test client --test namespace \
+    --message-format json | jq -r 'select(.executable) | .executable, .target.name' | xargs -n 2 cp
+  rm -r target
+  ;;
+python-etcd3)
+  python3 -m pip download -q --no-deps --no-binary etcd3 "etcd3==$version"
+  tar -xf "etcd3-$version.tar.gz" --strip-components 1
+  python3 -m pip install -q --target python grpcio==1.62.3 protobuf==3.20.3 tenacity==6.1.0 \
+    pytest==7.4.4 pytest-timeout==2.3.1 hypothesis==6.82.0 mock==5.1.0
+  ;;
+patroni)
+  compgen -G '/usr/lib/postgresql/*/bin/initdb' || { echo "please install: apt-get install postgresql" >&2; exit 1; }
+  python3 -m pip install -q --target python "patroni[etcd3]==$version" psycopg2-binary==2.9.10
+  ;;
+esac
