@@ -7,7 +7,7 @@ use quorate_local::{ResourceType, resource_types};
 use crate::args::ExampleArgs;
 use crate::output::print;
 
-const EXAMPLES: [&str; 8] = [
+const EXAMPLES: [&str; 9] = [
     include_str!("../../examples/raft-cluster.yaml"),
     include_str!("../../examples/cache.yaml"),
     include_str!("../../examples/rate-limiter.yaml"),
@@ -16,6 +16,7 @@ const EXAMPLES: [&str; 8] = [
     include_str!("../../examples/job-queue.yaml"),
     include_str!("../../examples/kv-store.yaml"),
     include_str!("../../examples/stream-processor.yaml"),
+    include_str!("../../examples/web-app.yaml"),
 ];
 
 pub(crate) fn example(args: &ExampleArgs) -> anyhow::Result<()> {

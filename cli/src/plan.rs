@@ -20,11 +20,10 @@ pub(crate) async fn plan(client: Option<&ResourceClient>, args: &PlanArgs) -> an
             Ok((result, note)) => {
                 print_line(format!("{label}{note}"));
                 let resource_type = resource_types().of_object(document);
-                let lines = match resource_type
-                    .is_some_and(|resource_type| resource_type.custom.is_some())
-                {
-                    true => lines(&result, args.whole),
-                    false => object_lines(&result, args.whole),
+                let lines = match resource_type.and_then(|it| it.custom) {
+                    Some(kind) if kind.has_members() => lines(&result, args.whole),
+                    Some(_) => application_lines(&result, args.whole),
+                    None => object_lines(&result, args.whole),
                 };
                 print_line(printable(&lines.join("\n")));
             }
@@ -68,6 +67,18 @@ fn object_lines(result: &DryRunResult, whole: bool) -> Vec<String> {
     if result.objects.is_empty() {
         lines.push("    unchanged".to_owned());
     }
+    lines
+}
+
+fn application_lines(result: &DryRunResult, whole: bool) -> Vec<String> {
+    let mut lines = object_lines(result, whole);
+    lines.extend(
+        result
+            .actions
+            .iter()
+            .map(|it| format!("  {}", action_line(it))),
+    );
+    lines.push(format!("  {}", result.final_state.message));
     lines
 }
 

@@ -76,6 +76,15 @@ async fn send_command(
     command: RolloutVerb,
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
+    if let Some(kind) = resource.custom {
+        ensure!(
+            kind.has_members(),
+            "Argo Rollouts runs the canaries of a {}: use `kubectl argo rollouts` to {} the Rollout {name}-{}",
+            resource.kind,
+            command.name(),
+            kind.kind_names().tag
+        );
+    }
     let progress = |status: &Value| status["rollout"]["progress"].clone();
     let status = fetch(client, object).await?["status"].take();
     let before = progress(&status);

@@ -2,7 +2,7 @@
 //! rotation.
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::{AnyKind, kinds};
+use quorate_plan::{AnyKind, stateful_kinds};
 use serde_json::{Value, json};
 
 use crate::local_host::{DEADLINE, LocalHost};
@@ -109,12 +109,12 @@ impl<'a> Target<'a> {
 #[test]
 fn every_kind_checks_hosts_and_origins() -> Result<()> {
     let host = LocalHost::start("RateLimiter")?;
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let fields =
             json!({ "allowedHosts": ["app.example"], "allowedOrigins": ["https://panel.example"] });
         apply(&host, *kind, fields)?;
     }
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let target = Target::of(&host, *kind)?;
         let (set, grpc) = (
             &target.set,
@@ -141,7 +141,7 @@ fn every_kind_checks_hosts_and_origins() -> Result<()> {
         }
     }
     // An empty list keeps the check on.
-    let limiter = kinds()
+    let limiter = stateful_kinds()
         .iter()
         .find(|kind| kind.names().kind == host.kind)
         .unwrap();
@@ -169,7 +169,7 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
         )
     };
     rotate(OLD)?;
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let fields = match &*kind.names().kind {
             "CommitLog" => {
                 json!({ "tls": { "issuer": "Operator" }, "auth": { "usersSecretName": "users", "superUsers": ["User:default"] } })
@@ -179,7 +179,7 @@ fn every_kind_needs_credentials_and_reloads_them() -> Result<()> {
         };
         apply(&host, *kind, fields)?;
     }
-    let targets = kinds().iter().map(|kind| Target::of(&host, *kind));
+    let targets = stateful_kinds().iter().map(|kind| Target::of(&host, *kind));
     let targets = targets.collect::<Result<Vec<_>>>()?;
     let members = host.up.members()?;
     for target in &targets {

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::kinds;
+use quorate_plan::stateful_kinds;
 
 use crate::quick_starts::{self, user_path};
 use crate::test_lock::lock_machine;
@@ -32,7 +32,7 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
 
     let version = env!("CARGO_PKG_VERSION");
     let charts = ["quorate", "quorate-crds"].map(|name| format!("charts/{name}-{version}.tgz"));
-    let examples = kinds().iter();
+    let examples = stateful_kinds().iter();
     let examples = examples.map(|kind| format!("examples/{}.yaml", kind.kind_names().app));
     for file in examples.chain(charts).chain(["LICENSE".to_owned()]) {
         ensure!(top.join(&file).is_file(), "the tarball has no {file}");

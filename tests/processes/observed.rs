@@ -8,8 +8,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::kinds;
 use quorate_plan::slo::overviews;
+use quorate_plan::stateful_kinds;
 use quorate_testkit::{CrashFs, Fault, Prometheus, Up, query_prometheus, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -122,7 +122,7 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
     let file = file.to_str().context("non-UTF-8 path")?;
     let observe = format!("--observe={OBSERVER}");
     let up = Up::start(&quorate(), &state, &["-f", file, &observe])?;
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         up.wait_ready(&kind.names().plural, "demo", DEADLINE)?;
     }
     let clients = Clients::start(&up, 3)?;
@@ -225,7 +225,7 @@ fn check_paging_alerts(watched: &Monitored, disk: &CrashFs) -> Result<()> {
 
 /// One resource of each kind. The Cache has a low connection limit.
 fn resources() -> Result<String> {
-    let examples = kinds().iter().map(|kind| kind.kind_names().app);
+    let examples = stateful_kinds().iter().map(|kind| kind.kind_names().app);
     let texts = examples.map(|app| std::fs::read_to_string(format!("{EXAMPLES}/{app}.yaml")));
     let texts = texts.collect::<std::io::Result<Vec<_>>>()?;
     let all = texts.join("\n---\n");

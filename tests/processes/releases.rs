@@ -58,7 +58,7 @@ fn the_data_of_every_release_opens_intact() -> Result<()> {
 #[ignore = "starts every kind twice: make soak PART=upgrades"]
 fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()> {
     let _lock = lock_machine();
-    for kind in quorate_plan::kinds().iter().rev() {
+    for kind in quorate_plan::stateful_kinds().iter().rev() {
         let (name, binary) = (
             &kind.names().kind,
             format!("quorate-{}", kind.kind_names().app),

@@ -69,6 +69,8 @@ fn assess(object: &Value) -> (State, String) {
     let state = match status["rollout"]["progress"]["phase"].as_str() {
         Some("RolledBack") => State::Failed,
         Some("Paused") => State::Done,
+        None if ready["reason"] == "RolledBack" => State::Failed,
+        None if ready["reason"] == "RolloutPaused" => State::Done,
         _ if !status["rollout"].is_null() => State::Waiting,
         _ if ready["status"] == "True" => State::Done,
         _ => return (State::Waiting, format!("waiting for Ready: {cause}")),
@@ -94,6 +96,13 @@ pub(crate) fn status_line(status: &Value) -> String {
         count => format!("{count} members updated"),
     };
     let progress = &rollout["progress"];
+    // Argo Rollouts' progress is only in the conditions.
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let stopped =
+        conditions.find(|it| it["reason"] == "RolledBack" || it["reason"] == "RolloutPaused");
+    if let Some(stopped) = stopped.filter(|_| progress.is_null()) {
+        return format!("{image}: {}", text(&stopped["message"]));
+    }
     let mut line = match progress["phase"].as_str() {
         Some("RolledBack") => format!("{image} was rolled back"),
         Some(phase) => {

@@ -20,6 +20,14 @@ pub(super) async fn read(reader: &Reader<'_>, access: &Access) -> Vec<MemberRow>
     let resource = access.resource();
     let pods = reader.read("pods", reader.client.pods_of(resource)).await;
     let mut rows = merge(&resource["status"], pods);
+    let kind = quorate_local::resource_types()
+        .of_object(resource)
+        .and_then(|it| it.custom);
+    if kind.is_some_and(|kind| !kind.has_members()) {
+        // An application has no health port, so the pod's status is all there is to read.
+        rows.iter_mut().for_each(|row| row.reachable = true);
+        return rows;
+    }
     stream::iter(&mut rows)
         .for_each_concurrent(MAX_CONCURRENT_READS, |row| probe(reader, row))
         .await;

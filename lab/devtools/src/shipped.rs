@@ -90,7 +90,7 @@ mod tests {
 
     #[test]
     fn the_cli_the_operator_and_every_kind_are_shipped_and_nothing_else() {
-        let kinds = quorate_plan::kinds().iter();
+        let kinds = quorate_plan::stateful_kinds().iter();
         let members = kinds.map(|kind| format!("quorate-{}", kind.kind_names().app));
         let others = [PLUGIN, LAB, "quorate", "quorate-operator"].map(str::to_owned);
         let mut expected: Vec<_> = members.chain(others).collect();

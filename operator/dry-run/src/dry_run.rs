@@ -54,6 +54,9 @@ pub fn dry_run(
     env: Env,
     now: Timestamp,
 ) -> Result<DryRunResult, Rejected> {
+    if !kind.has_members() {
+        return crate::application::dry_run(kind, resource, &env);
+    }
     let stored = StoredObjects {
         stateful_sets: &before.observed.stateful_sets,
         claims: &before.observed.claims,

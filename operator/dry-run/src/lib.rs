@@ -3,6 +3,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod api;
+mod application;
 mod changes;
 mod dry_run;
 mod fake_cluster;

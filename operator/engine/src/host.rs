@@ -7,7 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Secret;
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
-    Action, AnalysisRun, AnyKind, Env, Event, ManagedCertificate, Object, Observed, TokenSecret,
+    Action, AnalysisRun, AnyKind, DependencyKey, Env, Event, ManagedCertificate, Object, Observed,
+    TokenSecret,
 };
 use quorate_wire::Problem;
 use serde_json::Value;
@@ -142,6 +143,22 @@ pub trait Host: Send {
         _certificate: &ManagedCertificate,
     ) -> impl Future<Output = Result<Option<IssuedSecret>, HostError>> + Send {
         std::future::ready(Ok(None))
+    }
+
+    /// Reads an object by name. The default suits a host that starts no real pods.
+    fn read(
+        &mut self,
+        _key: &DependencyKey,
+    ) -> impl Future<Output = Result<Option<Value>, HostError>> + Send {
+        std::future::ready(Ok(None))
+    }
+
+    /// Creates a Secret, or replaces it if it has a resourceVersion. Returns the stored object.
+    fn write_secret(
+        &mut self,
+        _secret: &Secret,
+    ) -> impl Future<Output = Result<Value, HostError>> + Send {
+        std::future::ready(Ok(Value::Null))
     }
 
     /// Executes one action.

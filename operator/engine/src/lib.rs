@@ -3,6 +3,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backoff;
+mod bindings;
 mod certificate;
 mod expectations;
 mod host;

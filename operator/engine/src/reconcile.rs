@@ -12,7 +12,7 @@ use quorate_plan::{
 };
 use serde_json::Value;
 
-use crate::{Expectations, Host, HostError, Key, Snapshot};
+use crate::{Expectations, Host, HostError, Key, Snapshot, bindings};
 
 /// The outcome of a reconcile.
 #[derive(Clone, Debug, PartialEq)]
@@ -39,12 +39,12 @@ pub enum ReconcileOutcome {
 /// Reconciles one resource.
 ///
 /// 1. Observe the resource, its objects and its members, and compare them with the expectations.
-/// 2. Validate the spec (pure).
+/// 2. Validate the spec (pure). For an application, read its dependencies and write its bindings.
 /// 3. Decide the stage, the actions and the status (pure).
 /// 4. Emit events before acting, so that they are not lost if the process dies after an action.
 /// 5. Build the stage's objects (pure, infallible) and apply them in order.
 /// 6. Execute the actions in order, stopping at the first failure.
-/// 7. Apply the Prometheus rules. A failure here does not block repairs.
+/// 7. Apply the Prometheus rules and publish the binding. A failure here does not block repairs.
 /// 8. Write the status last, because it depends on the applied objects. It is written even after a failure.
 ///
 /// # Errors
@@ -65,6 +65,11 @@ pub async fn reconcile<H: Host>(
         Ok(desired) => desired,
         Err(rejected) => return reject(host, kind, expectations, &seen, rejected).await,
     };
+    let mut bound = Ok(());
+    if !kind.has_members() {
+        let changes = bindings::read(host, &*desired, &mut seen.observed).await?;
+        bound = bindings::write(host, &*desired, changes, &mut seen.observed.dependencies).await;
+    }
     let now = host.now();
     let mut decision = desired.decide(&seen.observed, now);
     let schedule =
@@ -73,7 +78,10 @@ pub async fn reconcile<H: Host>(
     let mut ongoing: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
     emit_new_events(host, expectations, &decision.events).await;
     emit_new_events(host, expectations, &ongoing).await;
-    let done = execute(host, expectations, &*desired, &mut decision, seen.observed).await;
+    let done = match bound {
+        Ok(()) => execute(host, expectations, &*desired, &mut decision, seen.observed).await,
+        Err(failure) => Err(failure),
+    };
     if let Err(failure) = &done {
         let refused: Vec<_> = failure.event().into_iter().collect();
         emit_new_events(host, expectations, &refused).await;
@@ -81,7 +89,14 @@ pub async fn reconcile<H: Host>(
         ongoing.extend(decision.events.iter().cloned().chain(refused));
     }
     let rules = apply_rules(host, expectations, &*desired, &decision).await;
-    if let Err(failure) = &rules {
+    let mut published = Ok(());
+    if kind.has_members() && decision.stage.is_some() {
+        published = bindings::publish(host, &*desired).await;
+    }
+    for failure in [&rules, &published]
+        .into_iter()
+        .filter_map(|it| it.as_ref().err())
+    {
         let refused: Vec<_> = failure.event().into_iter().collect();
         emit_new_events(host, expectations, &refused).await;
         ongoing.extend(refused);
@@ -106,7 +121,7 @@ pub async fn reconcile<H: Host>(
     )
     .await?;
     done?;
-    if schedule.is_settled && rules.is_ok() {
+    if schedule.is_settled && rules.is_ok() && published.is_ok() {
         expectations.settle(is_current, now);
     }
     Ok(ReconcileOutcome::Done {
@@ -247,7 +262,7 @@ async fn apply<H: Host>(
         host.ensure_token(&secret).await?;
     }
     let mut applied = Vec::new();
-    for object in desired.build(stage) {
+    for object in desired.build_observed(stage, &observed) {
         let object = host.apply(object).await?;
         expectations.record_applied(&object);
         applied.push(object);
@@ -380,8 +395,8 @@ mod tests {
     const BUSY: Duration = Duration::from_millis(500);
 
     impl AnyKind for Deletes {
-        fn serving_pools(&self) -> usize {
-            kinds()[0].serving_pools()
+        fn has_members(&self) -> bool {
+            true
         }
 
         fn names(&self) -> &Names {

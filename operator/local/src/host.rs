@@ -10,9 +10,9 @@ use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
 use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, Env, Event, INSTANCE, ManagedCertificate, Object, Observed, Reference,
-    StoredObjects, TokenSecret, admin_address, certificate_names, co_owner_reference, is_analysed,
-    is_pod_of, owner_reference,
+    APP, Action, AnyKind, DependencyKey, Env, Event, INSTANCE, ManagedCertificate, Object,
+    Observed, Reference, StoredObjects, TokenSecret, admin_address, certificate_names,
+    co_owner_reference, is_analysed, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -297,6 +297,23 @@ impl Host for LocalHost {
             }
         }
         Ok(Some(issued))
+    }
+
+    async fn read(&mut self, dependency: &DependencyKey) -> Result<Option<Value>, HostError> {
+        let (key, ..) = self.resource()?;
+        Ok(self.node.store.get(&ObjectKey::new(
+            dependency.plural,
+            &key.namespace,
+            &dependency.name,
+        )))
+    }
+
+    async fn write_secret(&mut self, secret: &Secret) -> Result<Value, HostError> {
+        let stored = match secret.metadata.resource_version {
+            None => self.node.store.create("secrets", json!(secret)),
+            Some(_) => self.node.store.replace("secrets", json!(secret)),
+        };
+        stored.map_err(failure)
     }
 
     async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {

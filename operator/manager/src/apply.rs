@@ -138,7 +138,8 @@ impl Applier {
         params: PatchParams,
     ) -> Result<DynamicObject, Error> {
         wanted["metadata"]["uid"] = live["metadata"]["uid"].clone();
-        if self.kind == "StatefulSet" {
+        // The count was decided on this version, and an autoscaler may have changed it since.
+        if wanted["spec"]["replicas"].is_number() {
             wanted["metadata"]["resourceVersion"] = live["metadata"]["resourceVersion"].clone();
         }
         self.api

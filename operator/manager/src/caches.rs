@@ -6,6 +6,7 @@ use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use futures::stream::SelectAll;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -20,9 +21,9 @@ use kube::runtime::reflector::{Lookup, ObjectRef, Store, reflector};
 use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt, watcher};
 use kube::{Api, Client, Resource};
-use quorate_engine::Key;
+use quorate_engine::{HostError, Key};
 use quorate_plan::slo::RulesFormat;
-use quorate_plan::{AnalysisRun, AnyKind, Object, PrometheusRule};
+use quorate_plan::{AnalysisRun, AnyKind, Object, ObjectType, PrometheusRule};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -34,6 +35,9 @@ const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
 
 /// Objects per page of a list. A page is parsed whole, and all kinds are listed at once, so this bounds the memory at startup.
 const PAGE_SIZE: u32 = 50;
+
+/// How long a reconcile waits for a cache that may lack its permissions.
+const SYNC_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A stream of the resources whose objects changed.
 pub(crate) type ChangedOwners = SelectAll<Pin<Box<dyn Stream<Item = Owner> + Send>>>;
@@ -53,6 +57,8 @@ pub(crate) struct Caches {
     pub rules: Option<Cache<PrometheusRule>>,
     /// Optional, like `rules`.
     pub analyses: Option<Cache<AnalysisRun>>,
+    /// Only applications wait for these to sync.
+    applications: Vec<(&'static ObjectType, Cache<DynamicObject>)>,
 }
 
 impl Caches {
@@ -69,7 +75,19 @@ impl Caches {
         let analyses = neighbours
             .analyses
             .then(|| cache(client, namespace, strip_managed_fields, &mut touched));
+        let applications = neighbours.application_types().map(|it| {
+            let (group, version) = it.group_version();
+            let resource = ApiResource::from_gvk_with_plural(
+                &GroupVersionKind::gvk(group, version, it.kind),
+                it.plural,
+            );
+            (
+                it,
+                cache_of(all_of(client, namespace, &resource), |_| {}, &mut touched),
+            )
+        });
         let caches = Self {
+            applications: applications.collect(),
             stateful_sets: cache(client, namespace, |_| {}, &mut touched),
             pods: cache(client, namespace, strip_managed_fields, &mut touched),
             claims: cache(client, namespace, strip_managed_fields, &mut touched),
@@ -99,6 +117,28 @@ impl Caches {
         );
     }
 
+    /// Waits for the initial sync of the caches that only applications need.
+    pub async fn wait_for_application_types(&self) -> Result<(), HostError> {
+        for (ObjectType { plural, .. }, cache) in &self.applications {
+            if tokio::time::timeout(SYNC_TIMEOUT, cache.store.wait_until_ready())
+                .await
+                .is_err()
+            {
+                return Err(HostError::Unavailable(format!(
+                    "{plural} are not listed yet; check the operator's role"
+                )));
+            }
+        }
+        Ok(())
+    }
+
+    pub fn application_types(&self) -> Vec<&'static ObjectType> {
+        self.applications
+            .iter()
+            .map(|(object_type, _)| *object_type)
+            .collect()
+    }
+
     /// Hashes the names and versions of all objects of a resource, without parsing any.
     pub fn hash_versions(&self, owner: &Owner, hasher: &mut impl Hasher) {
         let Self {
@@ -112,6 +152,7 @@ impl Caches {
             budgets,
             rules,
             analyses,
+            applications,
         } = self;
         let objects = [
             stateful_sets.packed(owner),
@@ -128,6 +169,10 @@ impl Caches {
             analyses
                 .as_ref()
                 .map_or_else(Vec::new, |runs| runs.packed(owner)),
+            applications
+                .iter()
+                .flat_map(|(_, cache)| cache.packed(owner))
+                .collect(),
         ];
         for object in objects.iter().flatten() {
             (&object.key.name, &object.resource_version).hash(hasher);
@@ -143,7 +188,13 @@ impl Caches {
             "NetworkPolicy" => self.network_policies.get(key).map(Object::NetworkPolicy),
             "PodDisruptionBudget" => self.budgets.get(key).map(Object::PodDisruptionBudget),
             "PrometheusRule" => self.rules.as_ref()?.get(key).map(Object::PrometheusRule),
-            _ => None,
+            _ => {
+                let (object_type, cache) =
+                    self.applications.iter().find(|(it, _)| it.kind == kind)?;
+                cache
+                    .get(key)
+                    .map(|it| object_type.object(it.metadata, it.data))
+            }
         }
     }
 
@@ -159,6 +210,11 @@ impl Caches {
             .chain(services)
             .chain(network_policies)
             .chain(budgets)
+            .chain(self.applications.iter().flat_map(|(object_type, cache)| {
+                cache
+                    .of(key)
+                    .map(|it| object_type.object(it.metadata, it.data))
+            }))
             .collect()
     }
 }
@@ -272,6 +328,13 @@ where
         Some(namespace) => Api::namespaced(client.clone(), namespace),
         None => Api::all(client.clone()),
     };
+    cache_of(api, trim, touched)
+}
+
+fn cache_of<K>(api: Api<K>, trim: fn(&mut K), touched: &mut ChangedOwners) -> Cache<K>
+where
+    K: Resource + Clone + Debug + Serialize + DeserializeOwned + Send + Sync + 'static,
+{
     let (store, writer) = kube::runtime::reflector::store();
     let cache = Cache::new(store);
     let index = cache.clone();

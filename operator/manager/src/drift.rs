@@ -128,6 +128,13 @@ impl DesiredObject {
             // The annotation itself was removed or overwritten.
             return Ok(true);
         };
+        // An autoscaler or Argo Rollouts has taken a field over, as intended.
+        let is_handed_over = |field: &&str| {
+            !applied["spec"][field].is_null() && self.wanted["spec"][field].is_null()
+        };
+        if ["replicas", "selector"].iter().any(is_handed_over) {
+            return Ok(false);
+        }
         Ok(match self.api.dry_run(applied, json).await? {
             Some(unedited) => fingerprint(&to_json(&unedited)?) != *found,
             None => true,

@@ -17,9 +17,9 @@ use quorate_client::ClientCertificate;
 use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
-    Action, AnalysisRun, AnyKind, Argo, Env, Event, ManagedCertificate, Object, Observed,
-    StoredObjects, TokenSecret, analysis_run, certificate_names, co_owner_reference, component,
-    health_addresses, is_analysed, is_member_service, is_pod_of, owner_reference,
+    Action, AnalysisRun, AnyKind, Argo, DependencyKey, Env, Event, ManagedCertificate, Object,
+    Observed, StoredObjects, TokenSecret, analysis_run, certificate_names, co_owner_reference,
+    component, health_addresses, is_analysed, is_member_service, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -28,6 +28,7 @@ use crate::apply::{Applier, failure};
 use crate::budgets::ErrorBudgets;
 use crate::caches::Caches;
 use crate::certificates::Certificates;
+use crate::dependencies::{DependencyPoller, Source};
 use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
@@ -58,6 +59,16 @@ pub(crate) struct SharedContext {
     pub budgets: ErrorBudgets,
 }
 
+impl SharedContext {
+    fn source<'a>(&'a self, namespace: &'a str) -> Source<'a> {
+        Source {
+            client: &self.client,
+            resources: &self.resources,
+            namespace,
+        }
+    }
+}
+
 /// The host of one resource.
 pub(crate) struct KubeHost {
     shared: Arc<SharedContext>,
@@ -72,6 +83,7 @@ pub(crate) struct KubeHost {
     secret_check: Option<SecretCheck>,
     tokens: TokenSecrets,
     certificates: Certificates,
+    dependencies: DependencyPoller,
 }
 
 /// How often the TLS Secret is read while no pod waits for it.
@@ -97,6 +109,8 @@ struct LastObservation {
     stateful_sets: BTreeMap<String, StatefulSet>,
     pods: BTreeMap<String, Pod>,
     claims: BTreeMap<String, PersistentVolumeClaim>,
+    /// The objects of an application. `None` for a kind with members.
+    application: Option<Vec<Object>>,
 }
 
 impl LastObservation {
@@ -111,6 +125,10 @@ impl LastObservation {
     /// Prometheus rules because their CRD may have been installed later.
     /// The objects of a new pool, the Services of single members and a NetworkPolicy that was disabled come later.
     fn was_applied(&self, object: &Object) -> bool {
+        if self.application.is_some() {
+            // Which objects it has depends on the spec and on other resources.
+            return false;
+        }
         let kind = object.kind();
         let pods = self.pods.values();
         let mut owners = pods.flat_map(|pod| pod.metadata.owner_references.iter().flatten());
@@ -159,12 +177,19 @@ impl KubeHost {
             secret_check: None,
             tokens: TokenSecrets::default(),
             certificates: Certificates::default(),
+            dependencies: DependencyPoller::default(),
         }
     }
 
     /// Whether a reconcile would observe the same as the last one. It parses no cached object, and queries the members.
     pub async fn is_unchanged(&mut self, kind: &dyn AnyKind, key: &Key) -> bool {
-        if self.pod_failures.is_due() || self.has_secret_changed(key).await {
+        if self.pod_failures.is_due()
+            || self.has_secret_changed(key).await
+            || self
+                .dependencies
+                .has_changed(&self.shared.source(&key.namespace))
+                .await
+        {
             return false;
         }
         let cached = self.cached(kind, key);
@@ -177,6 +202,7 @@ impl KubeHost {
     /// Frees the copies of objects that the reconcile needed.
     pub fn end_reconcile(&mut self) {
         self.seen = None;
+        self.dependencies.end_reconcile();
     }
 
     fn cached(&self, kind: &dyn AnyKind, key: &Key) -> Cached {
@@ -443,6 +469,9 @@ impl Host for KubeHost {
         kind: &dyn AnyKind,
         key: &Key,
     ) -> Result<Option<Snapshot>, HostError> {
+        if !kind.has_members() {
+            self.shared.caches.wait_for_application_types().await?;
+        }
         // Before the caches are read: a change in between then shows at the next poll.
         let cached = self.cached(kind, key);
         let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
@@ -506,6 +535,9 @@ impl Host for KubeHost {
             .of(&self.shared.client, key, &stateful_sets, &pods)
             .await;
 
+        self.dependencies.published = resource["status"]["binding"]["name"]
+            .as_str()
+            .map(DependencyKey::secret);
         self.seen = Some(LastObservation {
             key: key.clone(),
             resource: resource.clone(),
@@ -513,6 +545,7 @@ impl Host for KubeHost {
             stateful_sets: stateful_sets.clone(),
             pods: pods.clone(),
             claims: claims.clone(),
+            application: (!kind.has_members()).then(|| objects.clone()),
         });
         let observed = Observed {
             stateful_sets,
@@ -525,6 +558,8 @@ impl Host for KubeHost {
             members,
             metrics: shown,
             argo: self.argo(key, &resource),
+            application_types: self.shared.caches.application_types(),
+            monitor_labels: self.shared.rule_options.labels.clone(),
             ..Observed::default()
         };
         Ok(Some(Snapshot { resource, observed }))
@@ -544,6 +579,20 @@ impl Host for KubeHost {
             check.content.is_err() && issued.as_ref().is_some_and(|it| it.next_change.is_some())
         });
         Ok(issued)
+    }
+
+    async fn read(&mut self, key: &DependencyKey) -> Result<Option<Value>, HostError> {
+        let namespace = self.seen()?.key.namespace.clone();
+        self.dependencies
+            .read(&self.shared.source(&namespace), key)
+            .await
+    }
+
+    async fn write_secret(&mut self, secret: &Secret) -> Result<Value, HostError> {
+        let namespace = self.seen()?.key.namespace.clone();
+        self.dependencies
+            .write_secret(&self.shared.source(&namespace), secret)
+            .await
     }
 
     async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
@@ -566,6 +615,12 @@ impl Host for KubeHost {
                 .get(&name)
                 .cloned()
                 .map(Object::StatefulSet),
+            "Deployment" | "Rollout" => seen
+                .application
+                .iter()
+                .flatten()
+                .find(|it| it.kind() == kind && it.name() == name)
+                .cloned(),
             _ => self.shared.caches.object(
                 kind,
                 &Key {
@@ -626,6 +681,9 @@ impl Host for KubeHost {
                 uid,
             } => {
                 self.drift_tracker.forget(kind, name);
+                if *kind == "Secret" {
+                    self.dependencies.forget_secret(name);
+                }
                 let (client, namespace) = (&self.shared.client, &self.seen()?.key.namespace);
                 let object = json!({ "apiVersion": api_version });
                 Applier::new(client, namespace, &object, kind, name)

@@ -11,6 +11,7 @@ mod ca_bundle;
 mod caches;
 mod certificates;
 mod check;
+mod dependencies;
 mod drift;
 mod election;
 mod events;

@@ -3,6 +3,7 @@
 
 mod deletion;
 mod metadata;
+mod web_app;
 
 use k8s_openapi::api::apps::v1::{Deployment, DeploymentSpec};
 use k8s_openapi::api::core::v1::{
@@ -27,6 +28,7 @@ use crate::settings::{CLUSTER_DOMAIN, LEASE_DURATION_SECONDS, LEASE_SECONDS, LOG
 
 pub use metadata::{NAME, NAMESPACE};
 use metadata::{cluster_scoped, namespaced, selector};
+use web_app::admission_policies;
 
 /// The Role for the lease. It has its own name, because a single-namespace install may bind the other rights in the same
 /// namespace.
@@ -40,7 +42,7 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 /// # Errors
 /// When an object cannot be written as JSON.
 pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>> {
-    Ok(vec![
+    let mut objects = vec![
         to_value(namespace())?,
         to_value(ServiceAccount {
             metadata: namespaced(NAME),
@@ -84,7 +86,9 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
             status: None,
         })?,
         to_value(network_policy())?,
-    ])
+    ];
+    objects.extend(admission_policies(kinds));
+    Ok(objects)
 }
 
 /// Admits the kubelet and Prometheus to the health port under a default-deny policy, and nothing else.
@@ -162,6 +166,15 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         // Only events say why the StatefulSet controller cannot create a pod.
         rule("", &["events"], &["list"]),
     ]
+}
+
+/// The further permissions of an operator with `--applications`.
+pub fn application_rules() -> Vec<PolicyRule> {
+    let verbs = ["create", "delete", "list", "patch", "watch"];
+    let types = quorate_plan::APPLICATION_TYPES.iter();
+    types
+        .map(|it| rule(it.group_version().0, &[it.plural], &verbs))
+        .collect()
 }
 
 /// A ClusterRole that adds our kinds to Kubernetes' `view` or `edit` role.
@@ -286,6 +299,7 @@ fn container(image: &str) -> Container {
             plain("QUORATE_RUNBOOK_URL", ""),
             plain("QUORATE_CLUSTER_DOMAIN", CLUSTER_DOMAIN),
             plain("QUORATE_ARGO_INSTANCE_ID", ""),
+            plain("QUORATE_APPLICATIONS", "false"),
             plain(
                 "QUORATE_LEASE_DURATION_SECONDS",
                 &LEASE_DURATION_SECONDS.to_string(),

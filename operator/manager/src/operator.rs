@@ -199,7 +199,7 @@ async fn run_until_stopped(
 ) -> anyhow::Result<()> {
     loop {
         let integrations = tokio::select! {
-            found = Integrations::detect(client) => found,
+            found = Integrations::detect(client, settings.applications) => found,
             () = stop.cancelled() => return Ok(()),
         };
         tokio::select! {

@@ -153,6 +153,10 @@ pub struct Settings {
     #[arg(long, env = "QUORATE_ARGO_INSTANCE_ID", value_name = "ID")]
     pub argo_instance_id: Option<String>,
 
+    /// Run WebApps. The operator then needs the rights that the chart's `webApps.enabled` grants
+    #[arg(long, env = "QUORATE_APPLICATIONS")]
+    pub applications: bool,
+
     /// Number of resources that are reconciled concurrently
     #[arg(long, env = "QUORATE_CONCURRENCY", value_name = "NUMBER", default_value_t = 8, value_parser = clap::value_parser!(u16).range(1..=256))]
     pub concurrency: u16,

@@ -1,11 +1,11 @@
 //! Revision history for `quorate rollout undo`: the last spec that was Ready, and the revision before it.
 
-use quorate_api::Status;
+use quorate_api::{ConditionType, Status, condition};
 use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 27] = [
+const UNVERSIONED: [&str; 30] = [
     "backup",
     "restoreFrom",
     "members",
@@ -33,7 +33,24 @@ const UNVERSIONED: [&str; 27] = [
     "standbyCopies",
     "stateTtlSeconds",
     "deadLetter",
+    "autoscaling",
+    "ingress",
+    "httpRoute",
 ];
+
+/// Records the spec once it is applied, for maintenance, and once the resource is Ready, for a rollback.
+pub(crate) fn record_spec(spec: &Value, is_applied: bool, status: &mut Status) {
+    let ready = condition(&status.conditions, ConditionType::Ready);
+    if ready.is_some_and(|ready| ready.status == "True") {
+        record(spec, status);
+    }
+    if is_applied {
+        status.applied_spec = Some(spec.to_string());
+    }
+    if status.applied_spec == status.stable_spec {
+        status.applied_spec = None;
+    }
+}
 
 /// Records a spec with which the resource is Ready. If it is a new revision, the former one becomes the previous one.
 pub(crate) fn record(spec: &Value, status: &mut Status) {
@@ -63,12 +80,16 @@ fn parse(spec: &str) -> Option<Value> {
     Some(revision(&serde_json::from_str(spec).ok()?))
 }
 
-fn revision(spec: &Value) -> Value {
+/// The fields of a spec that make up a revision.
+pub(crate) fn revision(spec: &Value) -> Value {
     let mut fields = spec.as_object().cloned().unwrap_or_default();
     fields.retain(|name, _| !UNVERSIONED.contains(&name.as_str()));
     // An undo must not admit a peer that was removed since.
     if let Some(Value::Object(tls)) = fields.get_mut("tls") {
         tls.remove("allowedPeers");
+    }
+    if let Some(Value::Object(security)) = fields.get_mut("security") {
+        security.retain(|name, _| !["networkPolicy", "clients", "egress"].contains(&name.as_str()));
     }
     Value::Object(fields)
 }

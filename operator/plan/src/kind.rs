@@ -1,4 +1,4 @@
-//! The [`Kind`] trait, which holds everything that the operator does differently for each CRD, and its type-erased forms. The
+//! The [`StatefulKind`] trait, which holds everything that the operator does differently for each CRD, and its type-erased forms. The
 //! reconcile loop, the CLI and the generators reach all kinds through the registry, [`kinds`](crate::kinds).
 
 pub mod cache;
@@ -9,6 +9,7 @@ pub mod kv_store;
 pub mod raft_cluster;
 pub mod rate_limiter;
 pub mod stream_processor;
+pub mod web_app;
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
@@ -23,11 +24,12 @@ use kube::CustomResourceExt;
 use kube::core::object::{HasSpec, HasStatus};
 use kube::core::{ObjectMeta, Resource};
 use quorate_api::spec::KindSpec;
-use quorate_api::{BackupStatus, ConditionType, Status, condition};
+use quorate_api::{BackupStatus, BindingReference, Status};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
+use crate::binding::{self, Binding, BindingSpec, Login};
 use crate::common::claim_owner::adopted_cluster_id;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
@@ -41,11 +43,12 @@ use crate::pool::{
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::{
-    Applied, Decision, Env, Invalid, Objects, Observed, Prepared, Reference, Refusal, Stage, Voters,
+    Applied, Decision, DependencyReader, Env, Invalid, Objects, Observed, Prepared, Reference,
+    Refusal, SecretChanges, Stage, Voters,
 };
 
-/// One kind of resource.
-pub trait Kind: Send + Sync + 'static {
+/// A kind whose pods are Quorate's own members, in StatefulSets.
+pub trait StatefulKind: Send + Sync + 'static {
     /// The custom resource.
     type Resource: Resource<DynamicType = ()>
         + CustomResourceExt
@@ -75,17 +78,19 @@ pub trait Kind: Send + Sync + 'static {
     const REFUSALS: &'static [Refusal] = Refusal::ALL;
     /// The names of requests to members.
     const REQUESTS: &'static [&'static str];
+    /// How clients connect.
+    const BINDING: &'static BindingSpec = &BindingSpec::HTTP;
     /// The other resource that its spec may name.
     const REFERENCE: Option<Reference> = None;
     /// The fixture for tests that run over all kinds.
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example;
 
-    /// The names of this resource's objects. They differ from [`Kind::NAMES`] if an earlier release named them differently.
+    /// The names of this resource's objects. They differ from [`StatefulKind::NAMES`] if an earlier release named them differently.
     fn names_of(_resource: &Self::Resource) -> KindNames {
         Self::NAMES
     }
-    /// The pools of this resource, which may be invalid. If they depend on the spec, [`Kind::POOLS`] has the default ones.
+    /// The pools of this resource, which may be invalid. If they depend on the spec, [`StatefulKind::POOLS`] has the default ones.
     fn pool_names(_resource: &Self::Resource) -> Vec<PoolName> {
         Self::POOLS.to_vec()
     }
@@ -95,11 +100,11 @@ pub trait Kind: Send + Sync + 'static {
     /// Validates the resource and returns all errors at once.
     fn validate(resource: &Self::Resource, env: &Env) -> Result<Self::Valid, Vec<Invalid>>;
     /// Checks a transition that no CEL rule can express. `old` has its status. An API server admits
-    /// the change, so [`Kind::validate`] must refuse it too.
+    /// the change, so [`StatefulKind::validate`] must refuse it too.
     fn validate_update(_old: &Self::Resource, _new: &Self::Resource) -> Result<(), Invalid> {
         Ok(())
     }
-    /// The pools that a spec asks for, in the order of [`Kind::pool_names`].
+    /// The pools that a spec asks for, in the order of [`StatefulKind::pool_names`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
     fn voters(valid: &Self::Valid) -> Option<Voters>;
@@ -139,7 +144,7 @@ pub trait Kind: Send + Sync + 'static {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<Self::Status>;
-    /// Writes the status fields that depend only on the observation. The pools are in the order of [`Kind::pool_names`].
+    /// Writes the status fields that depend only on the observation. The pools are in the order of [`StatefulKind::pool_names`].
     fn report_status(
         resource: &Self::Resource,
         pools: &[&ObservedMembers<'_>],
@@ -216,7 +221,7 @@ impl<S: KindStatus> AnyStatus for S {
 
 /// The desired state: a resource with its validated spec.
 #[derive(Clone, Debug)]
-pub struct Desired<K: Kind + ?Sized> {
+pub struct Desired<K: StatefulKind + ?Sized> {
     /// The resource as the host has it, with its metadata and status.
     pub resource: K::Resource,
     /// The validated spec.
@@ -227,7 +232,7 @@ pub struct Desired<K: Kind + ?Sized> {
     pub env: Env,
 }
 
-impl<K: Kind + ?Sized> Desired<K> {
+impl<K: StatefulKind + ?Sized> Desired<K> {
     /// Validates a resource.
     ///
     /// # Errors
@@ -324,21 +329,6 @@ impl<K: Kind + ?Sized> Desired<K> {
         }
     }
 
-    /// Records the spec once it is applied, for [`Maintenance`], and once the resource is Ready, for a rollback.
-    fn record_spec(&self, is_applied: bool, status: &mut Status) {
-        let resource = serde_json::to_value(&self.resource).unwrap_or_default();
-        let ready = condition(&status.conditions, ConditionType::Ready);
-        if ready.is_some_and(|ready| ready.status == "True") {
-            history::record(&resource["spec"], status);
-        }
-        if is_applied {
-            status.applied_spec = Some(resource["spec"].to_string());
-        }
-        if status.applied_spec == status.stable_spec {
-            status.applied_spec = None;
-        }
-    }
-
     /// Builds the objects of a stage. Pure and infallible, because the spec is validated. A pool missing from the stage is
     /// built as specified, although `decide` always includes every pool.
     pub fn build(&self, stage: &Stage) -> Objects<Prepared> {
@@ -386,24 +376,51 @@ pub struct Names {
     pub short: Vec<String>,
 }
 
-/// A type-erased kind, for the registry.
+impl Names {
+    pub(crate) fn of<R: Resource<DynamicType = ()> + CustomResourceExt>() -> Self {
+        Names {
+            kind: R::kind(&()).into_owned(),
+            api_version: R::api_version(&()).into_owned(),
+            plural: R::plural(&()).into_owned(),
+            singular: R::kind(&()).to_ascii_lowercase(),
+            short: R::shortnames()
+                .iter()
+                .map(|name| (*name).to_owned())
+                .collect(),
+        }
+    }
+}
+
+/// What the hosts and the CLI need of every kind. The defaults suit a kind without members.
 pub trait AnyKind: Send + Sync {
     /// The API names.
     fn names(&self) -> &Names;
+    /// Whether it is a [`StatefulKind`]. The pods of other kinds run a user's application.
+    fn has_members(&self) -> bool;
+    /// See [`StatefulKind::BINDING`].
+    fn binding_spec(&self) -> Option<&'static BindingSpec> {
+        None
+    }
     /// The CRD.
     fn crd(&self) -> CustomResourceDefinition;
-    /// See [`Kind::NAMES`].
+    /// See [`StatefulKind::NAMES`].
     fn kind_names(&self) -> KindNames;
-    /// What the StatefulSets of a new resource of this name are called, in the order of [`Kind::POOLS`].
-    fn set_names(&self, resource: &str) -> Vec<String>;
-    /// What the StatefulSets of an existing resource are called; see [`Kind::names_of`].
-    fn set_names_of(&self, resource: &Value) -> Vec<String>;
-    /// See [`Kind::SERVING_POOLS`].
-    fn serving_pools(&self) -> usize;
-    /// Records the cluster ID of adopted claims in the status, then calls [`Kind::migrate`]. The claims decide, so a lost
+    /// What the StatefulSets of a new resource of this name are called, in the order of [`StatefulKind::POOLS`].
+    fn set_names(&self, _resource: &str) -> Vec<String> {
+        Vec::new()
+    }
+    /// What the StatefulSets of an existing resource are called; see [`StatefulKind::names_of`].
+    fn set_names_of(&self, _resource: &Value) -> Vec<String> {
+        Vec::new()
+    }
+    /// See [`StatefulKind::SERVING_POOLS`].
+    fn serving_pools(&self) -> usize {
+        0
+    }
+    /// Records the cluster ID of adopted claims in the status, then calls [`StatefulKind::migrate`]. The claims decide, so a lost
     /// status loses nothing.
-    fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>);
-    /// See [`Kind::REFERENCE`].
+    fn migrate(&self, _resource: &mut Value, _objects: StoredObjects<'_>) {}
+    /// See [`StatefulKind::REFERENCE`].
     fn reference(&self) -> Option<Reference> {
         None
     }
@@ -428,22 +445,34 @@ pub trait AnyKind: Send + Sync {
         None
     }
     /// Checks the CRD's transition rules, for a host without an API server. Both resources are valid.
-    fn validate_update(&self, old: &Value, new: &Value) -> Result<(), Vec<Invalid>>;
-    /// See [`Kind::fake_kind_status`].
-    fn fake_kind_status(&self, requested: Option<(&str, &Value)>) -> Option<Value>;
-    /// See [`Kind::example_commands`].
+    fn validate_update(&self, _old: &Value, _new: &Value) -> Result<(), Vec<Invalid>> {
+        Ok(())
+    }
+    /// See [`StatefulKind::fake_kind_status`].
+    fn fake_kind_status(&self, _requested: Option<(&str, &Value)>) -> Option<Value> {
+        None
+    }
+    /// See [`StatefulKind::example_commands`].
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
     /// The Secret with the members' certificates.
-    fn tls_secret_name(&self, resource: &Value) -> Option<String>;
+    fn tls_secret_name(&self, _resource: &Value) -> Option<String> {
+        None
+    }
     /// The status after [`KindStatus::clear_observed`].
-    fn without_observed(&self, status: &Value) -> Value;
-    /// See [`Kind::VOLATILE`].
-    fn volatile(&self) -> &'static [&'static str];
-    /// See [`Kind::REFUSALS`].
+    fn without_observed(&self, status: &Value) -> Value {
+        status.clone()
+    }
+    /// See [`StatefulKind::VOLATILE`].
+    fn volatile(&self) -> &'static [&'static str] {
+        &[]
+    }
+    /// See [`StatefulKind::REFUSALS`].
     fn refusals(&self) -> &'static [Refusal];
-    /// See [`Kind::REQUESTS`].
-    fn requests(&self) -> &'static [&'static str];
-    /// See [`Kind::EXAMPLE`].
+    /// See [`StatefulKind::REQUESTS`].
+    fn requests(&self) -> &'static [&'static str] {
+        &[]
+    }
+    /// See [`StatefulKind::EXAMPLE`].
     #[cfg(feature = "testing")]
     fn example(&self) -> &'static crate::testing::Example;
 }
@@ -454,20 +483,44 @@ impl fmt::Debug for dyn AnyKind {
     }
 }
 
-/// A type-erased [`Desired`].
+/// A validated resource of any kind.
 pub trait AnyDesired: Send + Sync {
     /// The resource's metadata.
     fn metadata(&self) -> &ObjectMeta;
     /// The JSON merge patch of the spec that rolls back to the previous revision, if one is recorded.
     fn undo_patch(&self) -> Option<Value>;
-    /// See [`Kind::decide`].
+    /// See [`StatefulKind::decide`].
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>>;
-    /// See [`Kind::voters`].
-    fn voters(&self) -> Option<Voters>;
+    /// See [`StatefulKind::voters`].
+    fn voters(&self) -> Option<Voters> {
+        None
+    }
     /// See [`Desired::build`].
     fn build(&self, stage: &Stage) -> Objects<Prepared>;
+    /// The objects to apply. An application's depend on the observation instead of the stage.
+    fn build_observed(&self, stage: &Stage, _observed: &Observed) -> Objects<Prepared> {
+        self.build(stage)
+    }
+    /// What a client needs to connect, or why that is not known.
+    fn binding(
+        &self,
+        _login: Login<'_>,
+        _reader: &mut DependencyReader<'_>,
+    ) -> Result<Binding, String> {
+        Err("it has no Service Binding".into())
+    }
+    /// Its Service Binding Secrets. It also requests every dependency of [`AnyDesired::decide`].
+    fn binding_secrets(
+        &self,
+        _observed: &Observed,
+        _reader: &mut DependencyReader<'_>,
+    ) -> SecretChanges {
+        SecretChanges::default()
+    }
     /// The Secrets with generated tokens that its pods mount.
-    fn token_secrets(&self) -> Vec<TokenSecret>;
+    fn token_secrets(&self) -> Vec<TokenSecret> {
+        Vec::new()
+    }
     /// The generated tokens that the spec no longer has.
     fn removed_tokens(&self, _observed: &Observed) -> RemovedTokens {
         RemovedTokens::default()
@@ -482,7 +535,7 @@ pub trait AnyDesired: Send + Sync {
     fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status);
 }
 
-/// Adapts a [`Kind`] to [`AnyKind`].
+/// Adapts a [`StatefulKind`] to [`AnyKind`].
 pub struct Erased<K> {
     kind: PhantomData<K>,
     names: OnceLock<Names>,
@@ -507,7 +560,7 @@ impl<K> Default for Erased<K> {
     }
 }
 
-fn read<K: Kind + ?Sized>(resource: &Value) -> Option<K::Resource> {
+fn read<K: StatefulKind + ?Sized>(resource: &Value) -> Option<K::Resource> {
     serde::Deserialize::deserialize(resource).ok()
 }
 
@@ -516,21 +569,12 @@ fn set_names(resource: &str, names: KindNames, pools: &[PoolName]) -> Vec<String
     pools.map(|pool| set_name(resource, names, *pool)).collect()
 }
 
-impl<K: Kind> AnyKind for Erased<K>
+impl<K: StatefulKind> AnyKind for Erased<K>
 where
     K::Status: DeserializeOwned,
 {
     fn names(&self) -> &Names {
-        self.names.get_or_init(|| Names {
-            kind: K::Resource::kind(&()).into_owned(),
-            api_version: K::Resource::api_version(&()).into_owned(),
-            plural: K::Resource::plural(&()).into_owned(),
-            singular: K::Resource::kind(&()).to_ascii_lowercase(),
-            short: K::Resource::shortnames()
-                .iter()
-                .map(|name| (*name).to_owned())
-                .collect(),
-        })
+        self.names.get_or_init(Names::of::<K::Resource>)
     }
 
     fn crd(&self) -> CustomResourceDefinition {
@@ -540,6 +584,14 @@ where
 
     fn reference(&self) -> Option<Reference> {
         K::REFERENCE
+    }
+
+    fn has_members(&self) -> bool {
+        true
+    }
+
+    fn binding_spec(&self) -> Option<&'static BindingSpec> {
+        Some(K::BINDING)
     }
 
     fn serving_pools(&self) -> usize {
@@ -697,7 +749,7 @@ where
     }
 }
 
-impl<K: Kind> AnyDesired for Desired<K> {
+impl<K: StatefulKind> AnyDesired for Desired<K> {
     fn metadata(&self) -> &ObjectMeta {
         self.resource.meta()
     }
@@ -716,7 +768,11 @@ impl<K: Kind> AnyDesired for Desired<K> {
                 .extend(pool::delete_disabled_policies(&self.pools, observed));
         }
         decision.map(|mut status| {
-            self.record_spec(is_applied, KindStatus::common(&mut status));
+            history::record_spec(
+                &serde_json::json!(self.resource.spec()),
+                is_applied,
+                KindStatus::common(&mut status),
+            );
             Box::new(status) as Box<dyn AnyStatus>
         })
     }
@@ -727,6 +783,30 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn build(&self, stage: &Stage) -> Objects<Prepared> {
         Desired::build(self, stage)
+    }
+
+    fn binding(
+        &self,
+        login: Login<'_>,
+        reader: &mut DependencyReader<'_>,
+    ) -> Result<Binding, String> {
+        let request = binding::Request {
+            spec: &serde_json::json!(self.resource.spec()),
+            pools: &self.pools,
+            login,
+        };
+        Binding::resolve(K::BINDING, &request, &self.env, reader)
+    }
+
+    fn binding_secrets(&self, _: &Observed, reader: &mut DependencyReader<'_>) -> SecretChanges {
+        let owner = &self.pools[0].owner;
+        // A missing password or CA also keeps the members from starting, which the status reports.
+        let found = self.binding(Login::default(), reader).ok();
+        let secret = found.map(|it| it.secret(owner, binding::published_name(owner)));
+        SecretChanges {
+            wanted: Vec::from_iter(secret),
+            unused: Vec::new(),
+        }
     }
 
     fn certificate(&self) -> Option<ManagedCertificate> {
@@ -752,5 +832,7 @@ impl<K: Kind> AnyDesired for Desired<K> {
 
     fn finish_status(&self, applied: &Objects<Applied>, status: &mut Status) {
         pool::finish_status(&self.pools, applied, status);
+        let name = binding::published_name(&self.pools[0].owner);
+        status.binding = Some(BindingReference { name });
     }
 }

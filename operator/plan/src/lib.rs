@@ -4,9 +4,11 @@
 
 mod action;
 mod analysis_run;
+mod binding;
 mod common;
 mod decision;
 mod defaults;
+mod dependencies;
 mod digest;
 pub mod fake;
 mod group;
@@ -29,9 +31,11 @@ mod stage;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod third_party;
+mod unstructured;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
+pub use binding::{Binding, BindingSpec, Login};
 pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
@@ -44,6 +48,7 @@ pub use common::rules::Rules;
 pub use common::short_name::ShortName;
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};
+pub use dependencies::{Dependencies, DependencyKey, DependencyReader, SecretChanges};
 pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED,
     REBUILD_FROM, REMOVED, Voters,
@@ -60,3 +65,4 @@ pub use reference::Reference;
 pub use refusal::Refusal;
 pub use registry::*;
 pub use stage::*;
+pub use unstructured::{APPLICATION_TYPES, ObjectType, Unstructured};

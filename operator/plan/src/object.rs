@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strum::{EnumDiscriminants, IntoStaticStr};
 
-use crate::PrometheusRule;
+use crate::{APPLICATION_TYPES, Action, PrometheusRule, Unstructured};
 
 /// An object that the operator owns. Variants are in apply order: what a pod mounts or runs as exists before its StatefulSet.
 #[derive(Clone, Debug, PartialEq, Serialize, IntoStaticStr, EnumDiscriminants)]
@@ -29,6 +29,8 @@ pub enum Object {
     PodDisruptionBudget(PodDisruptionBudget),
     /// The members.
     StatefulSet(StatefulSet),
+    /// A Deployment, or another object of an application.
+    Unstructured(Unstructured),
     /// Recording and alerting rules.
     PrometheusRule(PrometheusRule),
 }
@@ -50,13 +52,20 @@ impl Object {
             "PodDisruptionBudget" => parse(value, Object::PodDisruptionBudget),
             "StatefulSet" => parse(value, Object::StatefulSet),
             "PrometheusRule" => parse(value, Object::PrometheusRule),
-            _ => None,
+            kind => {
+                let object_type = APPLICATION_TYPES.iter().find(|it| it.kind == kind)?;
+                let metadata = serde_json::from_value(value["metadata"].clone()).ok()?;
+                Some(object_type.object(metadata, value))
+            }
         }
     }
 
     /// The kind, such as `StatefulSet`.
     pub fn kind(&self) -> &'static str {
-        self.into()
+        match self {
+            Object::Unstructured(object) => object.object_type.kind,
+            typed => typed.into(),
+        }
     }
 
     /// The object's metadata.
@@ -68,6 +77,7 @@ impl Object {
             Object::NetworkPolicy(object) => &object.metadata,
             Object::PodDisruptionBudget(object) => &object.metadata,
             Object::StatefulSet(object) => &object.metadata,
+            Object::Unstructured(object) => &object.metadata,
             Object::PrometheusRule(object) => &object.metadata,
         }
     }
@@ -75,6 +85,17 @@ impl Object {
     /// The object's name.
     pub fn name(&self) -> &str {
         self.metadata().name.as_deref().unwrap_or_default()
+    }
+
+    /// The action that deletes this live object.
+    pub(crate) fn deletion(&self) -> Action {
+        let json = serde_json::to_value(self).unwrap_or_default();
+        Action::DeleteObject {
+            api_version: json["apiVersion"].as_str().unwrap_or_default().to_owned(),
+            kind: self.kind(),
+            name: self.name().to_owned(),
+            uid: self.metadata().uid.clone().unwrap_or_default(),
+        }
     }
 
     /// Its position in the apply order.

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use quorate_wire::{CertificateProblem, MemberStatus};
 
-use crate::{Argo, Object};
+use crate::{Argo, Dependencies, Object, ObjectType};
 
 /// The objects that belong to one resource, and its members' status.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -34,6 +34,12 @@ pub struct Observed {
     pub metrics: BTreeMap<String, String>,
     /// Whether Argo Rollouts is available, and the current AnalysisRun.
     pub argo: Argo,
+    /// The types of application objects that the cluster serves and the operator may write.
+    pub application_types: Vec<&'static ObjectType>,
+    /// The labels by which Prometheus selects ServiceMonitors.
+    pub monitor_labels: BTreeMap<String, String>,
+    /// The objects that an application's spec names, filled in by the engine.
+    pub dependencies: Dependencies,
     /// Descriptions of the operator's writes that this observation does not reflect yet, filled in by the engine.
     /// Nothing disruptive is decided on a stale observation.
     pub unobserved_writes: Vec<String>,

@@ -2,11 +2,11 @@
 #![allow(clippy::unwrap_used)]
 
 use jiff::Timestamp;
-use quorate_plan::{Action, AnyDesired, AnyKind, Env, Observed, Platform, Stage, kinds};
+use quorate_plan::{Action, AnyDesired, AnyKind, Env, Observed, Platform, Stage, stateful_kinds};
 use serde_json::{Value, json};
 
 fn kind(name: &str) -> &'static dyn AnyKind {
-    *kinds()
+    *stateful_kinds()
         .iter()
         .find(|kind| kind.names().kind == name)
         .unwrap()
@@ -72,7 +72,7 @@ fn members_reach_the_trace_collector_and_workers_do_not() {
         let spec =
             json!({ "tracing": { "endpoint": endpoint }, "networkPolicy": { "egress": [] } });
         let rule = json!({ "to": [peer], "ports": [{ "port": port, "protocol": "TCP" }] });
-        for kind in kinds() {
+        for kind in stateful_kinds() {
             let desired = desired(*kind, spec.clone(), Value::Null);
             let sets = built(&*desired, "StatefulSet");
             for (policy, set) in built(&*desired, "NetworkPolicy").iter().zip(sets) {
@@ -87,7 +87,7 @@ fn members_reach_the_trace_collector_and_workers_do_not() {
 #[test]
 fn clients_narrow_every_port_and_the_operator_keeps_its_access() {
     let app = json!({ "podSelector": { "matchLabels": { "app": "web" } } });
-    for &kind in kinds() {
+    for &kind in stateful_kinds() {
         assert_eq!(
             policies(kind, json!({ "networkPolicy": {} })),
             policies(kind, json!({}))
@@ -164,7 +164,7 @@ fn egress_always_includes_members_and_dns() {
     let s3 = json!({ "ports": [{ "port": 443 }] });
     let dns =
         json!({ "ports": [{ "port": 53, "protocol": "UDP" }, { "port": 53, "protocol": "TCP" }] });
-    for &kind in kinds() {
+    for &kind in stateful_kinds() {
         let labels = json!({ "app.kubernetes.io/name": kind.kind_names().app, "app.kubernetes.io/instance": "demo" });
         let own = json!({ "to": [{ "podSelector": { "matchLabels": labels } }] });
         for policy in policies(kind, json!({ "networkPolicy": { "egress": [s3] } })) {
@@ -176,7 +176,7 @@ fn egress_always_includes_members_and_dns() {
 
 #[test]
 fn a_disabled_policy_is_deleted_unless_the_resource_is_paused() {
-    for &kind in kinds() {
+    for &kind in stateful_kinds() {
         let objects = desired(kind, json!({}), Value::Null)
             .build(&Stage::default())
             .into_iter();
@@ -208,7 +208,7 @@ fn a_disabled_policy_is_deleted_unless_the_resource_is_paused() {
 
 #[test]
 fn access_settings_restart_no_pod() {
-    for &kind in kinds() {
+    for &kind in stateful_kinds() {
         let sets = |spec| built(&*desired(kind, spec, Value::Null), "StatefulSet");
         let changed = json!({ "tls": { "secretName": "s", "allowedPeers": ["a.test"] }, "networkPolicy": { "clients": [] } });
         assert_eq!(sets(json!({ "tls": { "secretName": "s" } })), sets(changed));

@@ -5,7 +5,8 @@ use jiff::Timestamp;
 use quorate_plan::cache::{Caches, POOL};
 use quorate_plan::testing::{healthy_group, healthy_member, healthy_voter};
 use quorate_plan::{
-    Action, Desired, Env, Kind, Object, Observed, PoolStage, Stage, StatusResponse, Template,
+    Action, Desired, Env, Object, Observed, PoolStage, Stage, StatefulKind, StatusResponse,
+    Template,
 };
 use quorate_wire::cache::{CacheLayout, CacheMemberStatus, Reshard};
 use quorate_wire::{MemberState, MemberStatus, Role};

@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use quorate_plan::testing::all;
 use quorate_plan::{
     AnyDesired, AnyKind, Env, Invalid, Object, Observed, Platform, PoolStage, Rejected, Stage,
-    admin_address, health_address, kinds,
+    admin_address, health_address, stateful_kinds,
 };
 use serde_json::{Value, json};
 
@@ -87,7 +87,10 @@ fn selector(object: &Object) -> Option<BTreeMap<String, String>> {
             Object::StatefulSet(_) | Object::PodDisruptionBudget(_) => "/spec/selector/matchLabels",
             Object::NetworkPolicy(_) => "/spec/podSelector/matchLabels",
             Object::Service(_) => "/spec/selector",
-            Object::ServiceAccount(_) | Object::ConfigMap(_) | Object::PrometheusRule(_) => {
+            Object::ServiceAccount(_)
+            | Object::ConfigMap(_)
+            | Object::PrometheusRule(_)
+            | Object::Unstructured(_) => {
                 return None;
             }
         },
@@ -170,7 +173,7 @@ fn pod_spec(kind: &dyn AnyKind, platform: Platform, spec: Value) -> Value {
 #[test]
 fn members_listen_on_loopback_unless_pods_share_a_machine() {
     let bind_all = json!({ "name": "QUORATE_BIND_ALL", "value": "true" });
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         for (platform, expected) in [(Platform::Kubernetes, true), (Platform::Local, false)] {
             let pod = pod_spec(*kind, platform, json!({}));
             let variables = pod["containers"][0]["env"].as_array().unwrap();
@@ -181,7 +184,7 @@ fn members_listen_on_loopback_unless_pods_share_a_machine() {
 
 #[test]
 fn the_pre_stop_sleep_extends_the_grace_period_and_yields_to_an_override() {
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let spec = json!({ "pods": { "terminationGracePeriodSeconds": 1 } });
         let pod = pod_spec(*kind, Platform::Kubernetes, spec);
         let sleep = json!({ "preStop": { "sleep": { "seconds": 3 } } });
@@ -200,7 +203,7 @@ fn the_pre_stop_sleep_extends_the_grace_period_and_yields_to_an_override() {
 #[test]
 fn required_spread_is_required_anti_affinity_beside_the_terms_of_an_override() {
     const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let own = json!({ "topologyKey": "rack" });
         let affinity = json!({ "podAntiAffinity": { REQUIRED: [own] } });
         let spec = json!({
@@ -218,7 +221,7 @@ fn required_spread_is_required_anti_affinity_beside_the_terms_of_an_override() {
 
 #[test]
 fn openshift_assigns_the_user_and_group_ids() {
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let security = |platform| pod_spec(*kind, platform, json!({}))["securityContext"].take();
         let (fixed, assigned) = (
             security(Platform::Kubernetes),
@@ -338,7 +341,7 @@ fn the_smallest_resource_is_valid_and_may_stay_as_it_is() {
 /// `examples/KIND.yaml` asks for nothing, and has every default commented out.
 #[test]
 fn the_example_says_what_the_defaults_are() {
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
         let file = format!("{root}/{}.yaml", kind.kind_names().app);
         let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
@@ -488,7 +491,7 @@ fn condition(status: &Value, type_: &str) -> Value {
 
 #[test]
 fn the_cluster_domain_reaches_every_object() {
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let env = Env {
             cluster_domain: "corp.example".into(),
             ..env(*kind)
@@ -515,7 +518,7 @@ fn rules_get_the_configured_labels_and_runbook_links() {
         labels: [("release".to_owned(), "kps".to_owned())].into(),
         runbook_url: Some("https://wiki.example/quorate/".into()),
     };
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let plain = desired(*kind, "demo").slo();
         assert!(!json!(plain.rules()).to_string().contains("runbook_url"));
         let slo = plain.with_options(options.clone());
@@ -535,7 +538,7 @@ fn rules_get_the_configured_labels_and_runbook_links() {
 
 #[test]
 fn rules_are_evaluated_within_the_lookback_of_prometheus() {
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         for group in desired(*kind, "demo").slo().rules().groups {
             let interval: jiff::SignedDuration = group.interval.parse().unwrap();
             assert!(interval.as_mins() < 5, "{}: {interval}", group.name);

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::kinds;
+use quorate_plan::stateful_kinds;
 use quorate_testkit::condition;
 use serde_json::{Value, json};
 
@@ -19,13 +19,13 @@ pub fn check_unobserved(cluster: &Cluster) -> Result<()> {
     if !uses_kstatus(cluster)? {
         return Ok(());
     }
-    let resources: Vec<_> = kinds()
+    let resources: Vec<_> = stateful_kinds()
         .iter()
         .map(|kind| resource(&kind.names().kind, json!({})))
         .collect();
     let error = deploy(cluster, "install", SHORT, &resources)?.context("Helm did not wait")?;
     ensure!(error.contains("deadline"), "{error}");
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let stored = cluster.get(&[&kind.names().singular, RELEASE])?;
         ensure!(stored["status"]["observedGeneration"] == -1, "{stored}");
     }

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::kinds;
+use quorate_plan::stateful_kinds;
 use quorate_testkit::redis_py_path;
 use rustix::process::{Pid, Signal, geteuid, kill_process};
 use serde_json::json;
@@ -101,7 +101,7 @@ fn credentials_reach_only_the_users_own_clients() -> Result<()> {
 #[ignore = "runs 15 members: make soak PART=connect"]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         printed_commands(Proxy::start(&host, &kind.names().kind)?)?;
     }
     redis_cluster(&Proxy::start(&host, "Cache")?)?;

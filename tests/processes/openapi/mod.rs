@@ -28,7 +28,7 @@ struct Target {
 /// Starts the example of each kind in turn, and runs `test` in a temporary folder.
 fn for_each_kind(mut test: impl FnMut(&Target, &Path) -> Result<()>) -> Result<()> {
     let _lock = lock_machine();
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let (names, folder) = (kind.kind_names(), tempfile::tempdir()?);
         let (app, resource) = (names.app, names.app.replace('-', ""));
         let example = format!("{ROOT}/examples/{app}.yaml");
@@ -131,7 +131,7 @@ fn schemathesis_finds_no_server_error_or_undocumented_response() -> Result<()> {
     let mut failed = Vec::new();
     for_each_kind(|target, folder| {
         if target.app == "commit-log" {
-            // The HTTP API cannot create the topic that the document's examples name.
+            // The document's examples name this topic.
             let produce = format!("echo hello | kcat -P -b {} -t orders", target.host);
             run_shell(folder, &[&produce])?;
         }

@@ -139,7 +139,7 @@ fn check_trace(spans: &[Span], case: &Case) -> Result<()> {
 #[test]
 #[ignore = "it builds the OpenTelemetry Collector with Go: make soak PART=processes"]
 fn a_request_gives_one_trace_in_every_kind() -> Result<()> {
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let mut host = LocalHost::start(&kind.names().kind)?;
         let (collector, case) = (Collector::start(&host)?, case(host.kind)?);
         let ca = host.folder.path().join("ca.crt").display().to_string();
@@ -171,7 +171,7 @@ fn a_request_gives_one_trace_in_every_kind() -> Result<()> {
 #[ignore = "it builds the OpenTelemetry Collector and a release: make soak PART=processes"]
 fn a_member_of_release_3_serves_traced_requests_of_its_peers() -> Result<()> {
     let old = Release::all(&Path::new("..").canonicalize()?)?[2].build()?;
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let binary = format!("quorate-{}", kind.kind_names().app);
         let (old, new) = (
             old.binary(&binary),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use quorate_plan::kinds;
+use quorate_plan::stateful_kinds;
 use serde_json::{Value, json};
 
 use crate::{Task, Xtask, root, workspace};
@@ -86,7 +86,7 @@ fn read(path: &str) -> String {
 #[test]
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
     let manifests = evaluate(&[]).unwrap();
-    let expected = BTreeSet::from([OPERATOR, kinds()[0].kind_names().app, OTHERS]);
+    let expected = BTreeSet::from([OPERATOR, stateful_kinds()[0].kind_names().app, OTHERS]);
     assert!(manifests.keys().eq(expected), "{:?}", manifests.keys());
     let image = &manifests[OPERATOR]["ImageTargets"][0];
     let (name, _) = super::NAME.split_once(':').unwrap();
@@ -124,7 +124,10 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
 
 #[test]
 fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
-    let mut arguments: Vec<_> = kinds().iter().map(|kind| kind.kind_names().app).collect();
+    let mut arguments: Vec<_> = stateful_kinds()
+        .iter()
+        .map(|kind| kind.kind_names().app)
+        .collect();
     arguments.push("--monitoring");
     let manifests = evaluate(&arguments).unwrap();
     for name in [OPERATOR, "prometheus", "grafana"] {
@@ -135,7 +138,7 @@ fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
             pod["containers"][0]["ports"][0]["containerPort"]
         );
     }
-    for kind in kinds() {
+    for kind in stateful_kinds() {
         let names = kind.kind_names();
         let manifest = &manifests[names.app];
         let resource = objects(manifest, &kind.names().kind).remove(0);
@@ -172,7 +175,7 @@ fn tilt_refuses_an_unknown_kind() {
 
 #[test]
 fn tilt_monitors_the_chosen_kinds_with_our_rules_and_dashboards() {
-    let kind = kinds()[1].kind_names().app;
+    let kind = stateful_kinds()[1].kind_names().app;
     let manifests = evaluate(&["--monitoring", kind]).unwrap();
     let config_maps = objects(&manifests[OTHERS], "ConfigMap");
     let [prometheus, grafana] = ["prometheus", "grafana"]

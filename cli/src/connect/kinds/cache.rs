@@ -1,6 +1,7 @@
 //! The client ports and credentials of a Cache.
 
 use anyhow::{Context, Result};
+use quorate_plan::cache::parse_acl_user;
 use quorate_resource_client::Access;
 
 use crate::connect::args::ConnectArgs;
@@ -44,7 +45,7 @@ async fn credentials(access: &Access, args: &ConnectArgs) -> Result<Option<Crede
 
 /// The wanted user of an ACL file. Without one, `default` or else the first usable user.
 fn acl_user(file: &str, wanted: Option<&str>) -> Option<Credentials> {
-    let users = file.lines().filter_map(parse_user);
+    let users = file.lines().filter_map(parse_acl_user);
     let (user, password) = users
         .filter(|(user, _)| wanted.is_none_or(|wanted| wanted == *user))
         .min_by_key(|(user, _)| *user != "default")?;
@@ -52,27 +53,6 @@ fn acl_user(file: &str, wanted: Option<&str>) -> Option<Credentials> {
         user: Some(user.into()),
         secret: password.into(),
     })
-}
-
-/// The name and the newest password of an enabled user.
-fn parse_user(line: &str) -> Option<(&str, &str)> {
-    let mut words = line.split_ascii_whitespace();
-    words.next().filter(|word| *word == "user")?;
-    let (name, mut is_enabled, mut passwords) = (words.next()?, false, Vec::new());
-    for rule in words {
-        match rule.to_ascii_lowercase().as_bytes() {
-            b"on" => is_enabled = true,
-            b"off" => is_enabled = false,
-            b"reset" => (is_enabled, passwords) = (false, Vec::new()),
-            b"resetpass" => passwords.clear(),
-            // Any password is accepted, but AUTH needs one to select the user.
-            b"nopass" => passwords = vec!["nopass"],
-            [b'>', ..] => passwords.push(&rule[1..]),
-            [b'<', ..] => passwords.retain(|password| *password != &rule[1..]),
-            _ => {}
-        }
-    }
-    is_enabled.then_some((name, passwords.pop()?))
 }
 
 #[cfg(test)]

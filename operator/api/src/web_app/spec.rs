@@ -103,6 +103,9 @@ pub struct WebAppSpec {
     /// Pod scheduling and lifecycle settings.
     #[serde(default)]
     pub pods: Pods,
+    /// Labels and annotations of the pods.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pod_overrides: Option<container::PodOverrides>,
     /// The resources in this namespace that the application connects to.
     #[schemars(length(max = 16))]
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -40,7 +40,9 @@ pub fn dry_run_on_kubernetes(
     if resource["spec"]["paused"] != true {
         changed_rules = diff_objects(&rules(&live.last_applied()), &rules(&resource));
     }
-    baseline::normalize(kind, &mut live, env, now);
+    if kind.has_members() {
+        baseline::normalize(kind, &mut live, env, now);
+    }
     let mut result = dry_run(kind, resource, live.state, env.clone(), now)?;
     result.objects.extend(changed_rules);
     Ok(result)

@@ -9,15 +9,16 @@ use quorate_api::NetworkPolicy;
 use super::check::{ValidationErrors, is_label_key, is_label_value};
 
 pub(crate) fn check(policy: &NetworkPolicy, errors: &mut ValidationErrors) {
+    check_at("spec.networkPolicy", policy, errors);
+}
+
+/// Validates `clients` and `egress` below the field `parent`.
+pub(crate) fn check_at(parent: &str, policy: &NetworkPolicy, errors: &mut ValidationErrors) {
     for (index, peer) in policy.clients.iter().flatten().enumerate() {
-        check_peer(
-            &format!("spec.networkPolicy.clients[{index}]"),
-            peer,
-            errors,
-        );
+        check_peer(&format!("{parent}.clients[{index}]"), peer, errors);
     }
     for (index, rule) in policy.egress.iter().flatten().enumerate() {
-        let path = format!("spec.networkPolicy.egress[{index}]");
+        let path = format!("{parent}.egress[{index}]");
         for (index, peer) in rule.to.iter().flatten().enumerate() {
             check_peer(&format!("{path}.to[{index}]"), peer, errors);
         }

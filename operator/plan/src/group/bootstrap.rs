@@ -44,6 +44,14 @@ impl<'a> Group<'a> {
         } else {
             self.create_pods()
         };
+        let first = view.member(0);
+        if view.pool.backup.restores_at_startup
+            && let Some(source) = &view.pool.backup.config.restore
+            && first.state() == Some(MemberState::Running)
+        {
+            let message = format!("{} restores the backup {}", view.pod_name(0), source.name);
+            return prepared.and_unless_busy(|| Step::waits(Reason::FORMING, message));
+        }
         prepared.and_unless_busy(|| match founder {
             founder if planted!(BootstrapWithoutIntent) => self.choose_founder(founder.as_ref()),
             Some(founder) => self.bootstrap_with(founder),
@@ -208,10 +216,11 @@ impl<'a> Group<'a> {
             Some(source) => format!("{pod} restores the backup {}", source.name),
             None => format!("{pod} bootstraps the group"),
         };
-        if member
-            .status
-            .and_then(|status| status.backup.as_ref())
-            .is_some_and(|it| it.running || it.restored.is_some())
+        if !view.pool.backup.restores_at_startup
+            && member
+                .status
+                .and_then(|status| status.backup.as_ref())
+                .is_some_and(|it| it.running || it.restored.is_some())
         {
             return Step::waits(Reason::FORMING, message);
         }
@@ -236,8 +245,10 @@ impl<'a> Group<'a> {
         };
         // A member that cannot restore refuses this route, and so never starts an empty group instead.
         let request = match self.view.pool.backup.source {
-            Some(_) => MemberRequest::new("Restore", "restore", &body),
-            None => GroupRequest::Bootstrap(body).into(),
+            Some(_) if !self.view.pool.backup.restores_at_startup => {
+                MemberRequest::new("Restore", "restore", &body)
+            }
+            _ => GroupRequest::Bootstrap(body).into(),
         };
         Action::admin_request(&self.view.pod_name(member.ordinal), member, request)
     }

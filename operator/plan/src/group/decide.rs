@@ -8,10 +8,10 @@ use quorate_api::GroupBootstrap;
 
 use super::{Group, GroupSpec, RestartRules, phases};
 use crate::pool::{self, Independent, MemberSet, PhaseResult, Pool, Step, View};
-use crate::{Decision, Desired, Kind, KindStatus, Observed};
+use crate::{Decision, Desired, KindStatus, Observed, StatefulKind};
 
 /// Kind-specific hooks into the reconcile of a Raft group.
-pub(crate) struct GroupHooks<K: Kind> {
+pub(crate) struct GroupHooks<K: StatefulKind> {
     /// Adjusts the pool, for example to keep a leaving member that still holds data.
     pub pool: fn(&Desired<K>, &Pool, &View<'_>) -> Pool,
     /// Runs after the common phases, and receives their step.
@@ -22,7 +22,7 @@ pub(crate) struct GroupHooks<K: Kind> {
 
 /// Decides one step towards the desired state. `spec` describes the group, if there is one. `record` selects the status
 /// field with its bootstrap state.
-pub(crate) fn decide<K: Kind>(
+pub(crate) fn decide<K: StatefulKind>(
     desired: &Desired<K>,
     observed: &Observed,
     now: Timestamp,

@@ -54,10 +54,7 @@ pub fn update_status_with_warning(
     let budget = member_sets
         .first()
         .and_then(|member_set| member_set.view().budget);
-    // Whole percents, to avoid constant status writes.
-    let left = budget.and_then(|budget| budget.remaining);
-    status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
-    status.error_budget_remaining = status.budget_left.clone();
+    super::report_budget(budget, status);
     let refused = member_sets
         .first()
         .and_then(|member_set| error_budget_allows(member_set.view()).err());

@@ -30,7 +30,7 @@ pub(crate) mod rollout_plan;
 mod spec;
 mod spread;
 mod step;
-mod stuck;
+pub(crate) mod stuck;
 mod view;
 pub(crate) mod volumes;
 
@@ -47,11 +47,14 @@ pub(crate) use gate::{PhaseResult, before_all, before_scaling, before_upgrades, 
 pub use independent::Independent;
 pub use member_set::{Disruption, MemberSet, Outage};
 pub(crate) use observed_members::VOLUME;
+pub(crate) use observed_members::is_ready;
 pub use observed_members::{Member, ObservedMembers};
-pub(crate) use predicates::{error_budget_allows, is_idle, may_create_pods, may_reconcile};
+pub(crate) use predicates::{
+    check_error_budget, error_budget_allows, is_idle, may_create_pods, may_reconcile,
+};
 pub(crate) use prune::{delete_disabled_policies, prune};
 pub use removed_tokens::RemovedTokens;
-pub(crate) use report::{endpoint_urls, member_entries, report_status, saturating};
+pub(crate) use report::{endpoint_urls, member_entries, report_budget, report_status, saturating};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,

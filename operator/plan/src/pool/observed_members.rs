@@ -245,7 +245,7 @@ pub(super) fn requested(claim: &PersistentVolumeClaim) -> Option<&Quantity> {
 }
 
 /// Whether the pod's Ready condition is true.
-pub(super) fn is_ready(pod: &Pod) -> bool {
+pub(crate) fn is_ready(pod: &Pod) -> bool {
     let status = pod.status.as_ref();
     let conditions = status.and_then(|status| status.conditions.as_ref());
     let mut conditions = conditions.into_iter().flatten();

@@ -180,8 +180,16 @@ fn is_unblocked<'a>(
 /// Refuses user-requested disruptions and scheduled chaos experiments while the error budget burns or is unknown.
 /// Repairs and rollbacks skip this check, because they may be the fix.
 pub fn error_budget_allows(view: &View<'_>) -> Result<(), RefusalMessage> {
-    let is_burning = view.budget.map_or(Some(false), |budget| budget.is_burning);
-    if view.pool.ignores_blockers || is_burning == Some(false) {
+    check_error_budget(view.budget, view.pool.ignores_blockers)
+}
+
+/// The same check, for a resource without pools.
+pub fn check_error_budget(
+    budget: Option<crate::ErrorBudget>,
+    is_overridden: bool,
+) -> Result<(), RefusalMessage> {
+    let is_burning = budget.map_or(Some(false), |budget| budget.is_burning);
+    if is_overridden || is_burning == Some(false) {
         return Ok(());
     }
     if is_burning.is_none() {

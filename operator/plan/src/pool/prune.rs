@@ -88,14 +88,7 @@ fn is_surplus(object: &Object, pools: &[Pool], observed: &Observed) -> bool {
 }
 
 fn delete(object: &Object) -> Step {
-    let json = serde_json::to_value(object).unwrap_or_default();
-    let action = Action::DeleteObject {
-        api_version: json["apiVersion"].as_str().unwrap_or_default().to_owned(),
-        kind: object.kind(),
-        name: object.name().to_owned(),
-        uid: object.metadata().uid.clone().unwrap_or_default(),
-    };
-    deletion(object.kind(), object.name(), action)
+    deletion(object.kind(), object.name(), object.deletion())
 }
 
 fn deletion(kind: &str, name: &str, action: Action) -> Step {

@@ -25,6 +25,13 @@ pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut 
     status.insecure = statuses().any(|document| document.insecure);
 }
 
+/// Writes the remaining error budget in whole percents, to avoid constant status writes.
+pub fn report_budget(budget: Option<crate::ErrorBudget>, status: &mut Status) {
+    let left = budget.and_then(|budget| budget.remaining);
+    status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
+    status.error_budget_remaining = status.budget_left.clone();
+}
+
 /// One status entry per member that has a pod. `entry` adds the kind's own fields to the common ones.
 pub fn member_entries<T>(
     pools: &[&ObservedMembers<'_>],

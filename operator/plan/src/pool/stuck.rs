@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use k8s_openapi::api::core::v1::{ContainerStateTerminated, PodCondition};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, Pod, PodCondition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 use super::observed_members::Member;
@@ -69,9 +69,14 @@ pub fn reason(view: &View<'_>) -> Option<ReasonMessage> {
 /// Why a container does not start. Once reported, this holds until the member responds, because a crash-looping container
 /// runs between crashes.
 pub fn not_starting(view: &View<'_>, member: &Member<'_>) -> Option<String> {
-    let status = member.pod?.status.as_ref()?;
     let is_flapping = member.status.is_none()
         && view.was_degraded_by(&[Reason::POD_NOT_STARTING, Reason::UPGRADE_STOPPED]);
+    container_failure(member.pod?, is_flapping)
+}
+
+/// Why a container of the pod does not start. With `is_flapping`, an earlier exit counts too.
+pub fn container_failure(pod: &Pod, is_flapping: bool) -> Option<String> {
+    let status = pod.status.as_ref()?;
     let mut containers = status.container_statuses.iter().flatten();
     containers.find_map(|container| {
         let state = container.state.as_ref()?;
@@ -114,8 +119,8 @@ fn last_log_line(ended: &ContainerStateTerminated) -> Option<&str> {
 }
 
 /// The scheduler's condition on a pod that it cannot place.
-fn scheduling_failure<'a>(member: &Member<'a>) -> Option<&'a PodCondition> {
-    let status = member.pod?.status.as_ref()?;
+pub fn scheduling_failure(pod: &Pod) -> Option<&PodCondition> {
+    let status = pod.status.as_ref()?;
     let mut conditions = status.conditions.iter().flatten();
     conditions.find(|condition| {
         condition.type_ == "PodScheduled"
@@ -130,7 +135,7 @@ fn waits_for_volume(failure: &PodCondition) -> bool {
 }
 
 fn unschedulable<'a>(view: &View<'_>, member: &Member<'a>) -> Option<&'a str> {
-    let failure = scheduling_failure(member)?;
+    let failure = scheduling_failure(member.pod?)?;
     let timeout = match waits_for_volume(failure) {
         true => PROVISIONING_TIMEOUT,
         false => SCHEDULING_TIMEOUT,
@@ -141,7 +146,7 @@ fn unschedulable<'a>(view: &View<'_>, member: &Member<'a>) -> Option<&'a str> {
 
 fn unbound(view: &View<'_>, member: &Member<'_>) -> Option<ReasonMessage> {
     let (claim, pod) = member.claim.zip(member.pod)?;
-    let timeout = match (annotation(claim, PROVISIONER), scheduling_failure(member)) {
+    let timeout = match (annotation(claim, PROVISIONER), scheduling_failure(pod)) {
         (None, Some(failure)) if waits_for_volume(failure) => PROVISIONER_TIMEOUT,
         // With `WaitForFirstConsumer` the claim waits for the pod's node, so the pod is the cause.
         (None, Some(_)) => return None,

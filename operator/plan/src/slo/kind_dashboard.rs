@@ -51,7 +51,6 @@ pub(super) fn dashboard(
     let sections = [slo(&chosen), requests(&chosen, classes, &own)]
         .into_iter()
         .chain(own.health)
-        .chain([members()])
         .map(|section| section.substitute("$pods", &chosen.matchers()));
     let kind_series = format_series(REQUESTS, &[("kind".to_owned(), kind.to_owned())].into());
     let in_namespace = format!("{REQUESTS}{{kind=\"{kind}\",namespace=\"$namespace\"}}");
@@ -125,7 +124,7 @@ fn requests(target: &MetricTarget, classes: &[RequestClass], own: &KindPanels) -
     Section::new("Requests", panels)
 }
 
-fn members() -> Section {
+pub(super) fn members() -> Section {
     let panels = vec![
         Panel::chart(
             "Members up",

@@ -3,6 +3,7 @@
 
 mod alert_spec;
 mod analysis_query;
+mod application;
 mod budget;
 mod burn_rate;
 mod class;
@@ -38,6 +39,7 @@ pub use series::{REVISION, Series};
 use crate::Object;
 use crate::pool::Pool;
 pub(crate) use analysis_query::{AnalysisQuery, Bounds};
+pub(crate) use application::UserQueries;
 use burn_rate::BURN_RATES;
 pub(crate) use counts::Count;
 pub(crate) use objective::Objective;
@@ -53,6 +55,8 @@ pub struct Slo {
     alert_specs: Vec<AlertSpec>,
     /// Builds the kind's own dashboard panels. A reconcile does not need them.
     panels: fn() -> KindPanels,
+    /// Whether the pods export the metrics of Quorate's members.
+    has_members: bool,
     /// The metadata of the object that holds the rules.
     metadata: ObjectMeta,
     options: RuleOptions,
@@ -83,6 +87,7 @@ impl Slo {
             target,
             alert_specs,
             panels,
+            has_members: true,
         }
     }
 
@@ -107,6 +112,7 @@ impl Slo {
             objectives: Vec::new(),
             alert_specs,
             panels: KindPanels::default,
+            has_members: false,
             metadata: ObjectMeta::default(),
             options: RuleOptions::default(),
         }
@@ -176,7 +182,10 @@ impl Slo {
 
     /// The dashboard of all resources of the kind, with a description of it.
     pub fn dashboard(&self, description: &str) -> Dashboard {
-        kind_dashboard::dashboard(description, &self.target, &self.classes, (self.panels)())
+        let mut own = (self.panels)();
+        own.health
+            .extend(self.has_members.then(kind_dashboard::members));
+        kind_dashboard::dashboard(description, &self.target, &self.classes, own)
     }
 
     fn group(&self, name: &str, interval: &str, rules: Vec<Rule>) -> RuleGroup {

@@ -57,6 +57,13 @@ impl Objective {
             labels
         };
         let buckets = class.seconds.series.part("bucket");
+        // Exporters and Prometheus versions differ in how they write a whole number.
+        let padded = format!("{step}.0");
+        let bounds: &[&str] = if step.contains('.') {
+            &[&step]
+        } else {
+            &[&step, &padded]
+        };
         [
             Self {
                 labels: labels("availability"),
@@ -72,7 +79,7 @@ impl Objective {
                 alert: "QuorateRequestsSlow",
                 violation: format!("too many {} requests take more than {step} s", class.name),
                 requests: class.seconds.series.part("count"),
-                failures: Failures::AllBut(buckets.with("le", &[&step])),
+                failures: Failures::AllBut(buckets.with("le", bounds)),
             },
         ]
     }
@@ -105,19 +112,18 @@ impl Objective {
 
     /// The request and failure rates, summed over members. All other rules build on these.
     pub(super) fn rates(&self, target: &MetricTarget) -> [Record; 2] {
-        let rate = format!("[{}]", prom_duration(SHORTEST_WINDOW));
-        let all = self.requests.selector(target);
+        let rate = |series: &Series| series.rate(SHORTEST_WINDOW, target);
         let record = |record: &str, expr| Record {
             record: record.into(),
             expr,
             labels: self.labels.clone(),
         };
         [
-            record(REQUESTS, format!("sum(rate({all}{rate}))")),
+            record(REQUESTS, rate(&self.requests)),
             // A counter has no series before its first increment.
             record(
                 FAILURES,
-                format!("{} or vector(0)", self.failed("rate", &rate, target)),
+                format!("{} or vector(0)", self.failures_by(&rate)),
             ),
         ]
     }
@@ -163,11 +169,7 @@ impl Objective {
     pub(super) fn alert(&self, burn: BurnRate, slo: &api::Slo, target: &MetricTarget) -> Alert {
         let share = burn.error_ratio(self.allowed_failures);
         let above = |seconds| format!("{} > {share}", self.recorded(&ratio(seconds)));
-        let failed = self.failed(
-            "increase",
-            &format!("[{}]", prom_duration(burn.long)),
-            target,
-        );
+        let failed = self.failures_by(&|series| series.increase(burn.long, target));
         let (days, min_failures) = (slo.window_days, slo.min_failures);
         let summary = format!(
             "{}: {}. At this rate, the {days}-day error budget lasts at most {}",
@@ -206,6 +208,11 @@ impl Objective {
     /// A query that applies `function` to the failures. `range` is the suffix of the selector, such as `[5m]`.
     pub(super) fn failed(&self, function: &str, range: &str, target: &MetricTarget) -> String {
         let sum = |series: &Series| format!("sum({function}({}{range}))", series.selector(target));
+        self.failures_by(&sum)
+    }
+
+    /// A query for the failures, from one that sums a series.
+    pub(super) fn failures_by(&self, sum: &dyn Fn(&Series) -> String) -> String {
         match &self.failures {
             Failures::Counted(failed) => sum(failed),
             Failures::AllBut(others) => format!("{} - {}", sum(&self.requests), sum(others)),

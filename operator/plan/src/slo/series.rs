@@ -2,6 +2,7 @@
 
 use crate::common::owner::Owner;
 
+use super::burn_rate::prom_duration;
 use super::rules::Labels;
 
 /// The label with a member's revision. Prometheus derives it from the pod label `controller-revision-hash`.
@@ -12,6 +13,8 @@ pub const REVISION: &str = "revision";
 pub struct Series {
     metric: String,
     labels: Vec<(&'static str, Vec<String>)>,
+    /// Whether `metric` is a user's query instead of a name.
+    is_query: bool,
 }
 
 impl Series {
@@ -20,7 +23,39 @@ impl Series {
         Self {
             metric: metric.into(),
             labels: Vec::new(),
+            is_query: false,
         }
+    }
+
+    /// A user's query for a rate per second, with the placeholders `$pods` and `$window`.
+    pub(crate) fn query(text: &str) -> Self {
+        Self {
+            is_query: true,
+            ..Self::of(text)
+        }
+    }
+
+    /// The total rate per second over a window.
+    pub(super) fn rate(&self, seconds: u32, target: &MetricTarget) -> String {
+        let window = prom_duration(seconds);
+        if self.is_query {
+            let query = self.metric.replace("$pods", &target.matchers());
+            // The line break ends a trailing comment.
+            return format!("sum({}\n)", query.replace("$window", &window));
+        }
+        format!("sum(rate({}[{window}]))", self.selector(target))
+    }
+
+    /// The total increase over a window.
+    pub(super) fn increase(&self, seconds: u32, target: &MetricTarget) -> String {
+        if self.is_query {
+            return format!("({} * {seconds})", self.rate(seconds, target));
+        }
+        format!(
+            "sum(increase({}[{}]))",
+            self.selector(target),
+            prom_duration(seconds)
+        )
     }
 
     /// Restricts a label to these values, which must not need escaping.
@@ -35,7 +70,7 @@ impl Series {
     pub(super) fn part(&self, suffix: &str) -> Self {
         Self {
             metric: format!("{}_{suffix}", self.metric),
-            labels: self.labels.clone(),
+            ..self.clone()
         }
     }
 
@@ -127,6 +162,23 @@ impl MetricTarget {
             pod_pattern: "-.+",
             example_suffix: "-7d9f-x2x4z",
             extra_matchers: String::new(),
+        }
+    }
+
+    /// The pods of an application: those of its ReplicaSets, or of its StatefulSet under `quorate up`.
+    pub fn of_application(owner: &Owner) -> Self {
+        Self {
+            pod_pattern: "-([a-z0-9]{4,10}-[a-z0-9]{5}|[0-9]+)",
+            example_suffix: "-7d9f6b8c5d-x2x4z",
+            ..Self::of(owner, [owner.base_name().as_str()].into_iter())
+        }
+    }
+
+    /// The pods of the ReplicaSet that the argument `hash` of an Argo Rollouts analysis names.
+    pub fn with_hash_argument(&self) -> Self {
+        Self {
+            pod_pattern: "-{{args.hash}}-[a-z0-9]{5}",
+            ..self.clone()
         }
     }
 

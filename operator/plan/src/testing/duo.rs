@@ -19,8 +19,8 @@ use crate::pool::{
 };
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
-    Decision, Desired, Env, Group, GroupSpec, Invalid, Kind, KindStatus, Observed, ObservedMembers,
-    Refusal, Voters,
+    Decision, Desired, Env, Group, GroupSpec, Invalid, KindStatus, Observed, ObservedMembers,
+    Refusal, StatefulKind, Voters,
 };
 
 /// The CEL rule for `controllers`. Two tolerate no more failures than one.
@@ -141,7 +141,7 @@ pub struct ValidDuo {
 #[derive(Clone, Copy, Debug)]
 pub struct Duos;
 
-impl Kind for Duos {
+impl StatefulKind for Duos {
     type Resource = Duo;
     type Valid = ValidDuo;
     type Status = DuoStatus;

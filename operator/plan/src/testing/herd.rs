@@ -15,7 +15,9 @@ use crate::pool::{
     Step, View, before_all, before_scaling, rollout,
 };
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
-use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Refusal, Voters};
+use crate::{
+    Decision, Desired, Env, Invalid, Observed, ObservedMembers, Refusal, StatefulKind, Voters,
+};
 
 /// The CEL rule for `members`.
 pub const HERD_MEMBERS: Rule = ("self >= 1 && self <= 9", "members must be 1 to 9");
@@ -97,7 +99,7 @@ pub struct ValidHerd {
 #[derive(Clone, Copy, Debug)]
 pub struct Herds;
 
-impl Kind for Herds {
+impl StatefulKind for Herds {
     type Resource = Herd;
     type Valid = ValidHerd;
     type Status = Status;

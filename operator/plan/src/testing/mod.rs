@@ -10,7 +10,7 @@ pub use example::{Example, PoolSize, defaults};
 pub use herd::{Herd, Herds};
 
 pub use crate::fake::{FakeMembers, group, healthy_group, healthy_member, healthy_voter};
-use crate::{AnyKind, Erased, kinds};
+use crate::{AnyKind, Erased, stateful_kinds};
 
 static HERDS: Erased<Herds> = Erased::new();
 static DUOS: Erased<Duos> = Erased::new();
@@ -20,5 +20,5 @@ pub static KINDS: [&dyn AnyKind; 2] = [&HERDS, &DUOS];
 
 /// All kinds, released and test-only.
 pub fn all() -> impl Iterator<Item = &'static dyn AnyKind> {
-    kinds().iter().chain(&KINDS).copied()
+    stateful_kinds().iter().chain(&KINDS).copied()
 }

@@ -14,7 +14,7 @@ pub fn entries(folder: &Path) -> Result<Vec<String>> {
         .iter()
         .map(|line| entry("operator", line))
         .collect();
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let component = kind.kind_names().app;
         let binary = folder.join(format!("quorate-{component}"));
         let binary = binary.to_str().context("the path is not UTF-8")?;

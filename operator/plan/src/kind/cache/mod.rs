@@ -1,5 +1,6 @@
 //! The operator's support for Cache resources: Redis-compatible servers that run standalone or as one Redis Cluster.
 
+mod binding;
 mod config;
 mod constants;
 mod dashboard;
@@ -22,8 +23,11 @@ use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
-use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
+use crate::{
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
+};
 
+pub use binding::parse_acl_user;
 pub use constants::{Caches, POOL};
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use validate::{ValidCache, validate};
@@ -37,12 +41,13 @@ const REQUESTS: [&str; 9] = {
 /// Startup is quick, because keys are not persisted.
 const STARTUP_TIMEOUT_SECONDS: i32 = 60;
 
-impl Kind for Caches {
+impl StatefulKind for Caches {
     type Resource = Cache;
     type Valid = ValidCache;
     type Status = CacheStatus;
     const RULES: &'static Rules<Cache> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = "quorate-cache";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["keys", "usedPercent", "hitPercent"];

@@ -1,6 +1,7 @@
 //! The operator's support for CommitLog resources: Kafka-compatible brokers. In a cluster, the first brokers form the metadata
 //! Raft group.
 
+mod binding;
 mod config;
 mod constants;
 mod dashboard;
@@ -21,7 +22,9 @@ use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, sat
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
-use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
+use crate::{
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
+};
 
 use constants::{CLUSTER_PORT_COUNT, GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{CommitLogs, POOL};
@@ -62,12 +65,13 @@ fn group_of(valid: &ValidCommitLog, current_replicas: i32) -> Option<GroupSpec> 
     })
 }
 
-impl Kind for CommitLogs {
+impl StatefulKind for CommitLogs {
     type Resource = CommitLog;
     type Valid = ValidCommitLog;
     type Status = CommitLogStatus;
     const RULES: &'static Rules<CommitLog> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = "quorate-commit-log";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["partitions", "laggingPartitions"];
@@ -100,6 +104,12 @@ impl Kind for CommitLogs {
             problems: &PROBLEMS,
         };
         program.environment.extend(config::secret_variables(valid));
+        if !valid.is_cluster() && valid.common.backup.is_enabled() {
+            // The admin listener accepts only the broker's own names.
+            let address = format!("{}:{}", valid.advertised_host, pool::Port::PEER.number);
+            program.environment.push(("QUORATE_PEER_ADDRESS", address));
+            program.ports.push(pool::Port::ADMIN);
+        }
         let mut pool = Pool::new(&valid.common, POOL, valid.brokers, program);
         if let Some(external) = &valid.external_listener {
             listener::expose(&mut pool, external, &valid.external_addresses);
@@ -128,7 +138,7 @@ impl Kind for CommitLogs {
     }
 
     fn panels() -> KindPanels {
-        dashboard::panels()
+        dashboard::panels().with_backups()
     }
 
     fn disk_reserve(_: &ValidCommitLog) -> Option<DiskReserve> {
@@ -269,6 +279,10 @@ impl Kind for CommitLogs {
 impl KindStatus for CommitLogStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        Some(&mut self.backup)
     }
 }
 

@@ -15,7 +15,7 @@ use crate::pool::{
     self, Independent, MemberSet, Reason, Step, View, before_scaling, before_upgrades, claims,
     rollout, volumes,
 };
-use crate::{Decision, Desired, Kind, Observed};
+use crate::{Decision, Desired, Observed, StatefulKind};
 
 /// Decides the next step.
 pub(super) fn decide<K>(
@@ -24,7 +24,7 @@ pub(super) fn decide<K>(
     now: Timestamp,
 ) -> Decision<GeoStoreStatus>
 where
-    K: Kind<Resource = quorate_api::GeoStore, Valid = ValidGeoStore>,
+    K: StatefulKind<Resource = quorate_api::GeoStore, Valid = ValidGeoStore>,
 {
     let (resource, valid) = (&desired.resource, &desired.valid);
     let old = resource.status.as_ref();

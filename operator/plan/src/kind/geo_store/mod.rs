@@ -1,6 +1,7 @@
 //! The GeoStore kind: regions of independent members that replicate CRDTs. Each region is one pool (StatefulSet).
 
 mod backup;
+mod binding;
 mod constants;
 mod decide;
 #[cfg(feature = "testing")]
@@ -24,8 +25,8 @@ use crate::common::curl::curl;
 use crate::pool::{BackupSource, KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Refusal, Rules,
-    StoredObjects, Voters,
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Refusal, Rules,
+    StatefulKind, StoredObjects, Voters,
 };
 
 pub use constants::GeoStores;
@@ -33,12 +34,13 @@ use constants::{BINARY, DEFAULT_POOLS, NAMES, TOPOLOGY_FILE};
 use regions::regions;
 pub use validate::{ValidGeoStore, validate};
 
-impl Kind for GeoStores {
+impl StatefulKind for GeoStores {
     type Resource = GeoStore;
     type Valid = ValidGeoStore;
     type Status = GeoStoreStatus;
     const RULES: &'static Rules<GeoStore> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = BINARY;
     const POOLS: &'static [PoolName] = &DEFAULT_POOLS;
     const VOLATILE: &'static [&'static str] = &[

@@ -5,7 +5,7 @@ mod scenario;
 
 use serde_json::json;
 
-use super::{GeoStore, GeoStores, Kind, Refusal};
+use super::{GeoStore, GeoStores, Refusal, StatefulKind};
 use scenario::{Scenario, parse};
 
 /// A change to a scenario, for a row of a table.

@@ -15,7 +15,7 @@ use crate::pool::{
     self, Independent, MemberSet, Pool, Reason, RefusalMessage, Step, View, before_all,
     before_scaling, before_upgrades, claims, refuse, rollout, volumes,
 };
-use crate::{Decision, Desired, Group, Kind, Observed, Refusal};
+use crate::{Decision, Desired, Group, Observed, Refusal, StatefulKind};
 
 /// Decides the next step.
 pub(super) fn decide<K>(
@@ -24,7 +24,7 @@ pub(super) fn decide<K>(
     now: Timestamp,
 ) -> Decision<JobQueueStatus>
 where
-    K: Kind<Resource = JobQueue, Valid = ValidJobQueue>,
+    K: StatefulKind<Resource = JobQueue, Valid = ValidJobQueue>,
 {
     let (resource, valid) = (&desired.resource, &desired.valid);
     let old = resource.status.as_ref();

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::constants::POLICY_FILE;
 use crate::fake::merge_patch;
 
-/// See [`crate::Kind::fake_kind_status`].
+/// See [`crate::StatefulKind::fake_kind_status`].
 pub(super) fn status(request: Option<(&str, &Value)>) -> Option<Value> {
     let patch = match request {
         None => return Some(json!({ "rollout": WorkerRollout::default() })),

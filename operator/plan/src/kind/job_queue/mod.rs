@@ -1,5 +1,6 @@
 //! The JobQueue kind: a Raft group of schedulers, and one pool (StatefulSet) for each pool of workers.
 
+mod binding;
 mod constants;
 mod decide;
 mod drain;
@@ -24,7 +25,7 @@ use serde_json::Value;
 use crate::pool::{KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
-    Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules,
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
     StoredObjects, Voters,
 };
 
@@ -38,13 +39,14 @@ const REQUESTS: [&str; 8] = {
     [a, b, c, d, e, f, g, WorkerRollout::NAME]
 };
 
-impl Kind for JobQueues {
+impl StatefulKind for JobQueues {
     type Resource = JobQueue;
     type Valid = ValidJobQueue;
     type Status = JobQueueStatus;
 
     const RULES: &'static Rules<JobQueue> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = BINARY;
     const POOLS: &'static [PoolName] = &DEFAULT_POOLS;
     const SERVING_POOLS: usize = 1;

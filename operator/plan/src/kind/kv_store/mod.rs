@@ -1,6 +1,7 @@
 //! The operator's support for KvStore resources: one StatefulSet, whose first members form the
 //! metadata Raft group.
 
+mod binding;
 mod config;
 mod constants;
 mod decide;
@@ -21,7 +22,7 @@ use crate::common::curl::curl;
 use crate::group::Voters;
 use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
-use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Rules};
+use crate::{Decision, Desired, Env, Invalid, Observed, ObservedMembers, Rules, StatefulKind};
 
 pub use constants::{KvStores, POOL};
 use constants::{NAMES, PORTS, VOTERS};
@@ -41,12 +42,13 @@ const REQUESTS: [&str; 8] = {
     [a, b, c, d, e, f, g, Resize::NAME]
 };
 
-impl Kind for KvStores {
+impl StatefulKind for KvStores {
     type Resource = KvStore;
     type Valid = ValidKvStore;
     type Status = KvStoreStatus;
     const RULES: &'static Rules<KvStore> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = "quorate-kv-store";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["leaderRanges"];

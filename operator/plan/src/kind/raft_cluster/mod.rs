@@ -1,5 +1,6 @@
 //! The operator's support for RaftCluster resources: one StatefulSet whose pods are all voters of one Raft group.
 
+mod binding;
 mod config;
 mod constants;
 mod dashboard;
@@ -37,6 +38,7 @@ impl StatefulKind for RaftClusters {
     type Status = RaftClusterStatus;
     const RULES: &'static Rules<RaftCluster> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = "quorate-raft-cluster";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["matchIndex", "applied", "lag"];

@@ -1,5 +1,6 @@
 //! The operator's support for RateLimiter resources: servers that enforce rate limits independently or as one cluster.
 
+mod binding;
 mod config;
 mod constants;
 mod dashboard;
@@ -23,7 +24,9 @@ use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, Secret, satu
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, KindPanels, RequestClass, Series, Severity,
 };
-use crate::{Decision, Desired, Env, Invalid, Kind, KindStatus, Observed, ObservedMembers, Rules};
+use crate::{
+    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
+};
 
 use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{POOL, RateLimiters};
@@ -34,12 +37,13 @@ const STARTUP_TIMEOUT_SECONDS: i32 = 60;
 /// Where the Secret of `spec.policyApi` is mounted.
 const POLICY_FOLDER: &str = "/etc/quorate-policy";
 
-impl Kind for RateLimiters {
+impl StatefulKind for RateLimiters {
     type Resource = RateLimiter;
     type Valid = ValidRateLimiter;
     type Status = RateLimiterStatus;
     const RULES: &'static Rules<RateLimiter> = &validate::RULES;
     const NAMES: KindNames = NAMES;
+    const BINDING: &'static crate::BindingSpec = &binding::BINDING;
     const BINARY: &'static str = "quorate-rate-limiter";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["counters", "refused"];

@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::names::{CLIENT, set_name};
 use crate::kind::commit_log::{CommitLogs, POOL};
-use crate::{AnyKind, Env, Erased, Kind, Reference};
+use crate::{AnyKind, Env, Erased, Reference, StatefulKind};
 
 pub(super) const REFERENCE: Reference = Reference {
     plural: "commitlogs",

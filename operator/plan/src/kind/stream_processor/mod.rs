@@ -25,7 +25,9 @@ use crate::common::curl::curl;
 use crate::group::Voters;
 use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
-use crate::{Decision, Desired, Env, Invalid, Kind, Observed, ObservedMembers, Reference, Rules};
+use crate::{
+    Decision, Desired, Env, Invalid, Observed, ObservedMembers, Reference, Rules, StatefulKind,
+};
 
 use constants::{GROUP, NAMES, PORTS};
 pub use constants::{POOL, StreamProcessors};
@@ -60,7 +62,7 @@ const REQUESTS: [&str; 8] = {
     [a, b, c, d, e, f, g, Job::NAME]
 };
 
-impl Kind for StreamProcessors {
+impl StatefulKind for StreamProcessors {
     type Resource = StreamProcessor;
     type Valid = ValidStreamProcessor;
     type Status = StreamProcessorStatus;

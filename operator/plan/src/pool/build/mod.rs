@@ -8,11 +8,11 @@ mod config;
 mod disruption_budget;
 mod flags;
 mod mounts;
-mod network;
+pub(crate) mod network;
 mod services;
 mod statefulset;
 mod tokens;
-mod tracing;
+pub(crate) mod tracing;
 
 use std::collections::BTreeMap;
 

@@ -12,7 +12,7 @@ use super::tracing;
 use crate::common::endpoint::{EndpointHost, locate};
 use crate::common::owner::matching;
 use crate::pool::{Audience, Pool};
-use crate::{Env, Platform};
+use crate::{Env, Owner, Platform};
 
 /// The operator's pods, and the label by which Kubernetes itself names a namespace.
 const OPERATOR: [(&str, &str); 1] = [("app.kubernetes.io/name", "quorate-operator")];
@@ -108,6 +108,19 @@ fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
         to: Some(vec![pods(pool.owner.all())]),
         ports: None,
     };
+    let collector = tracing::of(pool).map(|tracing| (tracing.host.clone(), tracing.port));
+    let others = pool.egress_urls.iter().filter_map(|url| locate(url));
+    let mut rules = vec![own, dns(env)];
+    for (host, port) in collector.into_iter().chain(others) {
+        let rule = egress_to(&pool.owner, &host, port).filter(|rule| !rules.contains(rule));
+        rules.extend(rule);
+    }
+    rules.extend_from_slice(specified);
+    Some(rules)
+}
+
+/// The egress rule for DNS.
+pub(crate) fn dns(env: &Env) -> NetworkPolicyEgressRule {
     // A policy sees the port of the DNS pod, not that of its Service.
     let numbers = [53]
         .into_iter()
@@ -120,29 +133,24 @@ fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
         })
     });
     // No selector matches a DNS cache on the node.
-    let dns = NetworkPolicyEgressRule {
+    NetworkPolicyEgressRule {
         to: None,
         ports: Some(ports.collect()),
-    };
-    let collector = tracing::of(pool).map(|tracing| (tracing.host.clone(), tracing.port));
-    let others = pool.egress_urls.iter().filter_map(|url| locate(url));
-    let mut rules = vec![own, dns];
-    for (host, port) in collector.into_iter().chain(others) {
-        let rule = egress_to(pool, &host, port).filter(|rule| !rules.contains(rule));
-        rules.extend(rule);
     }
-    rules.extend_from_slice(specified);
-    Some(rules)
 }
 
 /// The rule for one destination. A name outside the cluster gets none, because the rule would
 /// open its port to every address.
-fn egress_to(pool: &Pool, host: &EndpointHost, port: u16) -> Option<NetworkPolicyEgressRule> {
+pub(crate) fn egress_to(
+    owner: &Owner,
+    host: &EndpointHost,
+    port: u16,
+) -> Option<NetworkPolicyEgressRule> {
     let mut peer = NetworkPolicyPeer::default();
     let namespace = |name: &str| Some(matching([(NAMESPACE.into(), name.into())].into()));
     match host {
         EndpointHost::Loopback | EndpointHost::Unknown => return None,
-        EndpointHost::OwnNamespace => peer.namespace_selector = namespace(pool.owner.namespace()),
+        EndpointHost::OwnNamespace => peer.namespace_selector = namespace(owner.namespace()),
         EndpointHost::Namespace(name) => peer.namespace_selector = namespace(name),
         EndpointHost::Address(address) => {
             let cidr = ipnet::IpNet::from(*address).to_string();

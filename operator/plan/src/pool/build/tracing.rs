@@ -22,9 +22,14 @@ pub(super) fn of(pool: &Pool) -> Option<&Tracing> {
 
 /// Configures the member's container, which is the first.
 pub(super) fn add_to(pod: &mut PodSpec, pool: &Pool) {
-    let Some(Tracing { spec, .. }) = of(pool) else {
-        return;
-    };
+    if let Some(tracing) = of(pool) {
+        configure(pod, tracing, &pool.set, pool.owner.namespace());
+    }
+}
+
+/// Configures the first container, which must have its pod's name in `QUORATE_NAME`.
+pub(crate) fn configure(pod: &mut PodSpec, tracing: &Tracing, service: &str, namespace: &str) {
+    let spec = &tracing.spec;
     let member = &mut pod.containers[0];
     let env = member.env.get_or_insert_default();
     let mut set = |name: &str, value: String| {
@@ -35,13 +40,10 @@ pub(super) fn add_to(pod: &mut PodSpec, pool: &Pool) {
         })
     };
     set("OTEL_EXPORTER_OTLP_ENDPOINT", spec.endpoint.clone());
-    set("OTEL_SERVICE_NAME", pool.set.to_string());
+    set("OTEL_SERVICE_NAME", service.into());
     set(
         "OTEL_RESOURCE_ATTRIBUTES",
-        format!(
-            "k8s.namespace.name={},k8s.pod.name=$(QUORATE_NAME)",
-            pool.owner.namespace()
-        ),
+        format!("k8s.namespace.name={namespace},k8s.pod.name=$(QUORATE_NAME)"),
     );
     if let Some(percent) = &spec.sampling {
         set("OTEL_TRACES_SAMPLER", "parentbased_traceidratio".into());

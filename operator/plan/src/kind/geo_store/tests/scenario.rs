@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use crate::fake::healthy_member;
 use crate::geo_store::GeoStores;
 use crate::{
-    Decision, Desired, Env, IGNORE_BLOCKERS, Kind, OWNER_UID, Object, Observed, Platform, Stage,
-    StatusResponse,
+    Decision, Desired, Env, IGNORE_BLOCKERS, OWNER_UID, Object, Observed, Platform, Stage,
+    StatefulKind, StatusResponse,
 };
 
 pub const NOW: Timestamp = Timestamp::UNIX_EPOCH;

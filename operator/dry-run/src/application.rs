@@ -1,0 +1,53 @@
+//! The dry run of an application. Other controllers run its pods, so it only compares the objects
+//! of the last applied spec with those of the new one.
+
+use quorate_plan::{AnyKind, Env, Rejected, Stage};
+use serde_json::Value;
+
+use crate::changes::{RenderedObjects, diff_objects, render_objects};
+use crate::dry_run::{DryRunResult, FinalState};
+use crate::planned_action::{ActionKind, PlannedAction};
+
+pub(crate) fn dry_run(
+    kind: &dyn AnyKind,
+    mut resource: Value,
+    env: &Env,
+) -> Result<DryRunResult, Rejected> {
+    let render = |resource: &Value| -> Result<RenderedObjects, Rejected> {
+        Ok(render_objects(
+            kind.validate(resource, env)?
+                .build(&Stage::default())
+                .into_iter(),
+        ))
+    };
+    let mut new = render(&resource)?;
+    let (status, is_paused) = (&resource["status"], resource["spec"]["paused"] == true);
+    let applied = status["appliedSpec"]
+        .as_str()
+        .or(status["stableSpec"].as_str());
+    resource["spec"] = applied
+        .and_then(|it| serde_json::from_str(it).ok())
+        .unwrap_or_default();
+    // A new resource has no applied spec.
+    let old = render(&resource).unwrap_or_default();
+    let mut message = "not predicted: what `uses` adds, and whether the new pods start";
+    if is_paused {
+        (new, message) = (old.clone(), "spec.paused is set");
+    }
+    let deleted = old
+        .keys()
+        .filter(|key| !new.contains_key(key))
+        .map(|(_, name)| PlannedAction {
+            kind: ActionKind::Action("DeleteObject".into()),
+            target: Some(name.clone()),
+            reason: "the spec no longer needs it".into(),
+        });
+    Ok(DryRunResult {
+        objects: diff_objects(&old, &new),
+        actions: deleted.collect(),
+        final_state: FinalState {
+            is_ready: !is_paused,
+            message: message.into(),
+        },
+    })
+}

@@ -1,0 +1,167 @@
+//! Service Bindings (servicebinding.io): the addresses, client credentials and CA of a resource, as
+//! the entries of a Secret and as environment variables.
+
+mod protocol;
+
+use std::collections::BTreeMap;
+
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use serde_json::Value;
+
+pub(crate) use protocol::Protocol;
+
+use crate::common::names::CLIENT;
+use crate::{DependencyReader, Env, Owner, Platform, Pool};
+
+/// The entry with the CA. Its variables hold the file's path, not its content.
+pub(crate) const CA_ENTRY: &str = "ca.crt";
+/// The component label of the Secrets.
+pub(crate) const COMPONENT: &str = "binding";
+
+/// How clients connect to a kind.
+pub struct BindingSpec {
+    /// The names and protocols of the client ports. The first that exists is the main one.
+    pub(crate) ports: &'static [(&'static str, Protocol)],
+    /// The fields of [`Login`] that apply.
+    pub(crate) options: &'static [&'static str],
+    pub(crate) authenticate: fn(&Request<'_>, &mut DependencyReader<'_>) -> Result<Auth, String>,
+}
+
+impl BindingSpec {
+    /// One HTTP port, with the password of `spec.auth`.
+    pub(crate) const HTTP: Self = Self {
+        ports: &[("client", Protocol::Http)],
+        options: &[],
+        authenticate: shared_password,
+    };
+}
+
+/// A client's choice among the identities and pools of a resource.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Login<'a> {
+    pub(crate) user: Option<&'a str>,
+    pub(crate) tenant: Option<&'a str>,
+    pub(crate) region: Option<&'a str>,
+}
+
+/// A request for the credentials of a resource.
+pub(crate) struct Request<'a> {
+    pub spec: &'a Value,
+    pub pools: &'a [Pool],
+    pub login: Login<'a>,
+}
+
+/// A client's credentials. It has no `Debug`, to keep them out of messages.
+pub(crate) enum Auth {
+    Anonymous,
+    /// The resource needs credentials, and has no default that is safe to hand out.
+    NeedsUser,
+    Password(String),
+    User {
+        name: String,
+        password: String,
+    },
+    Tenant {
+        name: String,
+        token: String,
+    },
+}
+
+/// The password in `spec.auth.secretName`.
+pub(crate) fn shared_password(
+    request: &Request<'_>,
+    reader: &mut DependencyReader<'_>,
+) -> Result<Auth, String> {
+    match request.spec["auth"]["secretName"].as_str() {
+        Some(name) => reader.secret_text(name, "password").map(Auth::Password),
+        None => Ok(Auth::Anonymous),
+    }
+}
+
+/// What a client needs to connect to one resource.
+#[derive(Default)]
+pub struct Binding {
+    pub(crate) entries: BTreeMap<String, String>,
+    /// The entry of each environment variable.
+    pub(crate) variables: BTreeMap<String, String>,
+    /// See [`Auth::NeedsUser`].
+    pub(crate) needs_user: bool,
+    /// The labels of the pods that serve the client.
+    pub(crate) selector: BTreeMap<String, String>,
+    pub(crate) ports: Vec<i32>,
+    /// Whether a NetworkPolicy selects those pods.
+    pub(crate) is_isolated: bool,
+}
+
+impl Binding {
+    pub(crate) fn resolve(
+        kind: &BindingSpec,
+        request: &Request<'_>,
+        env: &Env,
+        reader: &mut DependencyReader<'_>,
+    ) -> Result<Self, String> {
+        let pool = match request.login.region {
+            None => &request.pools[0],
+            Some(region) => {
+                let found = request.pools.iter().find(|pool| *pool.name.name == *region);
+                found.ok_or_else(|| format!("it has no region {region}"))?
+            }
+        };
+        let auth = (kind.authenticate)(request, reader)?;
+        let host = host(pool, env, reader)?;
+        let mut binding = Self {
+            needs_user: matches!(auth, Auth::NeedsUser),
+            selector: pool.selector(),
+            is_isolated: pool.network_policy.enabled,
+            ..Self::default()
+        };
+        if let Some(secret) = pool.tls_secret_name() {
+            let authority = reader.secret_text(&secret, CA_ENTRY)?;
+            binding.entries.insert(CA_ENTRY.into(), authority + "\n");
+        }
+        for (name, protocol) in kind.ports {
+            if let Some(port) = pool.port(name) {
+                binding.add_port(*protocol, &host, port, &auth);
+            }
+        }
+        Ok(binding)
+    }
+
+    /// The Secret with the entries.
+    pub(crate) fn secret(&self, owner: &Owner, name: String) -> Secret {
+        let entries = self.entries.clone().into_iter();
+        Secret {
+            metadata: owner.meta(name, COMPONENT),
+            data: Some(
+                entries
+                    .map(|(key, text)| (key, ByteString(text.into())))
+                    .collect(),
+            ),
+            ..Secret::default()
+        }
+    }
+}
+
+/// The name of the Secret that a resource publishes.
+pub(crate) fn published_name(owner: &Owner) -> String {
+    owner.base_name() + "-binding"
+}
+
+/// The client Service. `quorate up` has neither DNS nor a Service proxy, so there it is the first pod.
+fn host(pool: &Pool, env: &Env, reader: &mut DependencyReader<'_>) -> Result<String, String> {
+    if env.platform != Platform::Local {
+        return Ok(format!(
+            "{}{CLIENT}.{}.svc",
+            pool.set,
+            pool.owner.namespace()
+        ));
+    }
+    let name = format!("{}-0", pool.set);
+    let address = reader
+        .get("pods", &name)
+        .and_then(|pod| pod["status"]["podIP"].as_str());
+    address
+        .map(Into::into)
+        .ok_or_else(|| format!("the pod {name} has no address yet"))
+}

@@ -1,0 +1,44 @@
+//! The Service Binding of a CommitLog.
+
+use crate::DependencyReader;
+use crate::binding::{Auth, BindingSpec, Protocol, Request};
+
+pub(super) const BINDING: BindingSpec = BindingSpec {
+    ports: &[("client", Protocol::Kafka), ("http", Protocol::Http)],
+    options: &["user"],
+    authenticate,
+};
+
+/// The wanted user, or else the only one that is no super user.
+fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
+    let (auth, wanted) = (&request.spec["auth"], request.login.user);
+    let Some(secret) = auth["usersSecretName"].as_str() else {
+        return match wanted {
+            Some(_) => Err("`user` needs its auth.usersSecretName".into()),
+            // With `auth`, clients bring their own certificates.
+            None => Ok(Auth::Anonymous),
+        };
+    };
+    let is_super_user = |name: &str| {
+        let principals = auth["superUsers"].as_array();
+        principals.is_some_and(|all| all.contains(&format!("User:{name}").into()))
+    };
+    let users = reader.secret(secret)?["data"]
+        .as_object()
+        .into_iter()
+        .flatten();
+    let users: Vec<_> = users
+        .map(|(name, _)| name.as_str())
+        .filter(|name| !is_super_user(name))
+        .collect();
+    match (wanted, &users[..]) {
+        (Some(name), _) if is_super_user(name) => Err(format!(
+            "{name} is a super user; add a user for the application to the Secret {secret}"
+        )),
+        (Some(name), _) | (None, &[name]) => Ok(Auth::User {
+            name: name.into(),
+            password: reader.secret_text(secret, name)?,
+        }),
+        (None, _) => Ok(Auth::NeedsUser),
+    }
+}

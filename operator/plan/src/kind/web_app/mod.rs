@@ -1,0 +1,150 @@
+//! The operator's support for WebApp resources. It builds standard objects, and leaves scaling and
+//! rollouts to their controllers.
+
+mod decide;
+mod monitoring;
+mod network;
+mod plan;
+mod pod;
+mod status;
+#[cfg(test)]
+mod tests;
+mod uses;
+mod validate;
+mod workload;
+
+use std::sync::LazyLock;
+
+use jiff::Timestamp;
+use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
+use kube::CustomResourceExt;
+use kube::core::ObjectMeta;
+use quorate_api::Status;
+use quorate_api::web_app::{WebApp, WebAppStatus};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::kstatus::with_default_status;
+use crate::pool::set_invalid_conditions;
+use crate::slo::Slo;
+use crate::{
+    AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
+    KindStatus, Names, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges, Stage,
+    history,
+};
+use plan::Plan;
+use validate::{NAMES, ValidWebApp};
+
+/// The kind.
+#[derive(Clone, Copy, Debug)]
+pub struct WebApps;
+
+impl AnyKind for WebApps {
+    fn names(&self) -> &Names {
+        static API_NAMES: LazyLock<Names> = LazyLock::new(Names::of::<WebApp>);
+        &API_NAMES
+    }
+
+    fn has_members(&self) -> bool {
+        false
+    }
+
+    fn crd(&self) -> CustomResourceDefinition {
+        static CRD: LazyLock<CustomResourceDefinition> =
+            LazyLock::new(|| with_default_status(WebApp::crd()));
+        CRD.clone()
+    }
+
+    fn kind_names(&self) -> KindNames {
+        NAMES
+    }
+
+    fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
+        Ok(Box::new(ValidWebApp::of(resource, env)?))
+    }
+
+    fn invalid_status(
+        &self,
+        resource: &Value,
+        errors: &[Invalid],
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<Box<dyn AnyStatus>> {
+        let mut status = WebAppStatus::deserialize(&resource["status"]).unwrap_or_default();
+        status::count_pods(observed, &mut status.common);
+        set_invalid_conditions(
+            errors,
+            resource["metadata"]["generation"].as_i64(),
+            now,
+            &mut status.common,
+        );
+        Some(Box::new(status))
+    }
+
+    fn example_commands(&self, _: &Value, endpoint: &str) -> Vec<String> {
+        vec![format!("curl {endpoint}/")]
+    }
+
+    fn refusals(&self) -> &'static [Refusal] {
+        &[Refusal::BudgetBurns, Refusal::BudgetUnknown]
+    }
+
+    #[cfg(feature = "testing")]
+    fn example(&self) -> &'static crate::testing::Example {
+        &crate::testing::Example {
+            pools: &[],
+            extra_spec: r#"{"image": "shop:1", "command": ["shop"]}"#,
+            voters: None,
+            leader_drains: false,
+            limits: &[],
+            defaults: crate::testing::defaults::<quorate_api::web_app::WebAppSpec>,
+            cases: quorate_api::web_app::CASES,
+            golden: &[],
+        }
+    }
+}
+
+impl AnyDesired for ValidWebApp {
+    fn metadata(&self) -> &ObjectMeta {
+        &self.metadata
+    }
+
+    fn undo_patch(&self) -> Option<Value> {
+        history::undo_patch(&json!({ "spec": self.spec, "status": self.status }))
+    }
+
+    fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
+        decide::decide(self, observed, now).map(|status| Box::new(status) as Box<dyn AnyStatus>)
+    }
+
+    fn build(&self, _: &Stage) -> Objects<Prepared> {
+        Objects::prepared(plan::preview(self))
+    }
+
+    fn build_observed(&self, _: &Stage, observed: &Observed) -> Objects<Prepared> {
+        Objects::prepared(Plan::of(self, observed, &mut observed.dependencies.reader()).objects())
+    }
+
+    fn binding_secrets(
+        &self,
+        observed: &Observed,
+        reader: &mut DependencyReader<'_>,
+    ) -> SecretChanges {
+        if self.check_installed(observed).is_err() {
+            return SecretChanges::default();
+        }
+        Plan::of(self, observed, reader).secrets()
+    }
+
+    fn slo(&self) -> Slo {
+        monitoring::slo(self)
+    }
+
+    fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}
+}
+
+impl KindStatus for WebAppStatus {
+    fn common(&mut self) -> &mut Status {
+        &mut self.common
+    }
+}

@@ -1,0 +1,152 @@
+//! Builds the Service, routes and NetworkPolicies of a WebApp.
+
+use quorate_api::web_app::{Isolation, Strategy};
+use serde_json::{Value, json};
+
+use super::uses::Connection;
+use super::validate::{APP, ValidWebApp, object};
+use crate::binding::COMPONENT;
+use crate::pool::build::network::{dns, egress_to};
+use crate::{Object, Observed};
+
+/// A connection's ingress policy has the name of its Secret, and its egress policy adds this.
+pub(super) const EGRESS_SUFFIX: &str = ".egress";
+/// The component label of the Service that the ServiceMonitor selects.
+pub(super) const METRICS: &str = "metrics";
+
+pub(super) fn service(app: &ValidWebApp, observed: &Observed) -> Object {
+    let mut metadata = app.meta();
+    metadata.annotations = Some(app.spec.service.annotations.clone()).filter(|it| !it.is_empty());
+    // A selector is atomic. Once Argo Rollouts has added the active revision, it owns all of it.
+    let is_switched_by_argo = app
+        .rollout()
+        .is_some_and(|it| it.strategy == Strategy::BlueGreen)
+        && observed.objects.iter().any(|live| {
+            live.kind() == "Service"
+                && json!(live)["spec"]["selector"]["rollouts-pod-template-hash"].is_string()
+        });
+    let spec = json!({
+        "type": app.spec.service.type_,
+        "selector": (!is_switched_by_argo).then(|| app.owner.selector(APP)),
+        "ports": [{ "name": "http", "port": app.spec.port, "targetPort": "http", "protocol": "TCP" }],
+    });
+    object("Service", metadata, spec)
+}
+
+/// A headless Service of all revisions. The main one may be public, or select only one revision.
+pub(super) fn metrics_service(app: &ValidWebApp) -> Object {
+    let (target, port) = app
+        .metrics_port()
+        .map_or(("http", app.spec.port), |port| (METRICS, port));
+    let spec = json!({
+        "clusterIP": "None",
+        "selector": app.owner.selector(APP),
+        "ports": [{ "name": METRICS, "port": port, "targetPort": target, "protocol": "TCP" }],
+    });
+    object(
+        "Service",
+        app.owner.meta(app.owner.base_name() + "-metrics", METRICS),
+        spec,
+    )
+}
+
+pub(super) fn ingress(app: &ValidWebApp) -> Option<Object> {
+    let (ingress, mut metadata) = (app.spec.ingress.as_ref()?, app.meta());
+    metadata.annotations = Some(ingress.annotations.clone()).filter(|it| !it.is_empty());
+    let tls = ingress.tls_secret_name.as_ref();
+    let spec = json!({
+        "ingressClassName": ingress.class_name,
+        "tls": tls.map(|name| json!([{ "hosts": [ingress.host], "secretName": name }])),
+        "rules": [{ "host": ingress.host, "http": { "paths": [{
+            "path": ingress.path.as_deref().unwrap_or("/"),
+            "pathType": "Prefix",
+            "backend": { "service": { "name": metadata.name, "port": { "name": "http" } } },
+        }]}}],
+    });
+    Some(object("Ingress", metadata, spec))
+}
+
+pub(super) fn http_route(app: &ValidWebApp) -> Option<Object> {
+    let route = app.spec.http_route.as_ref()?;
+    let spec = json!({
+        "parentRefs": route.parent_refs,
+        "hostnames": Some(&route.hostnames).filter(|it| !it.is_empty()),
+        "rules": [{
+            "matches": [{ "path": { "type": "PathPrefix", "value": route.path.as_deref().unwrap_or("/") } }],
+            "backendRefs": [{ "name": app.owner.base_name(), "port": app.spec.port }],
+        }],
+    });
+    Some(object("HTTPRoute", app.meta(), spec))
+}
+
+/// The policies of the connections come first, so that turning on `strict` interrupts none.
+pub(super) fn policies(app: &ValidWebApp, connections: &[Connection<'_>]) -> Vec<Object> {
+    let isolation = app.spec.security.network_policy;
+    let own = json!({ "matchLabels": app.owner.selector(APP) });
+    let mut policies = Vec::new();
+    for Connection {
+        secret, binding, ..
+    } in connections
+    {
+        let mut add = |name, spec| {
+            policies.push(object(
+                "NetworkPolicy",
+                app.owner.meta(name, COMPONENT),
+                spec,
+            ))
+        };
+        let store = json!({ "matchLabels": binding.selector });
+        let ports = Value::from_iter(
+            binding
+                .ports
+                .iter()
+                .map(|port| json!({ "port": port, "protocol": "TCP" })),
+        );
+        // The first policy that selects a pod closes it to everything else.
+        if binding.is_isolated {
+            let rule = json!({ "from": [{ "podSelector": own }], "ports": ports });
+            add(
+                secret.clone(),
+                json!({ "podSelector": store, "policyTypes": ["Ingress"], "ingress": [rule] }),
+            );
+        }
+        if isolation == Isolation::Strict {
+            let rule = json!({ "to": [{ "podSelector": store }], "ports": ports });
+            add(
+                format!("{secret}{EGRESS_SUFFIX}"),
+                json!({ "podSelector": own, "policyTypes": ["Egress"], "egress": [rule] }),
+            );
+        }
+    }
+    policies.extend((isolation != Isolation::None).then(|| own_policy(app, &own)));
+    policies
+}
+
+fn own_policy(app: &ValidWebApp, selector: &Value) -> Object {
+    let security = &app.spec.security;
+    let mut ingress = Vec::new();
+    // A rule with an empty list of peers would admit all.
+    if !security.clients.as_ref().is_some_and(Vec::is_empty) {
+        ingress.push(
+            json!({ "from": security.clients, "ports": [{ "port": "http", "protocol": "TCP" }] }),
+        );
+    }
+    if app.metrics_port().is_some() {
+        ingress.push(json!({ "ports": [{ "port": METRICS, "protocol": "TCP" }] }));
+    }
+    let ingress = Some(ingress).filter(|rules| !rules.is_empty());
+    let mut spec =
+        json!({ "podSelector": selector, "policyTypes": ["Ingress"], "ingress": ingress });
+    if security.network_policy == Isolation::Strict {
+        let mut egress = vec![dns(&app.env)];
+        egress.extend(
+            app.tracing
+                .as_ref()
+                .and_then(|it| egress_to(&app.owner, &it.host, it.port)),
+        );
+        egress.extend(security.egress.iter().flatten().cloned());
+        spec["policyTypes"] = json!(["Ingress", "Egress"]);
+        spec["egress"] = json!(egress);
+    }
+    object("NetworkPolicy", app.meta(), spec)
+}

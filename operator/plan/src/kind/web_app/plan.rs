@@ -1,0 +1,274 @@
+//! The objects that a WebApp should have now, given its dependencies and its error budget.
+
+use std::collections::BTreeSet;
+
+use k8s_openapi::api::core::v1::Pod;
+use quorate_api::web_app::Isolation;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+use super::uses::Connection;
+use super::validate::{ConfigSource, ValidWebApp};
+use super::{monitoring, network, pod, workload};
+use crate::digest::short;
+use crate::pool::check_error_budget;
+use crate::{
+    APPLICATION_TYPES, Argo, CONFIG_HASH, DependencyReader, IGNORE_BLOCKERS, Object, Observed,
+    Refused, SecretChanges, history,
+};
+
+/// Why the workload keeps its live template, or is not created yet. Scaling continues.
+pub(super) enum Hold {
+    /// Something that the spec names is missing or unusable.
+    Dependency(String),
+    /// A used resource has not become Ready, so the first pods would crash.
+    Starting(String),
+    Budget(Refused),
+}
+
+pub(super) struct Plan<'a> {
+    pub app: &'a ValidWebApp,
+    pub observed: &'a Observed,
+    /// See [`workload::live`].
+    pub live: Value,
+    /// See [`workload::REVISION`].
+    pub revision: String,
+    pub hold: Option<Hold>,
+    /// The binding Secrets of earlier revisions, and of entries that cannot be resolved now.
+    pub retained: Vec<String>,
+    pub connections: Vec<Connection<'a>>,
+    template: Value,
+}
+
+impl<'a> Plan<'a> {
+    pub fn of(
+        app: &'a ValidWebApp,
+        observed: &'a Observed,
+        reader: &mut DependencyReader<'_>,
+    ) -> Self {
+        let revision = history::revision(&json!(app.spec)).to_string();
+        let mut plan = Self {
+            app,
+            observed,
+            live: workload::live(app, observed),
+            revision: short(Sha256::new_with_prefix(revision)),
+            hold: None,
+            retained: app.status.binding_secrets.clone(),
+            connections: Vec::new(),
+            template: Value::Null,
+        };
+        plan.connect(reader);
+        plan.build_template(reader);
+        if plan.hold.is_none() {
+            plan.hold = plan.budget_refusal().map(Hold::Budget);
+        }
+        plan
+    }
+
+    fn connect(&mut self, reader: &mut DependencyReader<'_>) {
+        let (app, mut variables) = (self.app, BTreeSet::new());
+        for used in &app.spec.uses {
+            let name = format!("{} {}", used.kind, used.name);
+            let unusable = |cause| Some(Hold::Dependency(format!("cannot use {name}: {cause}")));
+            match Connection::resolve(used, &app.owner, &app.env, reader) {
+                Err(cause) => self.hold = unusable(cause),
+                Ok(connection) => {
+                    if let Some((taken, _)) = connection
+                        .variables()
+                        .find(|(name, _)| !variables.insert(name.clone()))
+                    {
+                        self.hold =
+                            unusable(format!("an earlier entry also sets {taken}; set `prefix`"));
+                    } else if self.live.is_null() && !connection.is_ready {
+                        self.hold.get_or_insert(Hold::Starting(format!(
+                            "waiting for {name} to be Ready"
+                        )));
+                    }
+                    self.retained.retain(|secret| *secret != connection.secret);
+                    self.connections.push(connection);
+                }
+            }
+        }
+        self.retained
+            .retain(|secret| reader.get("secrets", secret).is_some());
+    }
+
+    /// The template carries a digest of itself and of all that its pods read, so a change rolls them.
+    fn build_template(&mut self, reader: &mut DependencyReader<'_>) {
+        self.template = pod::template(self.app, &self.connections);
+        let mut digest = Sha256::new_with_prefix(self.template.to_string());
+        let bindings = self.connections.iter().map(|it| ConfigSource {
+            plural: "secrets",
+            name: &it.secret,
+            is_optional: false,
+        });
+        for ConfigSource {
+            plural,
+            name,
+            is_optional,
+        } in bindings.chain(self.app.config_sources())
+        {
+            match reader.get(plural, name) {
+                // The UID is a salt: a reader of pods must not be able to test guessed passwords.
+                Some(it) => digest.update(
+                    json!([it["metadata"]["uid"], it["data"], it["binaryData"]]).to_string(),
+                ),
+                None if is_optional => {}
+                None => {
+                    self.hold = Some(Hold::Dependency(format!("{plural}/{name} does not exist")))
+                }
+            }
+        }
+        self.template["metadata"]["annotations"][CONFIG_HASH] = json!(short(digest));
+    }
+
+    /// The error budget holds up a new revision, but nothing that may be the fix: a changed Secret,
+    /// a return to the previous revision, or the successor of one that never became Ready.
+    fn budget_refusal(&self) -> Option<Refused> {
+        let status = &self.app.status.common;
+        let stable = status.stable_templates.first()?;
+        if self.live_revision() != stable
+            || self.revision == *stable
+            || status.earlier_templates.contains(&self.revision)
+        {
+            return None;
+        }
+        let annotation = self
+            .app
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|it| it.get(IGNORE_BLOCKERS));
+        let is_overridden = annotation.is_some_and(|value| value == "true");
+        let has_slo = self.app.monitoring().is_some() || self.app.spec.slo.is_some();
+        let (refusal, message) =
+            check_error_budget(self.observed.budget.filter(|_| has_slo), is_overridden).err()?;
+        Some(Refused { refusal, message })
+    }
+
+    fn live_revision(&self) -> &str {
+        self.live["metadata"]["annotations"][workload::REVISION]
+            .as_str()
+            .unwrap_or_default()
+    }
+
+    /// The digest that pods of the wanted template have as an annotation.
+    pub fn config_hash(&self) -> &Value {
+        &self.template["metadata"]["annotations"][CONFIG_HASH]
+    }
+
+    /// Whether the status of the live workload describes the wanted template.
+    pub fn is_observed(&self) -> bool {
+        let live = &self.live;
+        // A Rollout has it as a string.
+        let observed = live["status"]["observedGeneration"].to_string();
+        self.hold.is_none()
+            && live["kind"] == workload::kind(self.app)
+            && live["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH]
+                == *self.config_hash()
+            && observed.trim_matches('"').parse().ok() == live["metadata"]["generation"].as_i64()
+    }
+
+    /// A number of pods in the status of the live workload.
+    pub fn count(&self, field: &str) -> i64 {
+        self.live["status"][field].as_i64().unwrap_or(0)
+    }
+
+    /// Whether the workload has no pod of an older template, and Argo Rollouts has promoted this one.
+    pub fn is_updated(&self) -> bool {
+        let status = &self.live["status"];
+        self.is_observed()
+            && self.count("updatedReplicas") == self.count("replicas")
+            && status["stableRS"] == status["currentPodHash"]
+    }
+
+    pub fn objects(&self) -> Vec<Object> {
+        let (app, observed) = (self.app, self.observed);
+        let mut objects = vec![network::service(app, observed)];
+        let (template, revision) = match self.hold {
+            None => (&self.template, self.revision.as_str()),
+            Some(_) => (&self.live["spec"]["template"], self.live_revision()),
+        };
+        if !template.is_null() {
+            objects.extend(workload::objects(
+                app,
+                template,
+                revision,
+                &self.live,
+                &observed.argo,
+            ));
+        }
+        if !app.is_local() {
+            objects.push(workload::disruption_budget(app));
+            objects.extend(network::policies(app, &self.connections));
+            if let Some(monitor) = monitoring::service_monitor(app, observed) {
+                objects.extend([network::metrics_service(app), monitor]);
+            }
+            objects.extend(network::ingress(app));
+            objects.extend(network::http_route(app));
+        }
+        objects
+    }
+
+    /// Whether running pods depend on an object that the spec no longer asks for.
+    pub fn is_still_needed(&self, object: &Object) -> bool {
+        let is_retained = |name: &str| self.retained.iter().any(|secret| secret == name);
+        match (
+            object.kind(),
+            object.name().strip_suffix(network::EGRESS_SUFFIX),
+        ) {
+            ("NetworkPolicy", Some(name)) => {
+                is_retained(name) && self.app.spec.security.network_policy == Isolation::Strict
+            }
+            ("NetworkPolicy", None) => is_retained(object.name()),
+            ("Deployment" | "Rollout" | "AnalysisTemplate", _) => {
+                !self.is_updated()
+                    || Some(self.count("readyReplicas")) < self.live["spec"]["replicas"].as_i64()
+            }
+            // The engine applies the rules.
+            _ => object.name() == self.app.owner.rules_name(),
+        }
+    }
+
+    pub fn secrets(&self) -> SecretChanges {
+        let app = self.app;
+        if app.is_frozen() {
+            return SecretChanges::default();
+        }
+        let is_unused = |secret: &&String| {
+            let mut pods = self
+                .observed
+                .pods
+                .values()
+                .filter(|it| !has_ended(it))
+                .filter_map(|it| it.spec.as_ref());
+            self.is_updated() && !pods.any(|it| pod::mounts_binding(it, secret))
+        };
+        SecretChanges {
+            wanted: self
+                .connections
+                .iter()
+                .map(|it| it.binding.secret(&app.owner, it.secret.clone()))
+                .collect(),
+            unused: self.retained.iter().filter(is_unused).cloned().collect(),
+        }
+    }
+}
+
+/// An evicted pod stays until it is garbage-collected.
+pub(super) fn has_ended(pod: &Pod) -> bool {
+    let phase = pod.status.as_ref().and_then(|it| it.phase.as_deref());
+    matches!(phase, Some("Failed" | "Succeeded"))
+}
+
+/// The objects on a cluster that has every optional component, without the parts from `uses`.
+pub(super) fn preview(app: &ValidWebApp) -> Vec<Object> {
+    let observed = Observed {
+        application_types: APPLICATION_TYPES.iter().collect(),
+        argo: Argo::of(true, Some("PROMETHEUS".into()), None),
+        ..Observed::default()
+    };
+    let mut plan = Plan::of(app, &observed, &mut observed.dependencies.reader());
+    plan.hold = None;
+    plan.objects()
+}

@@ -1,0 +1,334 @@
+//! The status of a WebApp, from its pods and from the controllers of its objects.
+
+use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Pod;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::web_app::{Security, WebAppStatus};
+use quorate_api::{
+    ConditionType, Pods, Release, Resources, Rollout, Service, Status, condition, remove_condition,
+    set_condition,
+};
+use serde_json::{Value, json};
+
+use super::plan::{Hold, Plan, has_ended};
+use super::validate::{APP, is_served};
+use crate::pool::stuck::{container_failure, scheduling_failure};
+use crate::pool::{is_ready, report_budget};
+use crate::{Event, Observed, Reason, ReasonMessage};
+
+/// New pods have no metrics at first, so an autoscaler's failure is reported only after this time.
+const AUTOSCALER_GRACE_SECONDS: i64 = 180;
+
+pub(super) fn active_pods(observed: &Observed) -> impl Iterator<Item = (&String, &Pod)> {
+    observed
+        .pods
+        .iter()
+        .filter(|(_, pod)| pod.metadata.deletion_timestamp.is_none() && !has_ended(pod))
+}
+
+pub(super) fn count_pods(observed: &Observed, status: &mut Status) {
+    (status.replicas, status.ready_replicas) = (0, 0);
+    for (_, pod) in active_pods(observed) {
+        status.replicas += 1;
+        status.ready_replicas += i32::from(is_ready(pod));
+    }
+}
+
+/// Returns a warning event if the resource has become degraded.
+pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus) -> Option<Event> {
+    let app = plan.app;
+    let secrets = plan.connections.iter().map(|it| &it.secret);
+    status.binding_secrets = secrets.chain(&plan.retained).cloned().collect();
+    status.ignored_fields = ignored_fields(plan);
+    let status = &mut status.common;
+    status.observed_generation = app.metadata.generation;
+    let selector = app
+        .owner
+        .selector(APP)
+        .into_iter()
+        .map(|(key, value)| format!("{key}={value}"));
+    status.selector = Some(Vec::from_iter(selector).join(","));
+    status.endpoints.client = endpoints(plan);
+    report_budget(plan.observed.budget, status);
+
+    let pending = pending(plan, status);
+    record_revision(plan, pending.is_none(), status);
+    let problem = problem(plan, now);
+    let before = condition(&status.conditions, ConditionType::Degraded);
+    let is_new = |(reason, _): &ReasonMessage| before.is_none_or(|it| it.reason != reason.0);
+    let event = problem
+        .clone()
+        .filter(is_new)
+        .map(|(reason, message)| Event {
+            warning: true,
+            reason: reason.0,
+            message,
+        });
+    set_conditions(plan, pending, problem, now, status);
+    event
+}
+
+fn set_conditions(
+    plan: &Plan<'_>,
+    pending: Option<ReasonMessage>,
+    problem: Option<ReasonMessage>,
+    now: Timestamp,
+    status: &mut Status,
+) {
+    let stalled = problem
+        .clone()
+        .filter(|(reason, _)| *reason == Reason::ROLLED_BACK);
+    remove_condition(&mut status.conditions, ConditionType::Reconciling);
+    if stalled.is_none() {
+        remove_condition(&mut status.conditions, ConditionType::Stalled);
+    }
+    let ready = format!(
+        "{} of {} pods are ready",
+        status.ready_replicas, status.replicas
+    );
+    let mut set = |type_, holds, (reason, text): ReasonMessage| {
+        set_condition(
+            &mut status.conditions,
+            type_,
+            holds,
+            reason.0,
+            &text,
+            plan.app.metadata.generation,
+            Time(now),
+        );
+    };
+    let paused = plan
+        .app
+        .spec
+        .paused
+        .then(|| (Reason::PAUSED, "spec.paused is set".to_owned()));
+    match (paused.or(stalled.clone()), pending.clone()) {
+        (Some(cause), _) => set(ConditionType::Progressing, false, cause),
+        (None, Some(work)) => set(ConditionType::Progressing, true, work),
+        (None, None) => set(
+            ConditionType::Progressing,
+            false,
+            (Reason::AS_SPECIFIED, "no change is in progress".into()),
+        ),
+    }
+    let healthy = (Reason::HEALTHY, "no problems were found".into());
+    set(
+        ConditionType::Degraded,
+        problem.is_some(),
+        problem.clone().unwrap_or(healthy),
+    );
+    match pending {
+        Some(work) => set(
+            ConditionType::Ready,
+            false,
+            problem
+                .filter(|it| it.0 != AUTOSCALING_FAILED)
+                .unwrap_or(work),
+        ),
+        None => set(ConditionType::Ready, true, (Reason::AS_SPECIFIED, ready)),
+    }
+    if let Some(cause) = stalled {
+        set(ConditionType::Stalled, true, cause);
+    }
+}
+
+const AUTOSCALING_FAILED: Reason = Reason("AutoscalingFailed");
+
+/// What keeps the resource from being Ready. The autoscaler's changes above its minimum do not.
+fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
+    let (app, live) = (plan.app, &plan.live["status"]);
+    let (ready, wanted) = (
+        plan.count("readyReplicas")
+            .min(status.ready_replicas.into()),
+        app.min_replicas(),
+    );
+    let is_scaled =
+        ready >= wanted.into() && (app.autoscaling().is_some() || status.replicas == wanted);
+    let counts = format!("{ready} pods are ready, and {wanted} are wanted");
+    Some(match &plan.hold {
+        Some(Hold::Dependency(cause) | Hold::Starting(cause)) => (Reason::WAITING, cause.clone()),
+        Some(Hold::Budget(refused)) => (Reason(refused.refusal.name()), refused.message.clone()),
+        None if plan.is_updated() && is_scaled => return None,
+        None if plan.is_observed() && live["phase"] == "Paused" => {
+            let (name, namespace) = (app.owner.base_name(), app.owner.namespace());
+            let command = format!("kubectl argo rollouts promote {name} -n {namespace}");
+            (
+                Reason::ROLLOUT_PAUSED,
+                format!(
+                    "Argo Rollouts paused with {}; continue with `{command}`",
+                    message(live)
+                ),
+            )
+        }
+        None if status.stable.is_none() => (Reason::FORMING, counts),
+        None if plan.is_updated() => (Reason::SCALING, counts),
+        None => (
+            Reason::UPGRADING,
+            format!("{} of {} pods are updated", updated(plan), status.replicas),
+        ),
+    })
+}
+
+fn updated(plan: &Plan<'_>) -> i32 {
+    let count = i32::try_from(plan.count("updatedReplicas")).ok();
+    count.filter(|_| plan.is_observed()).unwrap_or(0)
+}
+
+/// The cause for the `Degraded` condition.
+fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
+    if let Some(Hold::Dependency(cause)) = &plan.hold {
+        return Some((Reason("DependencyUnavailable"), cause.clone()));
+    }
+    let live = if plan.is_observed() {
+        &plan.live
+    } else {
+        &Value::Null
+    };
+    if live["status"]["abort"] == true {
+        return Some((Reason::ROLLED_BACK, message(&live["status"])));
+    }
+    let reported =
+        |reason, type_, status| Some((reason, message(find_condition(live, type_, status)?)));
+    let mut unready = active_pods(plan.observed).filter(|(_, pod)| !is_ready(pod));
+    unready
+        .find_map(|(name, pod)| pod_problem(name, pod))
+        .or_else(|| reported(Reason::POD_DENIED, "ReplicaFailure", "True"))
+        .or_else(|| reported(Reason::UPGRADE_STOPPED, "InvalidSpec", "True"))
+        .or_else(|| reported(Reason::UPGRADE_STOPPED, "Progressing", "False"))
+        .or_else(|| unready_pod(plan, now))
+        .or_else(|| autoscaler_problem(plan.observed, now))
+}
+
+fn pod_problem(name: &str, pod: &Pod) -> Option<ReasonMessage> {
+    if let Some(mut cause) = container_failure(pod, true) {
+        if cause.contains("runAsNonRoot") {
+            cause += ". Set security.runAsUser, or security.podSecurityStandard: baseline if the image needs root";
+        }
+        return Some((
+            Reason::POD_NOT_STARTING,
+            format!("{name} does not start: {cause}"),
+        ));
+    }
+    let cause = scheduling_failure(pod)?.message.as_deref()?;
+    Some((
+        Reason::POD_UNSCHEDULABLE,
+        format!("{name} cannot be scheduled: {cause}"),
+    ))
+}
+
+/// A pod that has passed its startup probe, and is unready although it has run for a minute.
+fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
+    let (name, _) = active_pods(plan.observed)
+        .filter(|(_, pod)| !is_ready(pod))
+        .find(|(_, pod)| {
+            let mut containers = pod
+                .status
+                .iter()
+                .flat_map(|it| it.container_statuses.iter().flatten());
+            let container = containers.find(|it| it.name == APP && it.started != Some(false));
+            let since =
+                container.and_then(|it| it.state.as_ref()?.running.as_ref()?.started_at.as_ref());
+            since.is_some_and(|since| now.duration_since(since.0).as_secs() >= 60)
+        })?;
+    let port = plan.app.spec.port;
+    let text = format!(
+        "{name} runs but fails its readiness probe; check that it listens on $HOST and port {port}"
+    );
+    Some((Reason("PodNotReady"), text))
+}
+
+fn autoscaler_problem(observed: &Observed, now: Timestamp) -> Option<ReasonMessage> {
+    let autoscaler = json!(
+        observed
+            .objects
+            .iter()
+            .find(|it| it.kind() == "HorizontalPodAutoscaler")?
+    );
+    let failure = find_condition(&autoscaler, "ScalingActive", "False")?;
+    let since = failure["lastTransitionTime"].as_str()?.parse().ok()?;
+    (now.duration_since(since).as_secs() >= AUTOSCALER_GRACE_SECONDS)
+        .then(|| (AUTOSCALING_FAILED, message(failure)))
+}
+
+fn find_condition<'a>(object: &'a Value, type_: &str, status: &str) -> Option<&'a Value> {
+    let mut conditions = object["status"]["conditions"].as_array()?.iter();
+    conditions.find(|it| it["type"] == type_ && it["status"] == status)
+}
+
+fn message(value: &Value) -> String {
+    value["message"].as_str().unwrap_or("no message").into()
+}
+
+fn record_revision(plan: &Plan<'_>, is_ready: bool, status: &mut Status) {
+    let spec = &plan.app.spec;
+    let image = spec.image.as_ref().filter(|_| !plan.app.is_local());
+    let target = Release {
+        image: image.unwrap_or_else(|| &spec.command[0]).clone(),
+        version: None,
+    };
+    status.rollout = None;
+    if is_ready {
+        let tag = image.and_then(|it| it.split('@').next()?.rsplit('/').next()?.split_once(':'));
+        status.current_version = tag.map(|(_, tag)| tag.into());
+        status.stable = Some(target);
+        if !status.stable_templates.contains(&plan.revision) {
+            status.earlier_templates =
+                std::mem::replace(&mut status.stable_templates, vec![plan.revision.clone()]);
+        }
+    } else if status.stable.is_some() && !plan.is_updated() {
+        status.rollout = Some(Rollout {
+            target,
+            updated: updated(plan),
+            progress: None,
+        });
+    }
+}
+
+fn endpoints(plan: &Plan<'_>) -> Vec<String> {
+    let (owner, port) = (&plan.app.owner, plan.app.spec.port);
+    if !plan.app.is_local() {
+        return vec![format!(
+            "http://{}.{}.svc:{port}",
+            owner.base_name(),
+            owner.namespace()
+        )];
+    }
+    let addresses =
+        active_pods(plan.observed).filter_map(|(_, pod)| pod.status.as_ref()?.pod_ip.as_ref());
+    addresses
+        .map(|address| format!("http://{address}:{port}"))
+        .collect()
+}
+
+fn ignored_fields(plan: &Plan<'_>) -> Vec<String> {
+    let (app, spec) = (plan.app, &plan.app.spec);
+    let lacks_monitor = app.monitoring().is_some() && !is_served(plan.observed, "ServiceMonitor");
+    let mut fields = vec![("monitoring.scrapeInterval", lacks_monitor)];
+    if app.is_local() {
+        let unscheduled = Pods {
+            termination_grace_period_seconds: spec.pods.termination_grace_period_seconds,
+            ..Pods::default()
+        };
+        fields.extend([
+            (
+                "autoscaling",
+                spec.autoscaling.as_ref().is_some_and(|it| it.enabled),
+            ),
+            ("httpRoute", spec.http_route.is_some()),
+            ("image", spec.image.is_some()),
+            ("ingress", spec.ingress.is_some()),
+            ("pods", spec.pods != unscheduled),
+            ("resources", spec.resources != Resources::default()),
+            ("rollout", spec.rollout.is_some()),
+            ("security", spec.security != Security::default()),
+            ("service", spec.service != Service::default()),
+            ("serviceAccountName", spec.service_account_name.is_some()),
+        ]);
+    }
+    fields.sort_unstable();
+    fields
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(name, _)| format!("spec.{name}"))
+        .collect()
+}

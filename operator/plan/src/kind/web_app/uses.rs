@@ -1,0 +1,144 @@
+//! `spec.uses`: the Service Binding of each resource that the application connects to.
+
+use quorate_api::web_app::Use;
+use serde_json::json;
+use sha2::{Digest, Sha256};
+
+use crate::common::check::{ValidationErrors, is_dns_subdomain};
+use crate::digest::short;
+use crate::{AnyKind, Binding, DependencyReader, Env, Login, Owner, stateful_kinds};
+
+/// An entry of `uses` whose resource and credentials were found.
+pub(super) struct Connection<'a> {
+    /// The name of the application's own copy of the binding.
+    pub secret: String,
+    /// The binding's folder under `SERVICE_BINDING_ROOT`.
+    pub folder: String,
+    pub prefix: &'a str,
+    pub binding: Binding,
+    pub is_ready: bool,
+}
+
+impl<'a> Connection<'a> {
+    pub fn resolve(
+        used: &'a Use,
+        owner: &Owner,
+        env: &Env,
+        reader: &mut DependencyReader<'_>,
+    ) -> Result<Self, String> {
+        let kind = kind(used).expect("the kind was validated");
+        let resource = reader
+            .get(&kind.names().plural, &used.name)
+            .ok_or("it does not exist in this namespace")?;
+        let desired = kind
+            .validate(resource, env)
+            .map_err(|error| error.to_string())?;
+        let binding = desired.binding(login(used), reader)?;
+        if binding.needs_user {
+            return Err("set `user` to one of its users that is no administrator".into());
+        }
+        let prefix = used.prefix.as_deref().unwrap_or_default();
+        let folder = format!("{prefix}{}-{}", kind.kind_names().app, used.name);
+        let mut conditions = resource["status"]["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        Ok(Self {
+            secret: secret_name(used, owner),
+            folder: folder.to_ascii_lowercase().replace('_', "-"),
+            prefix,
+            binding,
+            is_ready: conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"),
+        })
+    }
+
+    /// The name of each variable, and its entry in the binding.
+    pub fn variables(&self) -> impl Iterator<Item = (String, &String)> {
+        self.binding
+            .variables
+            .iter()
+            .map(|(name, entry)| (format!("{}{name}", self.prefix), entry))
+    }
+}
+
+/// Each login has its own Secret, so that old pods keep theirs during a rollout.
+fn secret_name(used: &Use, owner: &Owner) -> String {
+    let tag = kind(used).expect("the kind was validated").kind_names().tag;
+    let name = format!("{}.{}-{tag}", owner.base_name(), used.name);
+    if login(used) == Login::default() {
+        return name;
+    }
+    let login = json!([used.user, used.tenant, used.region]).to_string();
+    format!("{name}.{}", short(Sha256::new_with_prefix(login)))
+}
+
+fn kind(used: &Use) -> Option<&'static dyn AnyKind> {
+    stateful_kinds()
+        .iter()
+        .copied()
+        .find(|kind| kind.names().kind == used.kind)
+}
+
+fn login(used: &Use) -> Login<'_> {
+    Login {
+        user: used.user.as_deref(),
+        tenant: used.tenant.as_deref(),
+        region: used.region.as_deref(),
+    }
+}
+
+pub(super) fn check(uses: &[Use], errors: &mut ValidationErrors) {
+    for (index, used) in uses.iter().enumerate() {
+        let mut refuse =
+            |field: &str, message: &str| errors.add(format!("spec.uses[{index}].{field}"), message);
+        let Some(binding) = kind(used).and_then(AnyKind::binding_spec) else {
+            let kinds: Vec<_> = stateful_kinds()
+                .iter()
+                .map(|it| it.names().kind.as_str())
+                .collect();
+            refuse("kind", &format!("must be one of {}", kinds.join(", ")));
+            continue;
+        };
+        if !is_dns_subdomain(&used.name) || used.name.contains('.') {
+            refuse(
+                "name",
+                "must be the name of a resource in the same namespace",
+            );
+        }
+        for (field, value) in [
+            ("user", &used.user),
+            ("tenant", &used.tenant),
+            ("region", &used.region),
+        ] {
+            if value.is_some() && !binding.options.contains(&field) {
+                refuse(
+                    field,
+                    &format!("does not apply to a {}; remove it", used.kind),
+                );
+            }
+        }
+        let is_valid = |prefix: &String| {
+            prefix.starts_with(|c: char| c.is_ascii_uppercase())
+                && prefix
+                    .chars()
+                    .all(|c| matches!(c, 'A'..='Z' | '0'..='9' | '_'))
+        };
+        let earlier = || uses[..index].iter().filter(|it| it.kind == used.kind);
+        if !used.prefix.as_ref().is_none_or(is_valid) {
+            refuse(
+                "prefix",
+                "must be capital letters, digits and '_', such as SESSIONS_",
+            );
+        } else if earlier().any(|it| it.name == used.name && login(it) == login(used)) {
+            refuse("name", "is listed twice; remove one");
+        } else if earlier().any(|it| it.prefix == used.prefix) {
+            refuse(
+                "prefix",
+                &format!(
+                    "must differ from that of the other {}, whose variables have the same names",
+                    used.kind
+                ),
+            );
+        }
+    }
+}
