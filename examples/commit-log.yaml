@@ -43,6 +43,8 @@ spec:
   # With `auth: {usersSecretName: NAME, superUsers: ["User:admin"]}` clients must authenticate, and ACLs apply.
   # With `auth` and `listeners: {external: {type: LoadBalancer}}` clients outside Kubernetes can connect.
 
+  # With `backup: {schedule: "@hourly", volume: {claimName: NAME}}` it is backed up: see docs/operate/backup.md.
+
   #service:
   #  type: ClusterIP
 

@@ -13,6 +13,8 @@ use crate::store::BackupStore;
 
 /// S3 accepts 10,000 chunks, so a part can have 156 GiB.
 const CHUNK_BYTES: usize = 16 << 20;
+/// A volume has no such limit, and small members have little memory to spare.
+const VOLUME_CHUNK_BYTES: usize = 1 << 20;
 const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 
 /// Receives the key and the value of each record.
@@ -46,7 +48,11 @@ impl BackupStore {
             self.objects
                 .put_multipart(&self.file(name, part.index, "data")?),
         )?;
-        let mut upload = WriteMultipart::new_with_chunk_size(upload, CHUNK_BYTES);
+        let buffer_bytes = self
+            .volume
+            .as_ref()
+            .map_or(CHUNK_BYTES, |_| VOLUME_CHUNK_BYTES);
+        let mut upload = WriteMultipart::new_with_chunk_size(upload, buffer_bytes);
         let mut emit = |block| {
             upload.put(block);
             self.wait(upload.wait_for_capacity(2))

@@ -28,6 +28,8 @@ pub(crate) struct BackupPlan {
     pub destination: Option<BackupMount>,
     pub source: Option<BackupMount>,
     pub is_scheduled: bool,
+    /// Whether member 0 restores before it starts. Its Raft group then bootstraps as usual.
+    pub restores_at_startup: bool,
     /// This is no validation error, because an invalid spec would stop repairs.
     pub restore_refusal: Option<String>,
 }

@@ -6,6 +6,7 @@
 //! offset in the ISR.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod backup;
 mod broker;
 mod clients;
 pub mod cluster;
@@ -14,6 +15,7 @@ mod dedup;
 mod document;
 mod group_coordinator;
 mod groups;
+pub mod internal_apis;
 mod internal_topics;
 mod lifecycle;
 pub mod log;

@@ -4,10 +4,11 @@ use std::io::ErrorKind;
 
 use anyhow::{Context, Result};
 use quorate_commit_log_core::cluster::ExternalAddress;
+use quorate_server_base::reload::reload;
 use serde::Deserialize;
 
 use crate::data::BrokerHandle;
-use crate::reload::reload;
+
 use crate::settings::MemberSettings;
 
 #[derive(Deserialize)]

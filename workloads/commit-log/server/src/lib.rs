@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod auth;
+mod backup;
 mod cluster;
 pub mod data;
 mod disk_space;
@@ -13,7 +14,7 @@ mod http;
 mod limits;
 mod member;
 mod registry;
-mod reload;
+
 mod settings;
 mod status;
 mod surface;

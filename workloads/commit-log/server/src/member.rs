@@ -3,17 +3,21 @@
 use std::sync::Arc;
 
 use anyhow::Context;
+use axum::Router;
+use quorate_commit_log_core::backup::is_unused;
 use quorate_commit_log_core::{Broker, StandaloneController};
+use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_server_base::auth::Authenticator;
+use quorate_server_base::client_tls::watch_client_ca;
 use quorate_store::{Disk, RealFs};
 
 use crate::data::{self, Metrics, Mode, Options};
 use crate::http::{Api, CHALLENGE};
 use crate::settings::MemberSettings;
-use crate::status::StatusReporter;
-use crate::{KIND, auth, cluster, disk_space, external_address, limits};
+use crate::status::{BrokerStatus, StatusReporter};
+use crate::{KIND, auth, backup, cluster, disk_space, external_address, limits};
 
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -21,7 +25,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     settings.placement.resolve(&member.stop).await?;
     let clients = member.bind_public("client", settings.client_port).await?;
     let http = member.bind_public("http", settings.http_port).await?;
-    let health = member.bind_health().await?;
+    let mut health = Some(member.bind_health().await?);
     let external_listener = match settings.external_port {
         Some(port) => Some(member.bind_public("external", port).await?.into_std()?),
         None => None,
@@ -36,7 +40,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         client_ca: settings
             .client_ca_file
             .clone()
-            .map(auth::watch_client_ca)
+            .map(|file| watch_client_ca("client-ca-file", file))
             .transpose()?,
         heartbeat: member.heartbeat.clone(),
         metrics: Metrics::new(&member.registry)?,
@@ -47,6 +51,27 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .with_context(|| format!("data-dir: {folder} cannot be used"))?;
     let disk: Disk = Arc::new(disk);
     disk_space::watch(Arc::clone(&disk), &member.registry)?;
+    let backups = Backups::new(&member, &settings.backup)?;
+    let status = Arc::new(BrokerStatus::new(member.info.clone()));
+    let mut serve_health = || {
+        if let Some(listener) = health.take() {
+            member.serve_health(listener, backups.report_in(Arc::clone(&status)));
+        }
+    };
+    if id == 0 && backups.is_restore_pending()? && is_unused(&disk)? {
+        serve_health();
+        backup::restore(
+            &member,
+            &backups,
+            Arc::clone(&disk),
+            settings.broker_settings(),
+        )
+        .await;
+        // An interrupted restore must not be followed by an empty broker.
+        if member.stop.is_cancelled() {
+            return Ok(());
+        }
+    }
     let mut broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
         .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
     if let Some(policy) = settings.policy() {
@@ -61,13 +86,17 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     if let Some(users) = &users {
         broker.set_users(users.borrow().clone());
     }
-    let (mode, group) = if settings.brokers > 1 {
-        let (links, group) = cluster::start(&member, &settings).await?;
-        (Mode::Cluster(Box::new(links), id), Some(group))
+    let (mode, group, admin_routes) = if settings.brokers > 1 {
+        let (links, group, admin_routes) = cluster::start(&member, &settings).await?;
+        (
+            Mode::Cluster(Box::new(links), id),
+            Some(group),
+            admin_routes,
+        )
     } else {
         let controller = StandaloneController::open(disk, id)
             .with_context(|| format!("data-dir: cannot load the metadata in {folder}"))?;
-        (Mode::Standalone(Box::new(controller)), None)
+        (Mode::Standalone(Box::new(controller)), None, Router::new())
     };
     let incarnation = format!("{:016x}", broker.lifecycle().incarnation());
     let running = data::start(clients, broker, mode, options, member.stop.clone())?;
@@ -81,6 +110,13 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
                     .await;
             }
         });
+    }
+    if group.is_some() || settings.backup.backup_file.is_some() {
+        let routes = admin_routes.merge(backup::routes(&backups, running.broker.clone()));
+        member.serve_admin(
+            member.bind("admin", settings.raft.admin_port).await?,
+            routes,
+        );
     }
     external_address::follow(&settings, running.broker.clone())?;
     if let Some(users) = users {
@@ -96,15 +132,15 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         challenge: CHALLENGE,
         ..ClientListener::new(http, limits::HTTP_MAX_CONNECTIONS, routes, authenticator)
     });
-    let status = StatusReporter {
+    status.started.get_or_init(|| StatusReporter {
         about: member.info.clone(),
         group: (group.as_ref()).map(|it| it.status_source(member.stop.clone())),
         incarnation,
         has_external_listener: settings.external_port.is_some(),
         reports: running.reports.clone(),
         stop: member.stop.clone(),
-    };
-    member.serve_health(health, status);
+    });
+    serve_health();
 
     let replaced = running.replaced();
     MetadataGroup::run_until(group, member.serve(running.join(), replaced)).await

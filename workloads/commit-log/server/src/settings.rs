@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use quorate_commit_log_core::log::Retention;
 use quorate_commit_log_core::{Millis, Policy, Settings as BrokerSettings, TopicSettings};
+use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
 use quorate_wire::commit_log as limits;
@@ -37,6 +38,10 @@ pub struct MemberSettings {
     #[command(flatten)]
     #[serde(flatten)]
     pub placement: ZoneSettings,
+    /// Backup and restore.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub backup: BackupSettings,
     /// Host name advertised to clients; defaults to the bind address
     #[arg(long)]
     pub advertised_host: Option<String>,

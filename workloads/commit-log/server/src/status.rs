@@ -1,5 +1,7 @@
 //! The CommitLog broker's `/status` and `/readyz` responses.
 
+use std::sync::OnceLock;
+
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
@@ -11,6 +13,37 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::data::Report;
+
+/// The status of a process, which may restore a backup before its broker starts.
+pub struct BrokerStatus {
+    about: MemberInfo,
+    pub started: OnceLock<StatusReporter>,
+}
+
+impl BrokerStatus {
+    pub fn new(about: MemberInfo) -> Self {
+        Self {
+            about,
+            started: OnceLock::new(),
+        }
+    }
+}
+
+impl StatusSource for BrokerStatus {
+    fn status(&self) -> MemberStatus {
+        self.started.get().map_or_else(
+            || self.about.status(String::new(), false),
+            StatusReporter::status,
+        )
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        self.started
+            .get()
+            .ok_or("the broker is restoring a backup")?
+            .readiness()
+    }
+}
 
 /// The sources of the broker's status.
 pub struct StatusReporter {

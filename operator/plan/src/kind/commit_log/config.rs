@@ -67,6 +67,10 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     if valid.external_listener.is_some() {
         let _ = writeln!(others, "externalPort: {}", EXTERNAL_PORT.number);
     }
+    // A variable overrides this key. It makes an older broker refuse to start rather than start empty.
+    if valid.common.backup.source.is_some() {
+        others.push_str("backupFile: backup.json\n");
+    }
     // Keys and not variables: an older broker must refuse to start rather than serve without authentication.
     if let Some(auth) = &valid.auth {
         let _ = writeln!(others, "superUsers: {}", json!(auth.super_users.join(";")));

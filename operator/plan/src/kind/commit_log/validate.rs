@@ -8,6 +8,7 @@ use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 
 use super::constants::{NAMES, POOL};
 use super::listener::recorded_addresses;
+use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_host, pod_patterns};
 use crate::common::rules::Rules;
@@ -47,6 +48,14 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     let mut errors = ValidationErrors::from(RULES.validate(resource));
     let storage = Some(&spec.storage);
     let mut common = CommonSpec::checked(NAMES, resource, spec.common(), storage, env, &mut errors);
+    common.backup = BackupPlan::checked(
+        spec.backup.as_ref(),
+        spec.restore_from.as_ref(),
+        &resource.metadata,
+        resource.status.as_ref().and_then(|it| it.backup.as_ref()),
+        &mut errors,
+    );
+    common.backup.restores_at_startup = true;
     // The host check is always on, so an empty list must restart no pod.
     common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);

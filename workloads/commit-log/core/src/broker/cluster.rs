@@ -12,6 +12,7 @@ use crate::cluster::{
     AllocateProducerIds, ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome,
     PRODUCER_ID_BLOCK_SIZE, ReplicaFailed,
 };
+use crate::internal_apis::{PauseRequest, PauseResponse};
 use crate::lifecycle::BrokerLifecycle;
 
 impl Broker {
@@ -135,6 +136,32 @@ impl Broker {
             true => then(self, Some(Vec::new()), now),
             false => self.channel.call_controller(commands, then, now),
         }
+    }
+
+    /// A linearizable read of the metadata. `then` is dropped after a failure.
+    pub fn read_metadata(
+        &mut self,
+        then: Box<dyn FnOnce(Arc<ClusterMetadata>) + Send>,
+        now: Millis,
+    ) {
+        // Every controller knows this command, and its effect shows whether the metadata is as new.
+        let barrier = Command::AllocateProducerIds(AllocateProducerIds {});
+        let then = |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
+            let metadata = broker.cluster_metadata();
+            let mut outcomes = outcomes.into_iter().flatten();
+            if outcomes.any(|it| it.error == ErrorCode::NONE && it.number < metadata.next_producer)
+            {
+                then(Arc::clone(metadata));
+            }
+        };
+        self.call_controller(vec![barrier], now, Box::new(then));
+    }
+
+    /// Applies a backup's pause.
+    pub(super) fn pause(&mut self, request: &PauseRequest, now: Millis) -> PauseResponse {
+        self.replicas.pause_compaction(request, now);
+        self.transactions
+            .pause_markers(&self.replicas, request, now)
     }
 
     /// Gets a block of producer ids for the transaction coordinator.

@@ -70,7 +70,7 @@ impl Broker {
             Identity {
                 user: request.user,
                 is_broker: request.is_broker,
-                host: String::new(),
+                ..Identity::default()
             },
             true,
         );

@@ -3,6 +3,7 @@
 mod acls;
 mod admin;
 mod authorization;
+mod backup;
 mod browse;
 mod classic_protocol;
 mod cold_reads;
@@ -14,6 +15,7 @@ mod external_listener;
 mod fetch;
 mod full_volume;
 mod group_coordinator;
+mod group_migration;
 mod groups;
 mod isolation;
 mod peers;

@@ -30,7 +30,7 @@ mod machine;
 mod message;
 mod state;
 mod transaction_message;
-mod wire;
+pub(crate) mod wire;
 
 pub use machine::MetadataMachine;
 pub use message::*;

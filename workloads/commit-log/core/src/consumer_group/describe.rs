@@ -58,6 +58,7 @@ impl ConsumerGroup {
                 regex: Some(record.regex.clone()),
                 assignment,
                 target,
+                member_type: i8::from(!record.is_classic()),
                 ..Default::default()
             }
         });

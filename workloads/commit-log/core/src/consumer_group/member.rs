@@ -2,13 +2,18 @@
 
 use std::collections::BTreeSet;
 
+use quorate_kafka::apis::JoinProtocol;
+use quorate_kafka::{DecodeError, Nullable};
 use regex_lite::{Regex, RegexBuilder};
 
 use super::assignor::{Partition, Partitions};
 use crate::Millis;
+use crate::internal_topics::{decode, encode};
 
 /// The epoch of a static member that has left for a restart.
 pub const RESTARTING: i32 = -2;
+/// `group.consumer.session.timeout.ms`.
+const SESSION_TIMEOUT: Millis = 45_000;
 /// Limit on the memory of a compiled pattern, which also bounds the time to match it.
 const MAX_REGEX_BYTES: usize = 64 << 10;
 
@@ -43,6 +48,16 @@ quorate_kafka::message! {
         assigned: Partitions,
         /// The partitions that it must give up.
         revoking: Partitions,
+        /// Set if it uses the classic protocol. It is stored last, where older brokers ignore it.
+        classic: Nullable<ClassicMember> [1..],
+    }
+
+    /// What a member that uses the classic protocol has sent in its JoinGroup request.
+    struct ClassicMember {
+        /// The session timeout.
+        session_timeout_ms: i32,
+        /// Its client-side assignors, in order of preference.
+        protocols: Vec<JoinProtocol>,
     }
 }
 
@@ -66,6 +81,37 @@ pub fn compile(pattern: &str) -> Option<Regex> {
 }
 
 impl MemberRecord {
+    pub fn encode(&self) -> Vec<u8> {
+        let mut value = encode(self);
+        value.extend(self.classic.0.iter().flat_map(encode));
+        value
+    }
+
+    pub fn decode(value: &[u8]) -> Result<Self, DecodeError> {
+        let mut record: Self = decode(value)?;
+        let rest = value
+            .get(encode(&record).len()..)
+            .filter(|rest| !rest.is_empty());
+        record.classic.0 = rest.map(decode).transpose()?;
+        Ok(record)
+    }
+
+    pub fn is_classic(&self) -> bool {
+        self.classic.0.is_some()
+    }
+
+    /// The client-side assignors of a classic member.
+    pub fn protocols(&self) -> impl Iterator<Item = &JoinProtocol> {
+        self.classic.0.iter().flat_map(|it| &it.protocols)
+    }
+
+    pub fn session_timeout(&self) -> Millis {
+        self.classic
+            .0
+            .as_ref()
+            .map_or(SESSION_TIMEOUT, |it| it.session_timeout_ms.into())
+    }
+
     pub fn topics(&self) -> impl Iterator<Item = &String> {
         self.names.union(&self.matched)
     }
@@ -84,6 +130,10 @@ impl MemberRecord {
             .map(|text| size_of::<String>() + text.len())
             .sum::<usize>()
             + 3 * size_of::<Partition>() * self.assigned.len()
+            + self
+                .protocols()
+                .map(|it| size_of::<JoinProtocol>() + it.name.len() + it.metadata.len())
+                .sum::<usize>()
     }
 }
 

@@ -4,6 +4,8 @@
 //! Only the members are stored. A new coordinator derives the target from what they own.
 
 mod assignor;
+mod classic;
+mod conversion;
 mod describe;
 mod member;
 
@@ -21,8 +23,6 @@ use member::{Member, RESTARTING, compile};
 
 pub use member::MemberRecord;
 
-/// `group.consumer.session.timeout.ms`.
-const SESSION_TIMEOUT: Millis = 45_000;
 /// `group.consumer.heartbeat.interval.ms`, and the interval of a member that waits for partitions.
 const HEARTBEAT_INTERVAL_MS: i32 = 3000;
 const WAITING_INTERVAL_MS: i32 = 500;
@@ -68,15 +68,15 @@ impl ConsumerGroup {
                 id,
                 Member {
                     target: record.assigned.clone(),
+                    expires_at: now + record.session_timeout(),
                     record,
-                    expires_at: now + SESSION_TIMEOUT,
                     ..Member::default()
                 },
             );
         }
     }
 
-    /// Handles a heartbeat that has a member id.
+    /// Handles a valid heartbeat that has a member id.
     pub fn heartbeat(
         &mut self,
         request: ConsumerGroupHeartbeatRequest,
@@ -85,7 +85,6 @@ impl ConsumerGroup {
         metadata: &ClusterMetadata,
         now: Millis,
     ) -> Result<ConsumerGroupHeartbeatResponse, ErrorCode> {
-        validate(&request)?;
         let (id, epoch) = (request.member.clone(), request.epoch);
         let reported = request.owned.as_deref().map(partitions);
         if epoch == 0 {
@@ -94,6 +93,7 @@ impl ConsumerGroup {
         let member = self
             .members
             .get_mut(&id)
+            .filter(|it| !it.record.is_classic())
             .ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let mut response = ConsumerGroupHeartbeatResponse {
             member: Some(id.clone()),
@@ -118,7 +118,7 @@ impl ConsumerGroup {
         }
         // A client sends every field after a failure.
         let is_full = request.rebalance_timeout_ms >= 0 && reported.is_some();
-        member.expires_at = now + SESSION_TIMEOUT;
+        member.expires_at = now + member.record.session_timeout();
         (member.record.client, member.record.host) =
             (client.into(), access.identity().host.clone());
         subscribe(member, request, access, metadata);
@@ -156,7 +156,12 @@ impl ConsumerGroup {
         let record = self.record(member).ok_or(ErrorCode::UNKNOWN_MEMBER_ID)?;
         let is_valid =
             epoch == record.epoch || (record.revoked_in + 1..record.epoch).contains(&epoch);
-        is_valid.then_some(()).ok_or(ErrorCode::STALE_MEMBER_EPOCH)
+        let stale = if record.is_classic() {
+            ErrorCode::ILLEGAL_GENERATION
+        } else {
+            ErrorCode::STALE_MEMBER_EPOCH
+        };
+        is_valid.then_some(()).ok_or(stale)
     }
 
     /// Removes the members whose session or rebalance timeout has passed.
@@ -172,13 +177,11 @@ impl ConsumerGroup {
 
     /// Adds a member, which owns nothing. It inherits the target of its earlier session or static instance.
     fn join(&mut self, id: &str, instance: &Option<String>) -> Result<(), ErrorCode> {
-        let holder = instance.as_ref().and_then(|_| {
-            self.members
-                .iter()
-                .find(|(_, one)| one.record.instance == *instance)
-        });
-        let earlier = match holder {
-            Some((other, one)) if other != id && one.record.epoch != RESTARTING => {
+        let earlier = match self.static_member(instance.as_deref()) {
+            // A static member of the classic protocol does not announce its restart.
+            Some((other, one))
+                if other != id && one.record.epoch != RESTARTING && !one.record.is_classic() =>
+            {
                 return Err(ErrorCode::UNRELEASED_INSTANCE_ID);
             }
             Some((other, _)) => other.clone(),
@@ -199,6 +202,13 @@ impl ConsumerGroup {
             },
         );
         Ok(())
+    }
+
+    fn static_member(&self, instance: Option<&str>) -> Option<(&String, &Member)> {
+        instance?;
+        self.members
+            .iter()
+            .find(|(_, one)| one.record.instance.as_deref() == instance)
     }
 
     fn remove(&mut self, id: &str) -> Option<Member> {
@@ -264,7 +274,8 @@ impl ConsumerGroup {
     }
 }
 
-fn validate(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
+/// The checks of a heartbeat that need no group.
+pub fn validate(request: &ConsumerGroupHeartbeatRequest) -> Result<(), ErrorCode> {
     let mut texts = request
         .topics
         .iter()

@@ -1,5 +1,4 @@
-//! The group coordinator's handlers for Kafka's ConsumerGroupHeartbeat and ConsumerGroupDescribe, and the members' records. A
-//! group changes its protocol only while it is empty.
+//! The group coordinator's handlers for Kafka's ConsumerGroupHeartbeat and ConsumerGroupDescribe, and the members' records.
 
 use quorate_kafka::apis::*;
 use quorate_kafka::{DecodeError, ErrorCode, Record};
@@ -8,7 +7,7 @@ use super::GroupCoordinator;
 use super::membership::{HARD_LIMIT_BYTES, SOFT_LIMIT_BYTES};
 use super::records::append;
 use crate::clients::{Clients, RequestContext};
-use crate::consumer_group::{ConsumerGroup, MemberRecord};
+use crate::consumer_group::{ConsumerGroup, MemberRecord, validate};
 use crate::dedup::dedup_by_key;
 use crate::groups::Reply;
 use crate::internal_topics::{decode, encode};
@@ -18,6 +17,8 @@ use crate::{Millis, Offset};
 
 /// The key version of a member's record. Kafka does not use it, and older brokers skip it.
 pub const KEY_VERSION: i16 = 1000;
+const NOT_CONVERTIBLE: &str =
+    "the classic group has a custom protocol or assignor; stop its members first";
 
 quorate_kafka::message! {
     /// The key of a member's record.
@@ -46,19 +47,6 @@ impl GroupCoordinator {
             request.member = format!("{:032x}", self.rng.u128(..));
         }
         let (name, member) = (request.group.clone(), request.member.clone());
-        if self
-            .groups
-            .get(&name)
-            .is_some_and(|classic| !classic.is_empty())
-        {
-            let message =
-                Some("the group has members that use the classic protocol; stop them first".into());
-            return Some(ConsumerGroupHeartbeatResponse {
-                error: ErrorCode::GROUP_ID_NOT_FOUND,
-                message,
-                ..Default::default()
-            });
-        }
         let max_bytes = match request.epoch {
             0 => SOFT_LIMIT_BYTES,
             1.. if request.topics.is_some() || request.regex.is_some() => HARD_LIMIT_BYTES,
@@ -68,6 +56,10 @@ impl GroupCoordinator {
             .check_coordinator(replicas, &name)
             .and(self.check_group_memory(max_bytes))
             .and_then(|()| {
+                validate(&request)?;
+                if request.epoch == 0 {
+                    self.upgrade_group(replicas, clients, &name, now)?;
+                }
                 let group = self.consumer_groups.entry(name.clone()).or_default();
                 let before = group.record(&member).map_or(0, MemberRecord::bytes);
                 let response =
@@ -90,6 +82,8 @@ impl GroupCoordinator {
             Err(error) => {
                 return Some(ConsumerGroupHeartbeatResponse {
                     error,
+                    message: (error == ErrorCode::GROUP_ID_NOT_FOUND)
+                        .then(|| NOT_CONVERTIBLE.into()),
                     ..Default::default()
                 });
             }
@@ -132,6 +126,17 @@ impl GroupCoordinator {
             .filter(|group| !group.is_empty())
     }
 
+    /// Like [`Self::consumer_group`], if this broker coordinates it.
+    pub(super) fn served_consumer_group(
+        &mut self,
+        replicas: &ReplicaManager,
+        name: &str,
+    ) -> Option<&mut ConsumerGroup> {
+        self.consumer_group(name)?;
+        self.check_coordinator(replicas, name).ok()?;
+        self.consumer_groups.get_mut(name)
+    }
+
     /// Expires members, and retries failed writes.
     pub(super) fn tick_consumer_groups(&mut self, replicas: &mut ReplicaManager, now: Millis) {
         self.consumer_groups.retain(|name, group| {
@@ -151,7 +156,7 @@ impl GroupCoordinator {
         let key: MemberKey = decode(record.key.unwrap_or_default())?;
         self.consumer_groups.entry(key.group).or_default().restore(
             key.member,
-            record.value.map(decode).transpose()?,
+            record.value.map(MemberRecord::decode).transpose()?,
             now,
         );
         Ok(())
@@ -173,7 +178,7 @@ pub fn store_members(
                 group: name.into(),
                 member: member.clone(),
             }),
-            group.record(member).map(encode),
+            group.record(member).map(MemberRecord::encode),
         )
     });
     let end = append(replicas, name, &records.collect::<Vec<_>>(), now).ok()?;

@@ -48,7 +48,9 @@ impl GroupCoordinator {
             let moved = self
                 .groups
                 .extract_if(.., |group, _| partition_for(group) == id.index);
-            let replies: Replies = moved.flat_map(|(_, group)| group.unload()).collect();
+            let replies: Replies = moved
+                .flat_map(|(_, mut group)| group.clear(ErrorCode::NOT_COORDINATOR))
+                .collect();
             reply(clients, replies);
         }
         if partition.is_some_and(Partition::has_committed_previous_epochs)

@@ -6,7 +6,7 @@ use quorate_kafka::apis::*;
 use super::{GroupCoordinator, reply};
 use crate::Millis;
 use crate::clients::{Clients, RequestContext};
-use crate::groups::{Group, Replies};
+use crate::groups::{Group, Replies, Reply, join_error, sync_error};
 use crate::replica_manager::ReplicaManager;
 
 /// Above this memory use of all groups, new members are rejected.
@@ -40,9 +40,7 @@ impl GroupCoordinator {
         };
         let allowed = match request.group.is_empty() {
             true => Err(ErrorCode::INVALID_GROUP_ID),
-            false if self.consumer_group(&request.group).is_some() => {
-                Err(ErrorCode::INCONSISTENT_GROUP_PROTOCOL)
-            }
+
             false => self.check_coordinator(replicas, &request.group),
         };
         if let Err(error) = allowed.and(self.check_group_memory(max_bytes)) {
@@ -53,10 +51,22 @@ impl GroupCoordinator {
             });
         }
         let name = format!("{}-{:032x}", call.client, self.rng.u128(..));
+        let id = request.group.clone();
+        if let Some(group) = self.served_consumer_group(replicas, &id) {
+            let (before, host) = (group.bytes(), clients.host(call.request_id));
+            let reply =
+                match group.classic_join(request, name, call, host, replicas.metadata(), now) {
+                    Ok(response) => Reply::Join(call.clone(), response),
+                    Err(error) => join_error(call.clone(), error),
+                };
+            self.group_bytes += group.bytes().saturating_sub(before);
+            self.reply_when_stored(replicas, clients, id, call.request_id, vec![reply], now);
+            return None;
+        }
         let delay = self.settings.initial_rebalance_delay;
         let is_new = !self.groups.contains_key(&request.group);
         self.group_bytes += if is_new { request.group.len() } else { 0 };
-        let id = request.group.clone();
+
         let group = self.groups.entry(id.clone()).or_default();
         let (replies, more) =
             with_memory_growth(group, |group| group.join(call, request, name, delay, now));
@@ -75,6 +85,14 @@ impl GroupCoordinator {
         now: Millis,
     ) -> Option<SyncGroupResponse> {
         let id = request.group.clone();
+        if let Some(group) = self.served_consumer_group(replicas, &id) {
+            let response = group
+                .classic_sync(request, replicas.metadata(), now)
+                .unwrap_or_else(sync_error);
+            let replies = vec![Reply::Sync(call.clone(), response)];
+            self.reply_when_stored(replicas, clients, id, call.request_id, replies, now);
+            return None;
+        }
         let group = self
             .check_group_memory(HARD_LIMIT_BYTES)
             .and(self.group(replicas, &request.group));
@@ -99,8 +117,15 @@ impl GroupCoordinator {
         request: HeartbeatRequest,
         now: Millis,
     ) -> HeartbeatResponse {
-        let group = self.group(replicas, &request.group);
-        let error = group.map_or_else(|error| error, |group| group.heartbeat(&request, now));
+        let error = match self.served_consumer_group(replicas, &request.group) {
+            Some(group) => group
+                .classic_heartbeat(&request, replicas.metadata(), now)
+                .err()
+                .unwrap_or(ErrorCode::NONE),
+            None => self
+                .group(replicas, &request.group)
+                .map_or_else(|error| error, |group| group.heartbeat(&request, now)),
+        };
         HeartbeatResponse {
             throttle_ms: 0,
             error,
@@ -134,8 +159,14 @@ impl GroupCoordinator {
             member, instance, ..
         } in members
         {
-            let group = self.group(replicas, &request.group);
-            let gone = group.and_then(|group| group.leave(&member, instance.as_deref(), now));
+            let gone = match self.served_consumer_group(replicas, &request.group) {
+                Some(group) => group
+                    .leave(&member, instance.as_deref())
+                    .map(|()| Replies::new()),
+                None => self
+                    .group(replicas, &request.group)
+                    .and_then(|group| group.leave(&member, instance.as_deref(), now)),
+            };
             let error = gone.map_or_else(
                 |error| error,
                 |replies| {

@@ -7,6 +7,7 @@ mod describe;
 mod group_store;
 mod loading;
 mod membership;
+mod migration;
 mod offsets;
 mod pending_offsets;
 mod records;
@@ -116,10 +117,19 @@ impl GroupCoordinator {
             self.update_unassigned(replicas.metadata(), now);
             self.retention_check_at = now + self.settings.retention_check_interval;
         }
+        self.downgrade_groups(replicas, clients, now);
         let due = self.tick_groups(replicas, clients, now);
         self.tick_consumer_groups(replicas, now);
         due.min(self.retention_check_at)
     }
+}
+
+/// Whether a key of the offsets topic belongs to a group's members, and not to an offset.
+pub fn is_membership_key(key: &[u8]) -> bool {
+    matches!(
+        crate::internal_topics::decode(key),
+        Ok(consumer_protocol::KEY_VERSION | group_store::KEY_VERSION)
+    )
 }
 
 fn reply(clients: &mut Clients, replies: Replies) {

@@ -50,7 +50,7 @@ quorate_kafka::message! {
 
 impl GroupMetadata {
     /// Whether all strings fit the record's 16-bit lengths. Flexible requests can carry longer ones.
-    fn is_encodable(&self) -> bool {
+    pub fn is_encodable(&self) -> bool {
         let of_members = self
             .members
             .iter()
@@ -93,6 +93,14 @@ impl Group {
         }
     }
 
+    /// A stable group that has no record yet.
+    pub fn converted(members: GroupMetadata, now: Millis) -> Self {
+        Self {
+            is_dirty: true,
+            ..Self::restore(members, now)
+        }
+    }
+
     /// Whether its record is out of date. Nothing is stored during a rebalance.
     pub fn needs_storing(&self) -> bool {
         match self.state {
@@ -108,6 +116,12 @@ impl Group {
         host: impl Fn(RequestId) -> String,
         now: Millis,
     ) -> Option<GroupMetadata> {
+        Some(self.snapshot(host, now))
+            .filter(|it| self.state == GroupState::Stable && it.is_encodable())
+    }
+
+    /// The members with their last assignments, also during a rebalance.
+    pub fn snapshot(&self, host: impl Fn(RequestId) -> String, now: Millis) -> GroupMetadata {
         let members = self.members.iter().map(|(id, member)| MemberMetadata {
             id: id.clone(),
             instance: member.instance.clone(),
@@ -118,7 +132,7 @@ impl Group {
             subscription: member.metadata(&self.protocol),
             assignment: member.assignment.clone(),
         });
-        let metadata = GroupMetadata {
+        GroupMetadata {
             protocol_type: self.protocol_type.clone(),
             generation: self.generation,
             protocol: self.protocol.clone(),
@@ -126,8 +140,7 @@ impl Group {
             timestamp: now,
             members: members.collect(),
             ..GroupMetadata::default()
-        };
-        (self.state == GroupState::Stable && metadata.is_encodable()).then_some(metadata)
+        }
     }
 
     /// Notes that the record of [`Group::metadata`] was appended.

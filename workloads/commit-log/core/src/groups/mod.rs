@@ -23,9 +23,10 @@ use crate::planted::planted;
 use member::{Member, OVERHEAD};
 
 pub use describe::EMPTY;
+pub use metadata::{GroupMetadata, MemberMetadata};
 
 /// `group.max.session.timeout.ms`, at Kafka's default.
-const MAX_SESSION_TIMEOUT_MS: i32 = 30 * 60 * 1000;
+pub const MAX_SESSION_TIMEOUT_MS: i32 = 30 * 60 * 1000;
 /// The least time by which a rebalance without any joined member is extended.
 const MIN_REBALANCE_EXTENSION: Millis = 100;
 
@@ -238,7 +239,8 @@ impl Group {
         timeouts.max().unwrap_or(0)
     }
 
-    fn prepare_rebalance(&mut self, delay: Millis, now: Millis) -> Replies {
+    /// Starts a rebalance.
+    pub fn prepare_rebalance(&mut self, delay: Millis, now: Millis) -> Replies {
         let is_first = self.state == GroupState::Empty;
         let timeout = if is_first {
             delay
@@ -479,11 +481,13 @@ impl Group {
         }
     }
 
-    /// Unloads the group: delayed requests fail with `NOT_COORDINATOR`.
-    pub fn unload(self) -> Replies {
-        self.members
+    /// Removes all members. Their delayed requests fail with `error`.
+    pub fn clear(&mut self, error: ErrorCode) -> Replies {
+        self.state = GroupState::Empty;
+        self.pending_members.clear();
+        std::mem::take(&mut self.members)
             .into_values()
-            .flat_map(|member| fail_delayed(member, ErrorCode::NOT_COORDINATOR))
+            .flat_map(|member| fail_delayed(member, error))
             .collect()
     }
 
@@ -574,7 +578,7 @@ fn superseded(call: RequestContext) -> Reply {
     join_error(call, ErrorCode::REBALANCE_IN_PROGRESS)
 }
 
-fn join_error(call: RequestContext, error: ErrorCode) -> Reply {
+pub fn join_error(call: RequestContext, error: ErrorCode) -> Reply {
     let response = JoinGroupResponse {
         error,
         protocol: Some(String::new()),
@@ -583,7 +587,7 @@ fn join_error(call: RequestContext, error: ErrorCode) -> Reply {
     Reply::Join(call, response)
 }
 
-fn sync_error(error: ErrorCode) -> SyncGroupResponse {
+pub fn sync_error(error: ErrorCode) -> SyncGroupResponse {
     SyncGroupResponse {
         error,
         ..SyncGroupResponse::default()

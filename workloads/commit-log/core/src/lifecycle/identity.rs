@@ -9,7 +9,7 @@ use quorate_store::{Disk, LogError};
 use crate::document;
 use crate::settings::Settings;
 
-const FILE: &str = "identity";
+pub const FILE: &str = "identity";
 
 quorate_kafka::message! {
     /// The contents of the `identity` file.

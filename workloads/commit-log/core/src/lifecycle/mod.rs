@@ -20,6 +20,7 @@ use identity::Identity;
 use shutdown_marker::ShutdownMarker;
 
 pub use channel::{CONTROLLER_TIMEOUT, ClusterChannel};
+pub use identity::FILE as IDENTITY_FILE;
 
 /// The broker's session with the controller, and its copy of the metadata.
 pub struct BrokerLifecycle {

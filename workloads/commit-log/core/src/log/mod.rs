@@ -230,6 +230,19 @@ impl Log {
         self.tail.epochs.0.last().map(|last| last.epoch)
     }
 
+    /// The leader epoch of a record; `None` past the log end.
+    pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
+        self.tail
+            .epochs
+            .at(offset)
+            .filter(|_| offset < self.tail.end)
+    }
+
+    /// The log is compacted below this offset.
+    pub fn cleaned(&self) -> Offset {
+        self.cleaned
+    }
+
     /// The end offset of an epoch; see [`epochs::LeaderEpochCache::end_offset_for`].
     pub fn end_of_epoch(&self, epoch: i32) -> Option<(i32, Offset)> {
         self.tail.epochs.end_offset_for(epoch, self.tail.end)

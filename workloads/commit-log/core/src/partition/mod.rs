@@ -2,6 +2,7 @@
 
 mod append;
 mod browse;
+mod compaction;
 mod divergence;
 mod leader;
 mod limits;
@@ -20,7 +21,7 @@ use quorate_store::LogError;
 
 use crate::clients::RequestId;
 use crate::cluster::{PartitionData, PartitionState, ReplicaAction, ReplicaPosition};
-use crate::log::{CleanJob, Compaction, Flush, Log, Retention, TimestampAndOffset};
+use crate::log::{Compaction, Flush, Log, Retention, TimestampAndOffset};
 use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, Offset};
@@ -58,6 +59,8 @@ pub struct Partition {
     max_message_bytes: usize,
     /// The compaction policy of a compacted topic.
     compaction: Option<Compaction>,
+    /// The log end offset when a compaction was last requested.
+    compaction_target: Offset,
     /// `segment.ms`.
     segment_age: Millis,
     /// When a segment was last closed for its age.
@@ -85,6 +88,7 @@ impl Partition {
             committed_end: 0,
             max_message_bytes: 0,
             compaction: None,
+            compaction_target: 0,
             segment_age: Millis::MAX,
             rolled_at: Millis::MIN,
             record_limits: RecordLimits::of(&TopicSettings::default()),
@@ -401,28 +405,6 @@ impl Partition {
         }
     }
 
-    /// [`Log::begin_clean`] on the committed records only. Each replica compacts independently.
-    ///
-    /// Tombstones stay while a follower that has fetched within `max_lag` is behind. Removing one would restart its copy, so a
-    /// copy that takes longer than the time between two compactions would never end.
-    pub fn begin_clean(&mut self, max_lag: Millis, now: Millis) -> Option<CleanJob> {
-        let policy = self.compaction?;
-        let limit = self.high_watermark().unwrap_or(self.committed_end);
-        let log = self.log.as_mut().ok()?;
-        let started = log.begin_clean(log.last_stable(limit), policy, now);
-        let mut job = self.check_storage(started).ok()??;
-        job.keeps_tombstones = self
-            .leader_state()
-            .is_ok_and(|lead| lead.has_follower_behind(limit, now - max_lag));
-        Some(job)
-    }
-
-    /// See [`Log::end_clean`].
-    pub fn end_clean(&mut self, clean: CleanJob, result: Result<(), LogError>) -> Option<CleanJob> {
-        let ended = self.log.as_mut().ok()?.end_clean(clean, result);
-        self.check_storage(ended).ok().flatten()
-    }
-
     /// [`Log::advance_start_offset`], at most to the high watermark.
     pub fn advance_start_offset(&mut self, start: Offset) {
         if let (Ok(limit), Ok(log)) = (self.high_watermark(), &mut self.log) {
@@ -667,7 +649,7 @@ fn is_behind(log: &Log, follower: &ReplicaPosition) -> bool {
 }
 
 /// Appends replicated batches unchanged. Skips those already present, and stops at the first gap or epoch mismatch.
-fn append_as_follower(
+pub fn append_as_follower(
     log: &mut Log,
     batches: &[u8],
     epoch: i32,

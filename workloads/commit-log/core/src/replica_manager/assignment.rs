@@ -19,7 +19,7 @@ use crate::planted::planted;
 use crate::settings::TopicSettings;
 use crate::{Millis, document, standalone_metadata};
 
-const MANIFEST_FILE: &str = "kept";
+pub const MANIFEST_FILE: &str = "kept";
 /// Logs created per tick. Each needs several fsyncs, and a thousand at once would delay heartbeats until the broker is fenced.
 const MAX_LOGS_CREATED_PER_TICK: usize = 16;
 

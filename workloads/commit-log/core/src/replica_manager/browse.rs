@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use quorate_kafka::apis::FetchedPartition;
 use quorate_kafka::{AbortedFilter, Batch, ErrorCode, Record};
 
 use super::ReplicaManager;
@@ -32,6 +33,16 @@ pub struct PageEnd {
 }
 
 impl RecordPage {
+    /// The response to a `read_committed` fetch from this offset.
+    pub fn fetched(from: Offset, fetched: FetchedPartition) -> Self {
+        Self {
+            committed: fetched.log_start..fetched.last_stable,
+            from,
+            batches: Vec::from_iter(fetched.records),
+            aborted: AbortedFilter::new(fetched.aborted.unwrap_or_default()),
+        }
+    }
+
     /// Visits the records, except aborted ones, until `takes` returns false.
     pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> PageEnd {
         let mut page_end = PageEnd {

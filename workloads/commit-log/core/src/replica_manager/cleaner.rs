@@ -2,6 +2,7 @@
 
 use std::ops::Bound::{Excluded, Unbounded};
 
+use quorate_kafka::ErrorCode;
 use quorate_store::LogError;
 
 use super::ReplicaManager;
@@ -12,6 +13,10 @@ use crate::log::CleanJob;
 impl ReplicaManager {
     /// Starts a compaction of the next partition that needs one. [`CleanJob::run`] does the work.
     pub fn begin_clean(&mut self, now: Millis) -> Option<(PartitionId, CleanJob)> {
+        self.compaction_pause.take_if(|(_, until)| *until <= now);
+        if self.compaction_pause.is_some() {
+            return None;
+        }
         let after = self.last_cleaned.take().map_or(Unbounded, Excluded);
         let later = self.partitions.range_mut((after, Unbounded));
         // Earlier partitions get their turn in the next pass.
@@ -21,6 +26,16 @@ impl ReplicaManager {
         let started = started.next()?;
         self.last_cleaned = Some(started.0);
         Some(started)
+    }
+
+    /// Makes the local replicas of a topic due for compaction.
+    pub fn request_compaction(&mut self, topic: u128) -> ErrorCode {
+        let mut result = Ok(());
+        for (id, partition) in self.partitions.range_mut(PartitionId::all_of(topic)) {
+            result = result.and(partition.request_compaction());
+            self.dirty.insert(*id);
+        }
+        result.err().unwrap_or(ErrorCode::NONE)
     }
 
     /// Applies the result of a compaction step. Returns the job if more steps remain.

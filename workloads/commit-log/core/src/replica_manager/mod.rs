@@ -4,6 +4,7 @@
 //! It calls no other part of the broker. What concerns them is queued as an [`Effect`].
 
 mod assignment;
+mod backup;
 mod browse;
 mod catch_up;
 mod cleaner;
@@ -33,6 +34,7 @@ use crate::partition::{Acks, Partition, ResponseSlot};
 use crate::settings::Settings;
 use crate::{Millis, Offset};
 
+pub use assignment::{MANIFEST_FILE, Manifest};
 pub use browse::{PageEnd, RecordPage};
 pub use free_space::PRODUCER_RESERVE;
 pub use produce::ProduceOutcome;
@@ -103,6 +105,8 @@ pub struct ReplicaManager {
     to_roll: BTreeSet<PartitionId>,
     /// The partition that was compacted last.
     last_cleaned: Option<PartitionId>,
+    /// The id and the deadline of a backup's pause, until compaction resumes.
+    compaction_pause: Option<(i64, Millis)>,
     scrubbing: scrub::ScrubProgress,
     messages: Vec<(i32, Message)>,
     effects: VecDeque<Effect>,
@@ -145,6 +149,7 @@ impl ReplicaManager {
             deadlines: BTreeSet::new(),
             to_roll: BTreeSet::new(),
             last_cleaned: None,
+            compaction_pause: None,
             scrubbing: scrub::ScrubProgress::new(session),
             messages: Vec::new(),
             effects: VecDeque::new(),

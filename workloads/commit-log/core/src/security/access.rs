@@ -16,10 +16,18 @@ use crate::cluster::acls::{ALLOW, CLUSTER_NAME, DENY, Resource};
 pub struct Identity {
     /// The SASL user or the certificate's subject, once it is authenticated.
     pub user: Option<String>,
+    /// How release 0.3.0 wrote that subject, if it differs. Rules for either name apply.
+    pub alias: Option<String>,
     /// Its IP address. If it is empty, every host's denies apply and no host's allows.
     pub host: String,
     /// Whether it is a service of the broker itself, which neither ACLs nor quotas restrict. Its writes are conditional.
     pub is_broker: bool,
+}
+
+impl Identity {
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        self.user.iter().chain(&self.alias)
+    }
 }
 
 /// The authorization settings of a broker that requires authentication.
@@ -50,9 +58,8 @@ impl Access {
             is_unrestricted: identity.is_broker
                 || policy.is_none_or(|policy| {
                     identity
-                        .user
-                        .as_ref()
-                        .is_some_and(|user| policy.super_users.contains(user))
+                        .names()
+                        .any(|user| policy.super_users.contains(user))
                 }),
             allows_without_acl: policy.is_some_and(|policy| policy.allows_without_acl)
                 && metadata.version > 0,
@@ -151,27 +158,61 @@ impl Access {
             (ALLOW, DescribeConfigs) => &[AlterConfigs],
             _ => &[],
         };
-        let Identity {
-            user: Some(user),
-            host,
-            ..
-        } = &*self.identity
-        else {
-            return false;
-        };
+        let host = &self.identity.host;
         let is_host = || {
             host.parse::<IpAddr>()
                 .map_or(acl.permission == DENY, |own| {
                     acl.host.parse() == Ok(own.to_canonical())
                 })
         };
-        acl.principal
-            .strip_prefix("User:")
-            .is_some_and(|name| name == user || name == "*")
-            && [All, operation]
-                .iter()
-                .chain(implying)
-                .any(|one| *one as i8 == acl.operation)
+        acl.principal.strip_prefix("User:").is_some_and(|name| {
+            self.identity
+                .names()
+                .any(|user| name == user || name == "*")
+        }) && [All, operation]
+            .iter()
+            .chain(implying)
+            .any(|one| *one as i8 == acl.operation)
             && (acl.host == "*" || is_host())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cluster::Command;
+    use crate::cluster::acls::LITERAL;
+
+    #[test]
+    fn rules_for_the_earlier_form_of_a_subject_still_apply() {
+        let acl = |user: &str, name: &str, permission| Acl {
+            resource_type: Resource::Topic as i8,
+            name: name.into(),
+            pattern: LITERAL,
+            principal: format!("User:{user}"),
+            host: "*".into(),
+            operation: Read as i8,
+            permission,
+        };
+        let mut metadata = ClusterMetadata {
+            version: 1,
+            ..Default::default()
+        };
+        metadata.apply(Command::CreateAcls(vec![
+            acl("old", "a", ALLOW),
+            acl("new", "b", ALLOW),
+            acl("*", "c", ALLOW),
+            acl("old", "c", DENY),
+        ]));
+        let identity = Identity {
+            user: Some("new".into()),
+            alias: Some("old".into()),
+            ..Default::default()
+        };
+        let access = Access::new(Some(&Policy::default()), identity.into(), metadata.into());
+        assert_eq!(
+            ["a", "b", "c", "d"].map(|it| access.topic(Read, it)),
+            [true, true, false, false]
+        );
     }
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::apis::QuotaComponent;
 
+use super::Identity;
 use crate::Millis;
 use crate::cluster::quotas::{CLIENT_ID, Quotas, USER};
 
@@ -27,14 +28,26 @@ impl Quota {
     pub fn find(
         quotas: &Quotas,
         name: &'static str,
-        user: Option<&str>,
+        identity: &Identity,
         client: &str,
     ) -> Option<Self> {
         if quotas.is_empty() {
             return None;
         }
+        let has_quota = |name: &&String| {
+            quotas
+                .keys()
+                .flatten()
+                .any(|it| it.kind == USER && it.name.as_ref() == Some(*name))
+        };
+        let named = identity
+            .alias
+            .as_ref()
+            .and_then(|_| identity.names().find(has_quota));
         let (user, client) = (
-            user.unwrap_or("ANONYMOUS"),
+            named
+                .or(identity.user.as_ref())
+                .map_or("ANONYMOUS", String::as_str),
             String::from_iter(client.chars().take(MAX_CLIENT_ID_CHARS)),
         );
         let choices = |kind: &str, own: &str| {

@@ -79,6 +79,12 @@ impl Shard {
         let Some(known) = self.transactions.get_mut(name) else {
             return;
         };
+        if self
+            .pause
+            .is_some_and(|pause| context.now < pause.until && known.written > pause.from)
+        {
+            return;
+        }
         let mut by_leader = BTreeMap::<_, Vec<_>>::new();
         known.unmarked.retain(|(topic, index), sent_for| {
             // A deleted topic needs no marker.

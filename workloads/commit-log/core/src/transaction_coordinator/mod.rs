@@ -11,6 +11,7 @@
 mod describe;
 mod markers;
 mod metadata;
+mod pause;
 mod requests;
 mod shard;
 

@@ -60,6 +60,15 @@ pub enum Deferred {
     SendMarkers,
 }
 
+/// A backup's pause of the markers of new decisions.
+#[derive(Clone, Copy)]
+pub struct MarkerPause {
+    pub id: i64,
+    /// The log end offset when it began.
+    pub from: Offset,
+    pub until: Millis,
+}
+
 /// The state of one partition in one leader epoch.
 pub struct Shard {
     pub id: PartitionId,
@@ -67,6 +76,7 @@ pub struct Shard {
     pub epoch: i32,
     pub transactions: BTreeMap<String, Transaction>,
     pub deferred: BTreeMap<Offset, Vec<(String, Deferred)>>,
+    pub pause: Option<MarkerPause>,
     timers: BTreeSet<(Millis, String)>,
 }
 
@@ -94,6 +104,7 @@ impl Shard {
             epoch,
             transactions: BTreeMap::new(),
             deferred: BTreeMap::new(),
+            pause: None,
             timers: BTreeSet::new(),
         };
         for (name, (value, end)) in latest {

@@ -7,6 +7,7 @@ mod quorum;
 use std::time::{Duration, Instant};
 
 use anyhow::Context;
+use axum::Router;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine};
 use quorate_member_runtime::Member;
@@ -39,14 +40,14 @@ pub struct ClusterLinks {
     pub from_controller: mpsc::Receiver<(i32, Message)>,
 }
 
-/// Starts the metadata group, the controller and the admin listener.
+/// Starts the metadata group and the controller. Also returns their admin routes.
 pub async fn start(
     member: &Member,
     settings: &MemberSettings,
-) -> anyhow::Result<(ClusterLinks, MetadataGroup<MetadataMachine>)> {
+) -> anyhow::Result<(ClusterLinks, MetadataGroup<MetadataMachine>, Router)> {
     let peer = member.bind("peer", settings.raft.peer_port).await?;
     let listener = member.bind("bus", settings.bus_port).await?;
-    let admin = member.bind("admin", settings.raft.admin_port).await?;
+
     let mut group = MetadataGroup::start(member, settings.data_dir.join(GROUP_DIR), peer).await?;
     let (inbox, events) = mpsc::channel(QUEUE_CAPACITY);
     let (outbox, from_controller) = mpsc::channel(QUEUE_CAPACITY);
@@ -66,7 +67,7 @@ pub async fn start(
         group: group.handle(),
         controller: inbox.clone(),
     };
-    member.serve_admin(admin, group.admin_routes().merge(resize.routes()));
+    let admin_routes = group.admin_routes().merge(resize.routes());
     let (prefix, _) = settings
         .split_name()
         .context("name: it does not end with a broker id")?;
@@ -77,5 +78,5 @@ pub async fn start(
         controller: inbox,
         from_controller,
     };
-    Ok((links, group))
+    Ok((links, group, admin_routes))
 }

@@ -62,6 +62,20 @@ impl BrokerHandle {
         Some(read_response::<R>(&mut reader, version).ok()?.1)
     }
 
+    /// Like [`Self::request`], as the broker itself.
+    pub async fn internal_request<R: Request>(
+        &self,
+        to: i32,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        let identity = Identity {
+            is_broker: true,
+            ..Identity::default()
+        };
+        self.request(to, identity, version, request).await
+    }
+
     /// Runs a job and returns its result; `None` if the data thread has stopped.
     pub async fn run<T: Send + 'static>(
         &self,

@@ -8,14 +8,15 @@ use std::time::Duration;
 
 use quorate_commit_log_core::Identity;
 use quorate_member_runtime::{Acceptor, Incoming};
+use quorate_server_base::client_tls::ClientTls;
 use quorate_server_base::conn::Conn;
 use quorate_server_base::tls::Tls;
 use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
-use super::client_tls::ClientTls;
 use super::connection;
+use super::principal::principal;
 use super::shard::Shard;
 
 /// Load balancers drop idle connections silently, and those would count against the limit forever.
@@ -92,13 +93,18 @@ impl Listeners {
                 (conn, _) => Ok((conn, None)),
             }
         };
-        let (conn, user) = tokio::select! {
+        let (conn, subject) = tokio::select! {
             conn = handshake => conn?,
             () = stop.cancelled() => return Ok(()),
         };
+        let user = subject.as_ref().map(principal);
+        let alias = subject
+            .map(|it| it.to_string())
+            .filter(|it| user.as_ref() != Some(it));
         let (client, outbox) = shard.borrow_mut().connect(
             Identity {
                 user,
+                alias,
                 is_broker: false,
                 host: from.ip().to_string(),
             },

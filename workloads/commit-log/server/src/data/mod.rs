@@ -1,7 +1,6 @@
 //! The CommitLog broker's event loop, called the data thread. It owns the broker's state and all its connections.
 
 mod cleaner;
-mod client_tls;
 mod connection;
 mod flush;
 mod handle;
@@ -10,6 +9,7 @@ mod memory_budget;
 mod metrics;
 mod offset_metrics;
 mod peers;
+mod principal;
 mod read;
 mod scrub;
 mod shard;
@@ -27,11 +27,11 @@ use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
 use quorate_commit_log_core::{Broker, Millis, StandaloneController};
+use quorate_server_base::client_tls::{ClientCa, ClientTls};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
-use rustls::server::danger::ClientCertVerifier;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
 use tokio::task::{LocalSet, spawn_local};
@@ -41,7 +41,6 @@ pub use handle::BrokerHandle;
 pub use metrics::Metrics;
 
 use crate::cluster::ClusterLinks;
-use client_tls::ClientTls;
 use handle::JobQueue;
 use listeners::Listeners;
 use memory_budget::MemoryBudget;
@@ -77,7 +76,7 @@ pub struct Options {
     /// If set, clients connect with TLS.
     pub tls: Option<Arc<Tls>>,
     /// If set, clients may authenticate with a certificate.
-    pub client_ca: Option<watch::Receiver<Arc<dyn ClientCertVerifier>>>,
+    pub client_ca: Option<ClientCa>,
     /// The liveness signal, touched on every tick.
     pub heartbeat: Heartbeat,
     /// The metrics.
@@ -210,7 +209,11 @@ async fn serve(
         .tls
         .clone()
         .zip(options.client_ca)
-        .map(|(tls, verifier)| ClientTls { tls, verifier });
+        .map(|(tls, verifier)| ClientTls {
+            tls,
+            verifier,
+            is_http: false,
+        });
     let closing = CancellationToken::new();
     let listeners = Rc::new(Listeners {
         shard: Rc::clone(&shard),

@@ -31,3 +31,8 @@ pub fn unavailable(detail: &str) -> ApiError {
     let status = StatusCode::SERVICE_UNAVAILABLE;
     ApiError::new(status, "not-served", "Temporarily unavailable", detail).retry_after(RETRY_AFTER)
 }
+
+/// 409.
+pub fn conflict(kind: &str, title: &str, detail: &str) -> ApiError {
+    ApiError::new(StatusCode::CONFLICT, kind, title, detail)
+}

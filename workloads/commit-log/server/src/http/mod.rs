@@ -2,12 +2,15 @@
 //! the broker that has the rest.
 
 mod auth;
+mod consume;
+mod consumer;
 mod error;
 mod groups;
 mod produce;
 mod records;
 #[cfg(test)]
 mod tests;
+mod topic_admin;
 mod topics;
 
 use std::sync::Arc;
@@ -17,13 +20,16 @@ use ::http::Uri;
 use axum::Router;
 use axum::extract::rejection::PathRejection;
 use axum::extract::{Path, Request};
-use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::ClusterMetadata;
+use quorate_commit_log_core::{Access, Broker, ErrorCode};
+use quorate_server_base::http::body;
 use quorate_server_base::http::openapi::{self, Security};
+use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{
     ApiError, HttpError, bad_request, method_not_allowed, no_such_path,
 };
 use quorate_server_base::http::route_table::RouteTable;
+use serde::de::DeserializeOwned;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use utoipa_axum::router::OpenApiRouter;
@@ -39,12 +45,17 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_CONCURRENT_READS: usize = 4;
 /// Limit on concurrent writes, which bounds the memory of their bodies.
 const MAX_CONCURRENT_WRITES: usize = 64;
+/// Limit on concurrent polls of group members, which mostly wait.
+const MAX_CONCURRENT_POLLS: usize = 256;
+const MAX_BODY_BYTES: usize = 1 << 20;
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The state that the handlers share.
 pub struct Api {
     broker: BrokerHandle,
     read_permits: Semaphore,
     write_permits: Semaphore,
+    poll_permits: Semaphore,
     broker_id: i32,
     /// The scheme and port of this API, which are the same on all brokers.
     scheme: &'static str,
@@ -61,6 +72,7 @@ impl Api {
             broker,
             read_permits: Semaphore::new(MAX_CONCURRENT_READS),
             write_permits: Semaphore::new(MAX_CONCURRENT_WRITES),
+            poll_permits: Semaphore::new(MAX_CONCURRENT_POLLS),
             broker_id,
             scheme,
             port,
@@ -74,7 +86,8 @@ impl Api {
             .into_router()
             .layer(crate::registry::extensions(api.broker.clone()))
             .fallback(|uri: Uri| async move {
-                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /groups, /groups/{group} and /subjects";
+                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /topics/{topic}/compact, /groups, /groups/{group}, \
+                    /groups/{group}/poll, /groups/{group}/leave and /subjects";
                 no_such_path(uri.path(), api)
             })
             .method_not_allowed_fallback(method_not_allowed)
@@ -102,6 +115,19 @@ impl Api {
             .await
     }
 
+    /// Sends a Kafka request in its latest version, with the client's permissions.
+    async fn request<R: quorate_kafka::Request>(
+        &self,
+        to: i32,
+        access: &Access,
+        request: &R,
+    ) -> Result<R::Response, ErrorCode> {
+        let response =
+            self.broker
+                .request(to, access.identity().clone(), *R::VERSIONS.end(), request);
+        response.await.ok_or(ErrorCode::REQUEST_TIMED_OUT)
+    }
+
     /// The URL of a path on another broker.
     fn url_on(&self, host: &str, path: &str) -> String {
         let host = match host.contains(':') {
@@ -123,6 +149,18 @@ async fn trim_trailing_slash(mut request: Request) -> Request {
     request
 }
 
+/// The body of a request that takes no query parameters.
+async fn json_body<T: DeserializeOwned>(request: Request) -> Result<T, ApiError> {
+    Parameters::of(request.uri(), &[])?;
+    body::json(
+        request,
+        BODY_TIMEOUT,
+        MAX_BODY_BYTES,
+        "the body size limit of this route",
+    )
+    .await
+}
+
 fn name(name: Name, field: &str) -> Result<String, ApiError> {
     let name = name.map_err(|error| bad_request(field, error.body_text()))?;
     Ok(name.0)
@@ -131,11 +169,14 @@ fn name(name: Name, field: &str) -> Result<String, ApiError> {
 /// The routes of the HTTP API.
 pub fn table() -> RouteTable<Arc<Api>> {
     let api = OpenApiRouter::default()
-        .routes(routes!(topics::list))
-        .routes(routes!(topics::describe))
+        .routes(routes!(topics::list, topic_admin::create))
+        .routes(routes!(topics::describe, topic_admin::delete))
+        .routes(routes!(topic_admin::compact))
         .routes(routes!(records::records, produce::produce))
         .routes(routes!(groups::list))
         .routes(routes!(groups::describe))
+        .routes(routes!(consume::poll))
+        .routes(routes!(consume::leave))
         .merge(crate::registry::routes());
     openapi::publish("CommitLog", Security::OptionalBasic, api)
 }

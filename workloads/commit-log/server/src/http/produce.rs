@@ -10,8 +10,6 @@ use quorate_commit_log_core::Access;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_kafka::apis::ProduceRequest;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch, partition_for};
-use quorate_server_base::http::body;
-use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
@@ -20,11 +18,9 @@ use super::auth::require;
 use super::error::unavailable;
 use super::records::Payload;
 use super::topics::no_topic;
-use super::{Api, Name, name};
+use super::{Api, Name, json_body, name};
 use crate::data::now;
 
-const MAX_BODY_BYTES: usize = 1 << 20;
-const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 const ACK_TIMEOUT_MS: i32 = 5000;
 
 #[derive(Deserialize, ToSchema)]
@@ -68,18 +64,11 @@ pub async fn produce(
         access.topic(Operation::Write, &topic),
         "No ACL allows Write on the topic.",
     )?;
-    Parameters::of(request.uri(), &[])?;
     let permit = api
         .write_permits
         .try_acquire()
         .map_err(|_| busy("too many writes are in progress"))?;
-    let body: Body = body::json(
-        request,
-        BODY_TIMEOUT,
-        MAX_BODY_BYTES,
-        "the body size limit of this route",
-    )
-    .await?;
+    let body: Body = json_body(request).await?;
     let metadata = api.metadata().await?;
     let partitions = &metadata
         .topics

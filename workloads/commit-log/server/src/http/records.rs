@@ -110,7 +110,16 @@ impl Payload {
 
     /// Uses text for UTF-8 without control characters other than line ends and tabs, and base64 otherwise.
     pub fn of(bytes: &[u8]) -> Self {
-        let shown = &bytes[..bytes.len().min(MAX_SHOWN_BYTES)];
+        Self::truncated(bytes, MAX_SHOWN_BYTES)
+    }
+
+    /// Like [`Self::of`], without truncation.
+    pub fn whole(bytes: &[u8]) -> Self {
+        Self::truncated(bytes, usize::MAX)
+    }
+
+    fn truncated(bytes: &[u8], max_bytes: usize) -> Self {
+        let shown = &bytes[..bytes.len().min(max_bytes)];
         let text = match std::str::from_utf8(shown) {
             Ok(text) => Some(text),
             // The truncation split a character.

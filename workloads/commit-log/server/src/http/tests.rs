@@ -114,7 +114,7 @@ fn topics_and_groups_are_listed_and_errors_name_the_field() {
         ("GET /topics/t/records?offset=1", 400, json!("offset")),
         ("GET /groups/g", 404, Value::Null),
         ("GET /nothing", 404, Value::Null),
-        ("DELETE /topics/t", 405, Value::Null),
+        ("PUT /topics/t", 405, Value::Null),
     ] {
         let (found, problem) = server.request(request);
         assert_eq!((found, &problem["field"]), (status, &field), "{request}");
@@ -263,6 +263,99 @@ fn the_registry_serves_a_descriptor_as_text() {
     assert_eq!(
         server.get("/schemas/ids/1?format=serialized")["schema"],
         descriptor
+    );
+    server.member.stop();
+}
+
+#[test]
+fn topics_are_created_compacted_and_deleted() {
+    let server = TestServer::start();
+    for (body, status, field) in [
+        (json!({ "name": "a" }), 201, None),
+        (json!({ "name": "a" }), 409, None),
+        (json!({ "name": "a b" }), 400, Some("name")),
+        (
+            json!({ "name": "b", "partitions": 0 }),
+            400,
+            Some("partitions"),
+        ),
+        (json!({ "name": "b", "replicas": 2 }), 400, Some("replicas")),
+        (
+            json!({ "name": "b", "settings": { "x": "1" } }),
+            400,
+            Some("settings"),
+        ),
+        (
+            json!({ "name": "b", "settings": { "cleanup.policy": "compact" } }),
+            201,
+            None,
+        ),
+    ] {
+        let (found, problem) = server.send("POST /topics", &body);
+        assert_eq!(
+            (found, problem["field"].as_str()),
+            (status, field),
+            "{body}"
+        );
+    }
+    let requests = [
+        "POST /topics/a/compact",
+        "POST /topics/b/compact",
+        "DELETE /topics/a",
+        "DELETE /topics/a",
+    ];
+    assert_eq!(
+        requests.map(|it| server.request(it).0),
+        [409, 202, 204, 404]
+    );
+    server.member.stop();
+}
+
+#[test]
+fn a_cursor_commits_its_records_and_a_repeated_poll_returns_the_same() {
+    let server = TestServer::start();
+    let long = "c".repeat(100_000);
+    server.member.write(&[b"a", b"b", long.as_bytes()]);
+    let poll = |cursor: &Value| {
+        let (status, mut page) = server.send(
+            "POST /groups/g/poll",
+            &json!({ "topics": ["t"], "limit": 1, "cursor": cursor }),
+        );
+        assert_eq!(status, 200, "{page}");
+        (page["records"][0]["value"].clone(), page["cursor"].take())
+    };
+    let (value, first) = poll(&Value::Null);
+    let (none, other) = poll(&Value::Null);
+    assert_eq!((value, none), (json!("a"), Value::Null));
+    assert_eq!(poll(&first).0, "b");
+    let (value, second) = poll(&first);
+    assert_eq!(value, "b");
+    assert_eq!(
+        server
+            .send("POST /groups/g/leave", &json!({ "cursor": second }))
+            .0,
+        204
+    );
+    assert_eq!(poll(&other).0, long);
+    for (body, status) in [
+        (json!({ "topics": ["t"], "cursor": second }), 409),
+        (json!({ "topics": ["t"], "cursor": "AAAA" }), 400),
+        (json!({ "topics": ["t"], "limit": 0 }), 400),
+        (json!({ "topics": ["u"] }), 404),
+    ] {
+        assert_eq!(
+            server.send("POST /groups/g/poll", &body).0,
+            status,
+            "{body}"
+        );
+    }
+    server.send(
+        "POST /groups/h/poll",
+        &json!({ "topics": ["t"], "autoOffsetReset": "latest" }),
+    );
+    assert_eq!(
+        ["/groups/g", "/groups/h"].map(|it| server.get(it)["partitions"][0]["next"].take()),
+        [2, 3]
     );
     server.member.stop();
 }

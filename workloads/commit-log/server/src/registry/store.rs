@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use quorate_commit_log_core::{Identity, SCHEMAS_TOPIC as TOPIC};
+use quorate_commit_log_core::SCHEMAS_TOPIC as TOPIC;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, Request, build_batch};
 use serde_json::Value;
@@ -221,12 +221,8 @@ impl Store {
         version: i16,
         request: &R,
     ) -> Result<R::Response, ErrorCode> {
-        let identity = Identity {
-            is_broker: true,
-            ..Identity::default()
-        };
         self.broker
-            .request(to, identity, version, request)
+            .internal_request(to, version, request)
             .await
             .ok_or(ErrorCode::LEADER_NOT_AVAILABLE)
     }

@@ -24,6 +24,7 @@ use super::Broker;
 use super::verification::Write;
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext};
+use crate::internal_apis::{CompactRequest, DescribeLogsRequest, PauseRequest};
 use crate::security::{Authorize, Decision, Session};
 
 pub use metadata::complete_awaiting_metadata;
@@ -132,6 +133,13 @@ static HANDLERS: &[ApiHandler] = &[
     api!(DescribeQuorumRequest, |b, _, _, now| Some(describe_cluster::describe_quorum(b, now))),
 ];
 
+#[rustfmt::skip]
+static INTERNAL_HANDLERS: &[ApiHandler] = &[
+    api!(CompactRequest, |b, request, _, _| Some(b.replicas.request_compaction(request.topic))),
+    api!(PauseRequest, |b, request, _, now| Some(b.pause(&request, now))),
+    api!(DescribeLogsRequest, |b, request, _, _| Some(b.replicas.describe_logs(request))),
+];
+
 /// The key, name and accepted versions of each supported API. `cargo xtask gen` lists them in the docs.
 pub fn supported_apis() -> impl Iterator<Item = (i16, &'static str, RangeInclusive<i16>)> {
     HANDLERS.iter().map(|handler| {
@@ -206,7 +214,17 @@ pub fn request(
     {
         return Err(BadRequest::Unauthenticated);
     }
-    let served = HANDLERS.iter().find(|served| served.api == api);
+    let is_broker = || {
+        broker
+            .clients
+            .session(client)
+            .is_some_and(|it| it.identity.is_broker)
+    };
+    let internal = INTERNAL_HANDLERS.iter().filter(|_| is_broker());
+    let served = HANDLERS
+        .iter()
+        .chain(internal)
+        .find(|served| served.api == api);
     let mut call = RequestContext {
         request_id: broker.clients.begin_request(client),
         version,

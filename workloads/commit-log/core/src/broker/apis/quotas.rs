@@ -21,7 +21,7 @@ fn quota(broker: &Broker, name: &'static str, call: &RequestContext) -> Option<Q
     Quota::find(
         &broker.cluster_metadata().quotas,
         name,
-        identity.user.as_deref(),
+        identity,
         &call.client,
     )
 }

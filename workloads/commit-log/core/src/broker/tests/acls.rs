@@ -161,6 +161,7 @@ fn an_acl_applies_by_principal_host_and_resource() {
         let identity = Identity {
             user: Some("alice".into()),
             host: host.into(),
+            alias: None,
             is_broker: false,
         };
         lab.broker

@@ -49,6 +49,7 @@ fn groups_are_listed_described_and_deleted_durably() {
     let member = lab.broker.connect_from(
         Identity {
             user: None,
+            alias: None,
             is_broker: false,
             host: "there".into(),
         },

@@ -2,7 +2,7 @@
 
 use super::*;
 
-fn join(member: usize) -> ConsumerGroupHeartbeatRequest {
+pub(super) fn join(member: usize) -> ConsumerGroupHeartbeatRequest {
     ConsumerGroupHeartbeatRequest {
         group: "g".into(),
         member: member.to_string(),
@@ -13,7 +13,7 @@ fn join(member: usize) -> ConsumerGroupHeartbeatRequest {
     }
 }
 
-fn owned(member: &ConsumerGroupHeartbeatRequest) -> Vec<(u128, i32)> {
+pub(super) fn owned(member: &ConsumerGroupHeartbeatRequest) -> Vec<(u128, i32)> {
     member
         .owned
         .iter()
@@ -23,7 +23,7 @@ fn owned(member: &ConsumerGroupHeartbeatRequest) -> Vec<(u128, i32)> {
 }
 
 impl Harness {
-    fn heartbeat(&mut self, member: &mut ConsumerGroupHeartbeatRequest) -> ErrorCode {
+    pub(super) fn heartbeat(&mut self, member: &mut ConsumerGroupHeartbeatRequest) -> ErrorCode {
         let response = self.call(1, member);
         (member.epoch, member.owned) = (
             response.epoch,

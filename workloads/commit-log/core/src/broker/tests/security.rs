@@ -27,6 +27,7 @@ impl Harness {
         self.broker.connect_from(
             Identity {
                 user: Some(user.into()),
+                alias: None,
                 is_broker: false,
                 host: "10.0.0.1".into(),
             },

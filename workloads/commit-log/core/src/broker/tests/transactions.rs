@@ -20,7 +20,7 @@ impl Harness {
         self.request(client, version, request)
     }
 
-    fn with_policy(topic: TopicSettings) -> Self {
+    pub(super) fn with_policy(topic: TopicSettings) -> Self {
         let disk = MemFs::default();
         let mut lab = Self::with(
             &disk,
@@ -108,7 +108,7 @@ impl Harness {
     }
 
     /// What a `read_committed` consumer sees.
-    fn committed(&mut self) -> Vec<String> {
+    pub(super) fn committed(&mut self) -> Vec<String> {
         let mut response = self.call(
             12,
             &FetchRequest {
@@ -127,7 +127,7 @@ impl Harness {
             .collect()
     }
 
-    fn compact(&mut self) {
+    pub(super) fn compact(&mut self) {
         while let Some((id, job)) = self.broker.begin_clean(self.now) {
             let mut next = Some(job);
             while let Some(mut job) = next {

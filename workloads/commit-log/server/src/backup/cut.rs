@@ -1,0 +1,199 @@
+//! Takes the cut of a backup: the high watermarks of all partitions, while no transaction ends.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use quorate_commit_log_core::backup::{TRANSACTION_STATE, cut_stage};
+use quorate_commit_log_core::cluster::ClusterMetadata;
+use quorate_commit_log_core::internal_apis::*;
+use quorate_commit_log_core::{ErrorCode, Millis};
+
+use super::client::ClusterClient;
+use crate::data::now;
+
+/// The longest that an attempt delays a transaction's markers.
+const MARKER_PAUSE: Millis = 2000;
+const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
+/// How long compaction stays paused after this broker dies. It covers one upload with its retries.
+const COMPACTION_PAUSE: Millis = 300_000;
+const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+
+/// What a backup is to contain.
+pub struct Cut<'a> {
+    pub metadata: ClusterMetadata,
+    pub logs: Vec<LogCut>,
+    pub pause: Pause<'a>,
+}
+
+/// A partition at the cut.
+pub struct LogCut {
+    pub name: String,
+    pub topic: u128,
+    pub index: i32,
+    pub log: LogDescription,
+}
+
+impl<'a> Cut<'a> {
+    /// Makes one attempt. Compaction is still paused afterwards.
+    pub fn take(client: &'a ClusterClient) -> Result<Self> {
+        let metadata = client.metadata()?;
+        let brokers = metadata
+            .brokers
+            .keys()
+            .copied()
+            .filter(|it| metadata.is_live(*it));
+        let pause = Pause {
+            client,
+            id: fastrand::i64(1..),
+            brokers: brokers.collect(),
+            renewed: Instant::now(),
+        };
+        // An attempt that cannot succeed must not delay transactions.
+        read_high_watermarks(client, &metadata)?;
+
+        let states = metadata
+            .topics
+            .get(TRANSACTION_STATE)
+            .filter(|_| metadata.has_transactions);
+        let coordinators: BTreeMap<_, _> = (0..)
+            .zip(
+                states
+                    .into_iter()
+                    .flat_map(|it| &it.partitions)
+                    .map(|it| it.epoch),
+            )
+            .collect();
+        let (deadline, mut begins) = (now() + MARKER_PAUSE, true);
+        while pause.send(std::mem::take(&mut begins), MARKER_PAUSE)? != coordinators {
+            ensure!(
+                now() < deadline,
+                "a decided transaction cannot write its markers"
+            );
+            std::thread::sleep(DRAIN_POLL_INTERVAL);
+        }
+        let logs = read_high_watermarks(client, &metadata)?;
+        ensure!(
+            pause.send(false, 0)? == coordinators,
+            "a transaction coordinator did not stay paused"
+        );
+
+        // A deposed leader or coordinator may have responded, or a transaction may have a new partition.
+        let latest = client.latest_metadata()?;
+        ensure!(
+            epochs(&latest).eq(epochs(&metadata)),
+            "partitions or their leaders keep changing"
+        );
+        Ok(Self {
+            metadata: ClusterMetadata::clone(&latest),
+            logs,
+            pause,
+        })
+    }
+}
+
+fn epochs(metadata: &ClusterMetadata) -> impl Iterator<Item = (u128, i32)> {
+    metadata
+        .topics
+        .values()
+        .flat_map(|topic| topic.partitions.iter().map(|it| (topic.id, it.epoch)))
+}
+
+fn read_high_watermarks(client: &ClusterClient, metadata: &ClusterMetadata) -> Result<Vec<LogCut>> {
+    let mut requests = BTreeMap::<_, (Vec<_>, DescribeLogsRequest)>::new();
+    for (name, topic) in &metadata.topics {
+        for (index, state) in (0..).zip(&topic.partitions) {
+            ensure!(
+                state.leader >= 0,
+                "partition {index} of {name} has no leader"
+            );
+            let (names, request) = requests.entry((cut_stage(name), state.leader)).or_default();
+            names.push(name.clone());
+            request.logs.push(LogQuery {
+                topic: topic.id,
+                index,
+                leader_epoch: state.epoch,
+                ends: Vec::new(),
+            });
+        }
+    }
+    let mut cuts = Vec::new();
+    for ((_, leader), (names, request)) in requests {
+        let logs = client.request(leader, &request)?;
+        for ((name, LogQuery { topic, index, .. }), log) in
+            names.into_iter().zip(request.logs).zip(logs)
+        {
+            ensure!(
+                log.error == ErrorCode::NONE,
+                "partition {index} of {name} is not available: {}",
+                log.error
+            );
+            if name != TRANSACTION_STATE {
+                cuts.push(LogCut {
+                    name,
+                    topic,
+                    index,
+                    log,
+                });
+            }
+        }
+    }
+    Ok(cuts)
+}
+
+/// A pause on the brokers that were live at the cut. It ends when it is dropped.
+pub struct Pause<'a> {
+    client: &'a ClusterClient,
+    pub id: i64,
+    brokers: Vec<i32>,
+    renewed: Instant,
+}
+
+impl Pause<'_> {
+    /// Keeps compaction paused.
+    pub fn renew(&mut self) {
+        if self.renewed.elapsed() > RENEWAL_INTERVAL {
+            self.set_compaction_pause(COMPACTION_PAUSE);
+            self.renewed = Instant::now();
+        }
+    }
+
+    /// Lets compaction resume.
+    pub fn end(&mut self) {
+        self.set_compaction_pause(0);
+        self.brokers.clear();
+    }
+
+    fn set_compaction_pause(&self, compaction_ms: Millis) {
+        let request = PauseRequest {
+            pause: self.id,
+            compaction_ms,
+            ..Default::default()
+        };
+        for broker in &self.brokers {
+            // The pause expires by itself, and every read checks that it has not.
+            let _ = self.client.request(*broker, &request);
+        }
+    }
+
+    /// Returns the epochs of the coordinators that have drained.
+    fn send(&self, begins: bool, markers_ms: Millis) -> Result<BTreeMap<i32, i32>> {
+        let request = PauseRequest {
+            pause: self.id,
+            begins,
+            markers_ms,
+            compaction_ms: COMPACTION_PAUSE,
+        };
+        let mut drained = BTreeMap::new();
+        for broker in &self.brokers {
+            drained.extend(self.client.request(*broker, &request)?.drained);
+        }
+        Ok(drained)
+    }
+}
+
+impl Drop for Pause<'_> {
+    fn drop(&mut self) {
+        self.end();
+    }
+}

@@ -1,0 +1,106 @@
+//! Backup and restore. One broker takes a cut of all partitions, and copies from their leaders what
+//! the last backup lacks. [`quorate_commit_log_core::backup`] states the invariants.
+
+mod client;
+mod copy;
+mod cut;
+
+use std::time::Duration;
+
+use anyhow::{Context, Result};
+use axum::Router;
+use quorate_commit_log_core::Settings;
+use quorate_commit_log_core::backup::{self, BackupIndex};
+use quorate_member_runtime::Member;
+use quorate_member_runtime::backup::{
+    Backup, BackupStore, Backups, ChunkSink, Contents, Index, PartWriter,
+};
+use quorate_store::Disk;
+use quorate_wire::BackupPart;
+
+use crate::data::{BrokerHandle, now};
+use client::ClusterClient;
+use cut::Cut;
+
+/// `POST /admin/backup`.
+pub fn routes(backups: &Backups, broker: BrokerHandle) -> Router {
+    backups.routes(move || Ok(ClusterClient(broker.clone())))
+}
+
+impl PartWriter for ClusterClient {
+    fn write_part(
+        self,
+        store: &BackupStore,
+        name: &str,
+        _: BackupPart,
+        contents: Contents,
+    ) -> Result<()> {
+        store.write_incremental(name, contents, |base, put| export(&self, base, put))
+    }
+}
+
+fn export(client: &ClusterClient, base: Option<Index>, put: ChunkSink<'_>) -> Result<Index> {
+    // After a rollback the base may have a newer format. The backup is then a full one.
+    let mut base = base
+        .and_then(|it| BackupIndex::decode(it.data.into()).ok())
+        .unwrap_or_default();
+    let Cut {
+        metadata,
+        mut logs,
+        mut pause,
+    } = client.retry(|| Cut::take(client))?;
+    let mut index = BackupIndex {
+        metadata,
+        ..Default::default()
+    };
+    logs.sort_by_key(|it| !it.log.is_compacted);
+    for cut in logs {
+        if !cut.log.is_compacted {
+            pause.end();
+        }
+        let earlier = base
+            .logs
+            .get_mut(&cut.topic)
+            .and_then(|logs| logs.remove(&cut.index));
+        let copy = copy::copy(client, &mut pause, &cut, earlier.unwrap_or_default(), put);
+        match copy.with_context(|| format!("partition {} of {}", cut.index, cut.name))? {
+            Some(copy) => drop(
+                index
+                    .logs
+                    .entry(cut.topic)
+                    .or_default()
+                    .insert(cut.index, copy),
+            ),
+            None => {
+                index.metadata.topics.remove(&cut.name);
+                index.logs.remove(&cut.topic);
+            }
+        }
+    }
+    let chunks = index
+        .logs
+        .values()
+        .flat_map(|logs| logs.values())
+        .flat_map(|log| &log.chunks);
+    Ok(Index {
+        chunks: chunks.map(|chunk| chunk.name.clone()).collect(),
+        data: index.encode().into(),
+    })
+}
+
+/// Restores the pending backup, while the liveness probe keeps passing.
+pub async fn restore(member: &Member, backups: &Backups, disk: Disk, settings: Settings) {
+    let load = move |source: &Backup| {
+        let index = BackupIndex::decode(source.index()?.data.into())
+            .context("its index cannot be decoded; it may have a newer format")?;
+        let read = |name: &str| Ok(source.chunk(name)?);
+        backup::restore(&disk, &settings, &index, &read, now()).map_err(anyhow::Error::from_boxed)
+    };
+    let mut restoring = std::pin::pin!(backups.restore(load));
+    while tokio::time::timeout(Duration::from_secs(1), &mut restoring)
+        .await
+        .is_err()
+    {
+        member.heartbeat.touch();
+    }
+}
