@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use crate::Millis;
 use crate::keyspace::Keyspace;
 use crate::memory::Kind;
+use crate::stream::ReadPosition;
 
 /// What a blocking command waits for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,10 +22,31 @@ pub struct Block {
 type Name = (u8, Vec<u8>);
 /// The awaited type, and the order of arrival.
 type Ticket = (u8, u64);
+/// The clients of one key, with their positions if they read a stream.
+type Queue = BTreeMap<Ticket, (u64, Option<ReadPosition>)>;
+
+fn awaiting(queue: &Queue, kind: Kind) -> impl Iterator<Item = &(u64, Option<ReadPosition>)> {
+    queue
+        .range((kind.bits(), 0)..(kind.bits() + 1, 0))
+        .map(|(_, client)| client)
+}
+
+fn first_ready(queue: &Queue, name: &Name, keyspace: &Keyspace) -> Option<u64> {
+    let entry = keyspace.peek(&keyspace.key(name.0, &name.1));
+    let stream = entry.and_then(|entry| keyspace.as_stream(entry));
+    // The consumers of a group have the same position, which needs only one check.
+    let mut checked = None;
+    let reader = awaiting(queue, Kind::Stream).find(|(_, position)| {
+        checked.replace(position) != Some(position)
+            && position.as_ref().is_some_and(|it| it.is_ready(stream))
+    });
+    let popper = || awaiting(queue, entry.filter(|_| stream.is_none())?.kind()).next();
+    reader.or_else(popper).map(|(client, _)| *client)
+}
 
 #[derive(Debug, Default)]
 pub(crate) struct BlockedClients {
-    by_key: BTreeMap<Name, BTreeMap<Ticket, u64>>,
+    by_key: BTreeMap<Name, Queue>,
     by_client: BTreeMap<u64, (Ticket, Vec<Name>)>,
     /// The awaited keys that were written.
     ready: VecDeque<Name>,
@@ -41,15 +63,16 @@ impl BlockedClients {
     }
 
     /// A client that waits already keeps its place.
-    pub fn add(&mut self, client: u64, kind: Kind, names: Vec<Name>) {
+    pub fn add(&mut self, client: u64, kind: Kind, names: Vec<Name>, positions: &[ReadPosition]) {
         self.by_client.entry(client).or_insert_with(|| {
             self.arrivals += 1;
             let ticket = (kind.bits(), self.arrivals);
-            for name in &names {
+            for (at, name) in names.iter().enumerate() {
                 self.by_key
                     .entry(name.clone())
                     .or_default()
-                    .insert(ticket, client);
+                    .entry(ticket)
+                    .or_insert((client, positions.get(at).cloned()));
             }
             (ticket, names)
         });
@@ -73,19 +96,30 @@ impl BlockedClients {
         }
     }
 
+    /// The consumers of a deleted stream get an error.
+    pub fn on_delete(&mut self, name: Name) {
+        if self
+            .by_key
+            .get(&name)
+            .is_some_and(|queue| awaiting(queue, Kind::Stream).next().is_some())
+        {
+            self.on_write(name);
+        }
+    }
+
+    pub fn on_flush(&mut self) {
+        self.ready = self.by_key.keys().cloned().collect();
+    }
+
     /// Removes and returns the next client for which there is an element.
     pub fn pop_ready(&mut self, keyspace: &Keyspace) -> Option<u64> {
         loop {
             let name = self.ready.front()?;
-            let kind = keyspace
-                .peek(&keyspace.key(name.0, &name.1))
-                .map(|entry| entry.kind().bits());
-            let first = self
+            if let Some(client) = self
                 .by_key
                 .get(name)
-                .zip(kind)
-                .and_then(|(queue, kind)| queue.range((kind, 0)..(kind + 1, 0)).next());
-            if let Some((_, &client)) = first {
+                .and_then(|queue| first_ready(queue, name, keyspace))
+            {
                 self.remove(client);
                 return Some(client);
             }

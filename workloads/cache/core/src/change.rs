@@ -120,6 +120,8 @@ const RETAINED_CAPACITY: usize = 512 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     is_enabled: bool,
+    /// Whether it records for a snapshot on disk, and not for replicas.
+    is_local: bool,
     bytes: Vec<u8>,
     /// The start of the open frame.
     open: Option<usize>,
@@ -143,6 +145,24 @@ impl Journal {
             is_enabled,
             ..Self::default()
         }
+    }
+
+    /// A journal for the changes during a snapshot of a standalone member.
+    pub(crate) fn local() -> Self {
+        Self {
+            is_local: true,
+            ..Self::new(true)
+        }
+    }
+
+    /// Whether changes are recorded for a snapshot on disk.
+    pub(crate) fn is_saving(&self) -> bool {
+        self.is_enabled && self.is_local
+    }
+
+    /// Whether changes are recorded for replicas, which limits the size of a frame.
+    pub(crate) fn is_replicated(&self) -> bool {
+        self.is_enabled && !self.is_local
     }
 
     /// A journal that appends to existing bytes.

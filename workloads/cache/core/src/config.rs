@@ -19,6 +19,8 @@ pub(crate) const HASH_MAX_VALUE: &str = "hash-max-listpack-value";
 pub(crate) const SET_MAX_INTEGERS: &str = "set-max-intset-entries";
 pub(crate) const ZSET_MAX_ENTRIES: &str = "zset-max-listpack-entries";
 pub(crate) const ZSET_MAX_VALUE: &str = "zset-max-listpack-value";
+/// The step in which `MAXLEN ~` and `MINID ~` trim a stream.
+const STREAM_NODE_ENTRIES: &str = "stream-node-max-entries";
 const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
 const LATENCY_THRESHOLD: &str = "latency-monitor-threshold";
 const MAX_TRACKED_KEYS: &str = "tracking-table-max-keys";
@@ -46,13 +48,14 @@ pub(crate) enum ConfigError {
 }
 
 /// Name, default and accepted values.
-const PARAMETERS: [(&str, &str, AllowedValues); 30] = [
+const PARAMETERS: [(&str, &str, AllowedValues); 32] = [
     ("appendonly", "no", AllowedValues::Default),
     ("databases", "16", AllowedValues::Default),
     (HASH_MAX_ENTRIES, "512", NATURAL),
     (HASH_MAX_VALUE, "64", NATURAL),
     ("hash-max-ziplist-entries", "512", NATURAL),
     ("hash-max-ziplist-value", "64", NATURAL),
+    ("hll-sparse-max-bytes", "3000", AllowedValues::Default),
     (
         HOT_KEY_REQUESTS,
         "1000",
@@ -79,6 +82,7 @@ const PARAMETERS: [(&str, &str, AllowedValues); 30] = [
         AllowedValues::Integer(-1, i64::MAX),
     ),
     ("slowlog-max-len", "128", NATURAL),
+    (STREAM_NODE_ENTRIES, "100", NATURAL),
     (TIMEOUT, "0", AllowedValues::Integer(0, i32::MAX as i64)),
     (MAX_TRACKED_KEYS, "1000000", NATURAL),
     (ZSET_MAX_ENTRIES, "128", NATURAL),
@@ -96,6 +100,7 @@ pub(crate) struct Config {
     pub script_time_limit: Duration,
     pub latency_threshold_millis: u64,
     pub max_tracked_keys: usize,
+    pub stream_node_entries: u64,
 }
 
 impl Config {
@@ -139,6 +144,7 @@ impl Config {
         let unlimited_if_zero = |number: i64| if number == 0 { i64::MAX } else { number };
         self.script_time_limit = Duration::from_millis(self.number(SCRIPT_TIME_LIMIT) as u64);
         self.latency_threshold_millis = unlimited_if_zero(self.number(LATENCY_THRESHOLD)) as u64;
+        self.stream_node_entries = unlimited_if_zero(self.number(STREAM_NODE_ENTRIES)) as u64;
         self.max_tracked_keys = unlimited_if_zero(self.number(MAX_TRACKED_KEYS)) as usize;
     }
 

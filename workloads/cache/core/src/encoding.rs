@@ -32,6 +32,7 @@ pub(crate) fn read_varint(from: &mut &[u8]) -> Option<u64> {
     None
 }
 
+#[inline]
 pub(crate) fn read_bytes<'a>(from: &mut &'a [u8]) -> Option<&'a [u8]> {
     let length = usize::try_from(read_varint(from)?).ok()?;
     let (bytes, rest) = from.split_at_checked(length)?;
@@ -47,7 +48,7 @@ pub(crate) fn read_score(from: &mut &[u8]) -> Option<f64> {
 
 /// Joins values, each after its length.
 pub(crate) fn pack<'a>(values: impl IntoIterator<Item = &'a [u8]>) -> Vec<u8> {
-    let mut out = Vec::new();
+    let mut out = Vec::with_capacity(128);
     values
         .into_iter()
         .for_each(|value| write_bytes(&mut out, value));

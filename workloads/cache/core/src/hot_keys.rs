@@ -53,6 +53,8 @@ impl HotKey {
 pub(crate) struct HotKeys {
     /// The number of requests to skip before the next sample.
     until_sample: u32,
+    /// Whether every request is counted.
+    is_exact: bool,
     random: u32,
     counters: Vec<Counter>,
     since: Millis,
@@ -60,6 +62,14 @@ pub(crate) struct HotKeys {
 }
 
 impl HotKeys {
+    /// A detector that is given every request, and not a sample.
+    pub fn exact() -> Self {
+        Self {
+            is_exact: true,
+            ..Self::default()
+        }
+    }
+
     /// Whether to sample this request.
     #[inline]
     pub fn should_sample(&mut self) -> bool {
@@ -121,7 +131,8 @@ impl HotKeys {
         if elapsed < WINDOW {
             return;
         }
-        let rate = |count: u32| u64::from(count) * u64::from(SAMPLE_INTERVAL) * 1000 / elapsed;
+        let weight = if self.is_exact { 1 } else { SAMPLE_INTERVAL };
+        let rate = |count: u32| u64::from(count) * u64::from(weight) * 1000 / elapsed;
         // A single sample is noise.
         let counted = self
             .counters

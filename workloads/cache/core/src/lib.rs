@@ -3,7 +3,7 @@
 //! [`Engine`] executes Redis commands within one memory budget. It takes the time and request bytes, and returns replies and a
 //! journal of changes ([`change`]) for replicas. [`slot`] maps keys to hash slots, and [`cluster`] assigns slots to nodes.
 //!
-//! The layers, from the bottom up: `memory` (slab pages), `collection`, `eviction`, `keyspace`, `session`, `services` (ACL,
+//! The layers, from the bottom up: `memory` (slab pages), `collection`, `stream`, `eviction`, `keyspace`, `session`, `services` (ACL,
 //! pub/sub, tracking), [`command`], `engine`, [`cluster`].
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -21,6 +21,7 @@ mod event_classes;
 mod eviction;
 mod hashing;
 mod hot_keys;
+mod hyperloglog;
 mod keyspace;
 mod memory;
 mod origin;
@@ -32,6 +33,7 @@ mod session;
 mod settings;
 pub mod slot;
 mod slow_log;
+mod stream;
 mod table;
 mod tracking;
 

@@ -39,4 +39,6 @@ quorate_planted::bugs! {
     ResumesAfterResigning,
     /// Each snapshot chunk lists all keys of its slot, so that copying a slot takes quadratic time.
     SnapshotRescansSlot,
+    /// A replica counts as fresh once it has a read index, before it has the writes up to there.
+    ReadIndexNotAwaited,
 }

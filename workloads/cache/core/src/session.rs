@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use quorate_resp::{Request, Version};
 
 use crate::keyspace::Watch;
+use crate::stream::ReadPosition;
 
 pub(crate) const DEFAULT_USER: &str = "default";
 
@@ -73,6 +74,8 @@ pub struct Session {
     /// By [`Topic`].
     pub(crate) subscriptions: [BTreeSet<Vec<u8>>; 3],
     pub(crate) subscription_bytes: usize,
+    /// While the client waits for streams: its position in each.
+    pub(crate) read_positions: Vec<ReadPosition>,
     pub(crate) transaction: Option<Transaction>,
     pub(crate) watched: SizedVec<Watch>,
     pub(crate) reply_mode: ReplyMode,

@@ -4,14 +4,15 @@
 mod bit;
 mod commands;
 mod convert;
-mod dispatcher;
 mod json;
 mod json_decode;
 mod limits;
 mod msgpack;
 mod pattern;
 mod pcall;
+mod runner;
 mod sandbox;
+mod stack;
 mod structs;
 
 use std::cell::{Cell, RefCell};
@@ -20,10 +21,10 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use mlua::chunk::ChunkMode;
-use mlua::{Error, Lua, LuaString, Value, Variadic};
 use quorate_resp::{Args, Reply, Request, Version};
 
 use self::limits::Limits;
+use self::runner::Invocation;
 use self::sandbox::{CHUNK_NAME, Sandbox, root_cause};
 
 pub use commands::{NO_SCRIPT, key_count};
@@ -32,10 +33,6 @@ pub use sandbox::REDIS_VERSION;
 
 /// The capacity that the buffers for commands keep between scripts.
 const RETAINED_BYTES: usize = 16 << 10;
-/// Arguments and replies up to this size are converted without the heap limit.
-const UNCHECKED_BYTES: usize = 4 << 10;
-/// The memory of a string in a table, besides its bytes.
-const STRING_BYTES: usize = 48;
 
 /// Runs the commands of a script.
 pub trait Host {
@@ -209,6 +206,7 @@ impl Interpreter {
     }
 
     fn collect(&self) {
+        self.sandbox.runner.clear_arguments();
         self.sandbox.lua.expire_registry_values();
         // Only a finalizer could fail, and scripts cannot set one.
         let _ = self.sandbox.lua.gc_collect();
@@ -232,105 +230,38 @@ impl Interpreter {
         host: &mut dyn Host,
         reply: &mut Reply<'_>,
     ) -> Result<(), Abort> {
-        let Sandbox {
-            lua,
-            runner,
-            error_line,
-            ..
-        } = &self.sandbox;
         self.limits.deadline.set(deadline);
         self.limits.aborted.set(None);
-        let mut dispatch = |lua: &Lua, protocol, values| self.dispatch(lua, host, protocol, values);
-        let ran = self.sandbox.dispatcher.scope(&mut dispatch, || {
-            self.limit_heap(
-                args.iter()
-                    .map(|arg| arg.len() + STRING_BYTES)
-                    .sum::<usize>()
-                    > UNCHECKED_BYTES,
-            )?;
-            let arguments =
-                lua.create_sequence_from(args.from(keys).iter().map(LuaString::wrap))?;
-            let keys = lua.create_sequence_from(args.iter().take(keys).map(LuaString::wrap))?;
-            self.limit_heap(true)?;
-            let (succeeded, result): (bool, Value) =
-                runner.call((&script.function, keys, arguments))?;
-            if succeeded {
-                // Reading the result runs no Lua code and allocates next to nothing.
-                self.limit_heap(false)?;
-                return convert::write_reply(&result, reply, &self.limits, 0);
-            }
-            let line = error_line
-                .get()
-                .map(|line| format!(":{line}"))
-                .unwrap_or_default();
-            reply.error(format_args!(
-                "{} script: {}, on {CHUNK_NAME}{line}.",
-                convert::error_text(&result),
-                script.sha
-            ));
-            Ok(())
-        });
-        let ran = ran.and(self.limit_heap(true));
         let buffers = &mut *self.buffers.borrow_mut();
+        let invocation = Invocation {
+            keys,
+            args,
+            host,
+            reply,
+            limits: &self.limits,
+            buffers,
+            version: Version::Resp2,
+            panic: None,
+        };
+        if !self.sandbox.runner.run(&script.function, invocation) {
+            // The error handler itself fails if the stack has overflowed.
+            let (text, line) = self
+                .sandbox
+                .last_error
+                .take()
+                .unwrap_or_else(|| ("ERR error in error handling".into(), None));
+            let line = line.map(|line| format!(":{line}")).unwrap_or_default();
+            if self.limits.aborted.get().is_none() {
+                reply.error(format_args!(
+                    "{text} script: {}, on {CHUNK_NAME}{line}.",
+                    script.sha
+                ));
+            }
+        }
         if buffers.0.size() + buffers.1.capacity() > RETAINED_BYTES {
             *buffers = Default::default();
         }
         self.collect_if_grown();
-        // The runner catches the script's own errors, so any other is a failed allocation.
-        self.limits
-            .aborted
-            .get()
-            .or(ran.err().map(|_| Abort::Memory))
-            .map_or(Ok(()), Err)
-    }
-
-    /// Runs a command, or without a protocol only checks the permission. Returns the reply and whether it is an error.
-    fn dispatch(
-        &self,
-        lua: &Lua,
-        host: &mut dyn Host,
-        protocol: Option<u8>,
-        values: Variadic<Value>,
-    ) -> mlua::Result<(Value, bool)> {
-        self.limits.check()?;
-        let (request, out) = &mut *self.buffers.borrow_mut();
-        request.clear();
-        out.clear();
-        match (
-            convert::read_request(&values, request, &self.limits)?,
-            protocol,
-        ) {
-            (false, _) => out.extend_from_slice(
-                b"-ERR Lua redis lib command arguments must be strings or integers\r\n",
-            ),
-            (true, Some(protocol)) => {
-                let version = if protocol == 3 {
-                    Version::Resp3
-                } else {
-                    Version::Resp2
-                };
-                host.call(request.args(), version, out)
-                    .map_err(|why| self.limits.abort(why))?;
-            }
-            (true, None) => {
-                let permitted = host.is_permitted(request.args()).ok_or_else(|| {
-                    Error::runtime("Invalid command passed to redis.acl_check_cmd()")
-                })?;
-                return Ok((Value::Boolean(permitted), false));
-            }
-        }
-        let is_small = out.len() <= UNCHECKED_BYTES && self.bytes() < self.limits.max_bytes;
-        self.limit_heap(!is_small)?;
-        let reply = convert::read_reply(lua, &mut &out[..]);
-        self.limit_heap(true)?;
-        Ok((reply?, out.starts_with(b"-")))
-    }
-
-    /// Switches the heap limit. Under a limit, mlua wraps each allocation in a protected call, which costs more than a small one.
-    fn limit_heap(&self, is_limited: bool) -> mlua::Result<()> {
-        self.sandbox
-            .lua
-            .set_memory_limit(if is_limited { self.limits.max_bytes } else { 0 })
-            .map(drop)
+        self.limits.aborted.get().map_or(Ok(()), Err)
     }
 }

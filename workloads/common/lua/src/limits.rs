@@ -36,17 +36,23 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    pub fn abort(&self, why: Abort) -> Error {
+    pub fn record(&self, why: Abort) {
         self.aborted.set(self.aborted.get().or(Some(why)));
+    }
+
+    pub fn abort(&self, why: Abort) -> Error {
+        self.record(why);
         Error::runtime(why)
     }
 
+    /// Fails if the script was aborted or is past its deadline.
+    pub fn status(&self) -> std::result::Result<(), Abort> {
+        let is_late = || ((self.stopwatch)() > self.deadline.get()).then_some(Abort::Time);
+        self.aborted.get().or_else(is_late).map_or(Ok(()), Err)
+    }
+
     pub fn check(&self) -> Result<()> {
-        let why = self
-            .aborted
-            .get()
-            .or_else(|| ((self.stopwatch)() > self.deadline.get()).then_some(Abort::Time));
-        why.map_or(Ok(()), |why| Err(self.abort(why)))
+        self.status().map_err(|why| self.abort(why))
     }
 
     /// Checks the size of a buffer outside the Lua heap.

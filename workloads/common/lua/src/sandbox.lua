@@ -1,16 +1,22 @@
--- Builds the read-only environment of scripts. Returns it, and the function that runs a script.
+-- Builds the read-only environment of scripts. Returns it, and the table of globals behind it.
 -- Scripts get only what is listed here. Nothing in the list loads code, sets finalizers or reaches outside the interpreter.
 local native, libraries = ...
-local error, pcall, xpcall, type, select, unpack = error, pcall, xpcall, type, select, unpack
-local caught, locate, search, check_limits = native.caught, native.locate, native.search, native.check_limits
+local error, pcall, next, pairs, type, select, unpack = error, pcall, next, pairs, type, select, unpack
+local caught, search, check_limits = native.caught, native.search, native.check_limits
 local sub, rep, concat, insert, sort = string.sub, string.rep, table.concat, table.insert, table.sort
 
+-- The contents of each read-only proxy. Scripts may read them, but never get the table itself.
 local protected = {}
 local function refuse() error("Attempt to modify a readonly table", 2) end
 local function protect(contents, metatable)
   local proxy = setmetatable({}, { __index = contents, __newindex = refuse, __metatable = metatable or false })
-  protected[proxy] = true
+  protected[proxy] = contents
   return proxy
+end
+local function visible_next(items, key) return next(protected[items] or items, key) end
+local function visible_pairs(items)
+  if protected[items] then return visible_next, items, nil end
+  return pairs(items)
 end
 local hidden_metatable = protect({})
 local function guard(write)
@@ -49,17 +55,20 @@ local function substitute(replacement, whole, ...)
   end))
 end
 function string.gsub(text, pattern, replacement, limit)
-  local parts, count, copied, from = {}, 0, 0, 1
+  local chunks, parts, used, count, copied, from, length = {}, {}, 0, 0, 0, 1, string.len(text)
+  local literal = type(replacement) == "string" and not search(replacement, "%", 1, true) and replacement
   limit = math.min(limit or math.huge, sub(pattern, 1, 1) == "^" and 1 or math.huge)
   local function replace(first, last, ...)
     if not first then return false end
-    parts[2 * count + 1] = sub(text, copied + 1, first - 1)
-    parts[2 * count + 2] = substitute(replacement, sub(text, first, last), captures(text, first, last, ...))
-    count, copied, from = count + 1, last, math.max(first, last) + 1
-    return from <= string.len(text) + 1
+    parts[used + 1] = sub(text, copied + 1, first - 1)
+    parts[used + 2] = literal or substitute(replacement, sub(text, first, last), captures(text, first, last, ...))
+    used, count, copied, from = used + 2, count + 1, last, (last < first and first or last) + 1
+    -- Two table slots for every match could take many times the memory of the text.
+    if used == 1024 then chunks[#chunks + 1], used = concat(parts), 0 end
+    return from <= length + 1
   end
   while count < limit and replace(search(text, pattern, from)) do end
-  return concat(parts) .. sub(text, copied + 1), count
+  return concat(chunks) .. concat(parts, "", 1, used) .. sub(text, copied + 1), count
 end
 function string.rep(text, count) return text == "" and "" or rep(text, count) end
 function table.sort(items, is_less)
@@ -83,23 +92,23 @@ function table.insert(items, index, ...)
   if select("#", ...) > 0 and not (index + 0 >= 0 and index + 0 < 2 ^ 31) then error("position out of bounds", 2) end
   insert(items, index, ...)
 end
-string.gfind, string.dump, table.foreach, table.foreachi = string.gmatch, nil, nil, nil
+function table.foreach(items, visit)
+  for key, value in visible_pairs(items) do
+    local result = visit(key, value)
+    if result ~= nil then return result end
+  end
+end
+function table.foreachi(items, visit)
+  for index = 1, #items do
+    local result = visit(index, rawget(items, index))
+    if result ~= nil then return result end
+  end
+end
+string.gfind, string.dump = string.gmatch, nil
 math.random, math.randomseed = native.random, native.randomseed
 getmetatable("").__metatable = hidden_metatable
 
-local dispatch, protocol = native.dispatch, 2
 local redis = libraries.redis
-function redis.pcall(...) return (dispatch(protocol, ...)) end
-function redis.call(...)
-  local reply, failed = dispatch(protocol, ...)
-  if failed then error(reply) end
-  return reply
-end
-function redis.acl_check_cmd(...) return (dispatch(nil, ...)) end
-function redis.setresp(version)
-  if version ~= 2 and version ~= 3 then error("RESP version must be 2 or 3.", 0) end
-  protocol = version
-end
 function redis.status_reply(text) return { ok = text } end
 function redis.error_reply(text)
   if type(text) ~= "string" then return { err = "ERR wrong number or type of arguments" } end
@@ -125,10 +134,11 @@ local function finish(handler, ok, ...)
 end
 
 local globals = {
-  assert = assert, error = error, gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = next, pairs = pairs,
-  rawequal = rawequal, rawget = rawget, select = select, tonumber = tonumber, tostring = tostring, type = type,
+  assert = assert, error = error, gcinfo = gcinfo, getmetatable = getmetatable, ipairs = ipairs, next = visible_next,
+  pairs = visible_pairs, rawequal = rawequal, select = select, tonumber = tonumber, tostring = tostring, type = type,
   rawset = guard(rawset), setmetatable = guard(setmetatable), _VERSION = _VERSION,
 }
+function globals.rawget(items, key) return rawget(protected[items] or items, key) end
 function globals.pcall(...) return finish(nil, pcall(...)) end
 function globals.xpcall(body, handler) return finish(handler, pcall(body)) end
 function globals.unpack(items, first, last)
@@ -151,10 +161,4 @@ setmetatable(globals, {
   __index = function(_, name) error("Script attempted to access nonexistent global variable '" .. tostring(name) .. "'", 2) end,
 })
 
-return globals._G, function(script, keys, arguments)
-  protocol, globals.KEYS, globals.ARGV = 2, keys, arguments
-  local ok, result = xpcall(script, locate)
-  globals.KEYS, globals.ARGV = false, false
-  if ok then return true, result end
-  return false, caught(result)
-end
+return globals._G, globals

@@ -1,6 +1,6 @@
 //! Creates the Lua state: the limits, the libraries, and the native functions that `sandbox.lua` builds on.
 
-use std::cell::{Cell, RefCell};
+use std::cell::RefCell;
 use std::rc::Rc;
 
 use mlua::{
@@ -8,8 +8,9 @@ use mlua::{
     VmState,
 };
 
-use super::dispatcher::Dispatcher;
+use super::convert::error_text;
 use super::limits::{Abort, Limits};
+use super::runner::{self, Runner};
 use super::{bit, json, json_decode, msgpack, pattern, pcall, structs};
 
 /// The Redis version whose scripting API the sandbox provides.
@@ -21,13 +22,14 @@ const INSTRUCTIONS_PER_CHECK: u32 = 100;
 /// Lua's error for a failed allocation.
 const OUT_OF_MEMORY: &str = "not enough memory";
 
+/// The Redis error, and the line where it was raised. A tail call leaves no line.
+type ScriptError = (String, Option<usize>);
+
 #[derive(Debug)]
 pub(super) struct Sandbox {
     pub environment: Table,
-    pub runner: Function,
-    pub dispatcher: Dispatcher,
-    /// Where the last error was raised. A tail call leaves no line.
-    pub error_line: Rc<Cell<Option<usize>>>,
+    pub runner: Runner,
+    pub last_error: Rc<RefCell<Option<ScriptError>>>,
     pub lua: Lua,
 }
 
@@ -61,25 +63,26 @@ impl Sandbox {
             LuaOptions::default(),
         )?;
         pcall::install(&lua)?;
-        let error_line = Rc::new(Cell::new(None));
-        let line = Rc::clone(&error_line);
-        let locate = lua.create_function(move |lua, error: Value| {
-            line.set(current_line(lua));
-            Ok(error)
+        let last_error = Rc::new(RefCell::new(None));
+        let (slot, checked) = (Rc::clone(&last_error), Rc::clone(limits));
+        let error_handler = lua.create_function(move |lua, error: Value| {
+            // An error in here would call this handler again. An abort is recorded in the limits.
+            if let Ok(error) = caught(lua, &checked, error) {
+                slot.replace(Some((error_text(&error), current_line(lua))));
+            }
+            Ok(())
         })?;
-        let dispatcher = Dispatcher::new(&lua)?;
         let native = lua.create_table_from([
-            ("dispatch", dispatcher.function.clone()),
-            ("locate", locate),
             ("caught", define(&lua, limits, caught)?),
             ("search", define(&lua, limits, pattern::find)?),
             ("check_limits", define(&lua, limits, |_, _, ()| Ok(()))?),
         ])?;
         add_random(&lua, &native, seed)?;
-        let (environment, runner) = lua
+        let (environment, globals) = lua
             .load(include_str!("sandbox.lua"))
             .set_name("=sandbox")
             .call((native, libraries(&lua, limits)?))?;
+        let runner = Runner::new(&lua, &globals, error_handler)?;
         lua.set_memory_limit(limits.max_bytes)?;
         let limits = Rc::clone(limits);
         lua.set_global_hook(
@@ -89,8 +92,7 @@ impl Sandbox {
         Ok(Self {
             environment,
             runner,
-            dispatcher,
-            error_line,
+            last_error,
             lua,
         })
     }
@@ -98,6 +100,7 @@ impl Sandbox {
 
 fn libraries(lua: &Lua, limits: &Rc<Limits>) -> Result<Table> {
     let redis = lua.create_table_from([("sha1hex", define(lua, limits, sha1hex)?)])?;
+    runner::install(lua, &redis)?;
     redis.set("REDIS_VERSION", REDIS_VERSION)?;
     let parts = REDIS_VERSION.split('.').flat_map(str::parse::<u32>);
     redis.set(

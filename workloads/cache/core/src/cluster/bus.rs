@@ -12,7 +12,8 @@ use crate::push::Publication;
 
 /// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
 /// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
-pub const FEATURE_LEVEL: u32 = 3;
+/// Level 4 adds streams, `ReadIndexRequest` and `ReadIndex`.
+pub const FEATURE_LEVEL: u32 = 4;
 
 /// The maximum message size. It fits the largest value.
 pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);
@@ -55,9 +56,30 @@ pub enum Message {
     Publish(Vec<Publication>),
     /// The keys that a replica serves most, which its primary would otherwise evict as unused.
     HotKeys(Vec<Bytes>),
+    /// A replica asks for its primary's position. The number is the send time on the replica's clock, in microseconds.
+    ReadIndexRequest(u64),
+    /// The primary's response.
+    ReadIndex(ReadIndex),
 }
-wire!(enum Message { 1 Request(request), 2 Response(response), 3 Replication(message), 4 Publish(messages), 5 HotKeys(keys) });
+wire!(enum Message {
+    1 Request(request), 2 Response(response), 3 Replication(message), 4 Publish(messages), 5 HotKeys(keys),
+    6 ReadIndexRequest(sent), 7 ReadIndex(index),
+});
 wire!(struct Publication { is_sharded, channel, message });
+
+/// A position that includes every write that was acknowledged before a replica sent its request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReadIndex {
+    /// The incarnation that sent the request.
+    pub to: u64,
+    /// The request's send time.
+    pub sent: u64,
+    /// The primary's map version, which determines its slots.
+    pub version: u64,
+    /// The primary's position.
+    pub position: Position,
+}
+wire!(struct ReadIndex { to, sent, version, position });
 
 /// A request from a node to a controller.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -22,11 +22,13 @@ pub enum Edit<'a> {
     },
     /// Adds the next part of a large collection in a snapshot, in the encoding of a whole collection.
     Extend(&'a [u8]),
-    /// Sets a field of a hash to a value (feature level 3).
+    /// Sets a field of a hash (feature level 3), or a record of a stream.
     SetField(&'a [u8], &'a [u8]),
     /// Removes a sorted set's members from one member and score through another. Unlike a range of
     /// ranks, it is valid on a partial copy (feature level 3).
     RemoveBetween((&'a [u8], f64), (&'a [u8], f64)),
+    /// Removes a stream's records from one key up to another, which stays (feature level 4).
+    RemoveRecords(&'a [u8], &'a [u8]),
     /// Removes equal elements from a list (feature level 3).
     RemoveMatches {
         /// The index of the first.
@@ -95,6 +97,11 @@ impl<'a> Edit<'a> {
                 write_varint(out, count as u64);
                 write_bytes(out, value);
             }
+            Self::RemoveRecords(from, to) => {
+                out.push(8);
+                write_bytes(out, from);
+                write_bytes(out, to);
+            }
             Self::Extend(encoded) => {
                 out.push(4);
                 write_bytes(out, encoded);
@@ -123,6 +130,7 @@ impl<'a> Edit<'a> {
                 count: read_varint(from)? as usize,
                 value: read_bytes(from)?,
             },
+            8 => Self::RemoveRecords(read_bytes(from)?, read_bytes(from)?),
             _ => return None,
         })
     }

@@ -39,6 +39,7 @@ impl Garbage {
             Collection::List(list) => truncate_list(list, len),
             Collection::Set(set) => truncate_set(set, len),
             Collection::SortedSet(sorted) => truncate_set(&mut sorted.members, len),
+            Collection::Stream(records) => records.remove_blocks(len..records.count_blocks()),
             Collection::Hash(hash) => {
                 truncate_set(&mut hash.names, len);
                 truncate_list(&mut hash.values, len);

@@ -1,4 +1,4 @@
-//! Lists, sets, sorted sets and large hashes. They live on the heap, and a key's entry holds only a handle.
+//! Lists, sets, sorted sets, streams and large hashes. They live on the heap, and a key's entry holds only a handle.
 
 mod edit;
 mod element;
@@ -7,6 +7,7 @@ mod hash;
 mod list;
 mod piece;
 mod rank_tree;
+mod records;
 mod set;
 mod sorted_set;
 
@@ -14,6 +15,7 @@ use std::collections::BTreeMap;
 
 use self::element::{Element, Sizes};
 use self::list::List;
+use self::records::read_record;
 use self::set::Set;
 use crate::encoding::{pack, read_bytes, read_score, unpack, write_bytes};
 use crate::hashing::Hashing;
@@ -25,6 +27,7 @@ pub use edit::Edit;
 pub(crate) use garbage::Garbage;
 pub(crate) use hash::HashTable;
 pub(crate) use piece::PieceCursor;
+pub(crate) use records::{Record, Records};
 pub(crate) use sorted_set::SortedSet;
 
 /// The bytes that an element takes in the encoding besides its own: its length and its score.
@@ -40,6 +43,8 @@ pub(crate) enum Collection {
     Set(Set),
     SortedSet(Box<SortedSet>),
     Hash(Box<HashTable>),
+    /// Its elements are blocks of records.
+    Stream(Records),
 }
 
 impl Collection {
@@ -48,6 +53,7 @@ impl Collection {
             Kind::Set => Self::Set(Set::default()),
             Kind::SortedSet => Self::SortedSet(Box::default()),
             Kind::HashTable => Self::Hash(Box::default()),
+            Kind::Stream => Self::Stream(Records::default()),
             _ => Self::List(List::default()),
         }
     }
@@ -58,6 +64,7 @@ impl Collection {
             Self::Set(_) => Kind::Set,
             Self::SortedSet(_) => Kind::SortedSet,
             Self::Hash(_) => Kind::HashTable,
+            Self::Stream(_) => Kind::Stream,
         }
     }
 
@@ -67,6 +74,7 @@ impl Collection {
             Self::Set(set) => set.len(),
             Self::SortedSet(sorted) => sorted.members.len(),
             Self::Hash(hash) => hash.len(),
+            Self::Stream(records) => records.count_blocks(),
         }
     }
 
@@ -75,6 +83,7 @@ impl Collection {
         match self {
             Self::List(list) => list.bytes(),
             Self::Set(set) => set.bytes(),
+            Self::Stream(records) => records.bytes(),
             Self::SortedSet(sorted) => size_of::<SortedSet>() + sorted.bytes(),
             Self::Hash(hash) => size_of::<HashTable>() + hash.names.bytes() + hash.values.bytes(),
         }
@@ -84,6 +93,7 @@ impl Collection {
         match self {
             Self::List(list) => list.sizes,
             Self::Set(set) => set.sizes,
+            Self::Stream(records) => records.sizes,
             Self::SortedSet(sorted) => sorted.members.sizes,
             Self::Hash(hash) => {
                 let (names, values) = (hash.names.sizes, hash.values.sizes);
@@ -116,6 +126,7 @@ impl Collection {
         match self {
             Self::List(list) => (list.get(position), 1.0),
             Self::Set(set) => (set.get(position), 1.0),
+            Self::Stream(records) => (records.block(position), 1.0),
             Self::SortedSet(sorted) => (sorted.members.get(position), sorted.scores[position]),
             Self::Hash(hash) => (hash.names.get(position), 1.0),
         }
@@ -144,7 +155,7 @@ impl Collection {
     /// The score of a member, if it exists.
     pub fn score(&self, member: &[u8], hashing: &Hashing) -> Option<f64> {
         match self {
-            Self::List(_) | Self::Hash(_) => None,
+            Self::List(_) | Self::Hash(_) | Self::Stream(_) => None,
             Self::Set(set) => set.position(member, hashing).map(|_| 1.0),
             Self::SortedSet(sorted) => sorted
                 .members
@@ -159,29 +170,29 @@ impl Collection {
         position: usize,
         max_bytes: usize,
     ) -> impl Iterator<Item = Box<[u8]>> {
-        let (element, value) = match self {
-            Self::List(list) => (&mut list.elements[position], None),
-            Self::Set(set) => (&mut set.members[position], None),
-            Self::SortedSet(sorted) => (&mut sorted.members.members[position], None),
-            Self::Hash(hash) => (
-                &mut hash.names.members[position],
-                Some(&mut hash.values.elements[position]),
-            ),
+        let copy = |element: &mut Element| match element {
+            Element::Heap(bytes) if bytes.len() <= max_bytes => {
+                Some(std::mem::replace(bytes, bytes.clone()))
+            }
+            _ => None,
         };
-        std::iter::once(element)
-            .chain(value)
-            .filter_map(move |element| match element {
-                Element::Heap(bytes) if bytes.len() <= max_bytes => {
-                    Some(std::mem::replace(bytes, bytes.clone()))
-                }
-                _ => None,
-            })
+        let originals = match self {
+            Self::List(list) => [copy(&mut list.elements[position]), None],
+            Self::Set(set) => [copy(&mut set.members[position]), None],
+            Self::SortedSet(sorted) => [copy(&mut sorted.members.members[position]), None],
+            Self::Hash(hash) => [
+                copy(&mut hash.names.members[position]),
+                copy(&mut hash.values.elements[position]),
+            ],
+            Self::Stream(records) => [records.reallocate(position, max_bytes), None],
+        };
+        originals.into_iter().flatten()
     }
 
-    /// The positions of the members by their hashes, unless it is a list.
+    /// The positions of the members by their hashes, unless it is a list or a stream.
     pub fn index(&self) -> Option<&Table<u32>> {
         match self {
-            Self::List(_) => None,
+            Self::List(_) | Self::Stream(_) => None,
             Self::Set(set) => Some(&set.index),
             Self::SortedSet(sorted) => Some(&sorted.members.index),
             Self::Hash(hash) => Some(&hash.names.index),
@@ -246,6 +257,8 @@ impl Collection {
             ) => list.remove_matches(start, count, value),
             (Self::Hash(hash), Edit::SetField(name, value)) => hash.insert(name, value, hashing),
             (Self::Hash(hash), Edit::Remove(name)) => hash.remove(name, hashing),
+            (Self::Stream(records), Edit::SetField(key, value)) => records.insert(key, value),
+            (Self::Stream(records), Edit::RemoveRecords(from, to)) => records.remove(from, to),
             (collection, Edit::Extend(encoded)) => {
                 collection.extend(encoded, hashing, usize::MAX);
             }
@@ -277,6 +290,17 @@ impl Collection {
     /// Emits the edits that undo `edit`, which has not been applied yet.
     pub fn invert(&self, edit: Edit<'_>, hashing: &Hashing, mut emit: impl FnMut(Edit<'_>)) {
         match edit {
+            Edit::SetField(key, _) if let Self::Stream(records) = self => match records.get(key) {
+                Some(value) => emit(Edit::SetField(key, value)),
+                None => emit(Edit::RemoveRecords(key, &[key, &[0]].concat())),
+            },
+            Edit::RemoveRecords(from, to) => {
+                if let Self::Stream(records) = self {
+                    records
+                        .range(from, to)
+                        .for_each(|(key, value)| emit(Edit::SetField(key, value)));
+                }
+            }
             Edit::Add(member, _) | Edit::Remove(member) | Edit::SetField(member, _) => {
                 let restore = match self {
                     Self::Hash(hash) => hash
@@ -340,6 +364,9 @@ impl Collection {
     /// A field has the encoding of a packed hash.
     fn encode_element(&self, position: usize, out: &mut Vec<u8>) {
         let (element, score) = self.get(position);
+        if let Self::Stream(_) = self {
+            return out.extend_from_slice(element);
+        }
         if let Self::Hash(hash) = self {
             write_name(out, element);
             return write_value(out, hash.values.get(position));
@@ -363,6 +390,11 @@ impl Collection {
             return (self.bytes() <= max_bytes).then_some(());
         }
         while !bytes.is_empty() && self.bytes() <= max_bytes {
+            if let Self::Stream(records) = self {
+                let (key, value) = read_record(&mut bytes)?;
+                records.insert(key, value);
+                continue;
+            }
             let element = read_bytes(&mut bytes)?;
             let edit = match self.kind() {
                 Kind::List => Edit::Insert(self.len(), element),

@@ -3,6 +3,7 @@
 //!
 //! - Sets, sorted sets and hashes are sent in the order of their hash index. Their edits name
 //!   members, so they are valid on any part.
+//! - A stream is sent in the order of its records, which its edits name.
 //! - A list is sent from its head, and the cursor is the length of the prefix that both sides share.
 //!   Edits beyond it leave a wrong tail on the receiver, which the next piece replaces.
 
@@ -12,16 +13,18 @@ use crate::hashing::Hashing;
 use crate::table;
 
 /// Where the next piece starts.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum PieceCursor {
     ListIndex(usize),
     HashPosition(u32),
+    RecordKey(Vec<u8>),
 }
 
 impl PieceCursor {
     pub fn start(collection: &Collection) -> Self {
         match collection {
             Collection::List(_) => Self::ListIndex(0),
+            Collection::Stream(_) => Self::RecordKey(Vec::new()),
             _ => Self::HashPosition(0),
         }
     }
@@ -68,6 +71,13 @@ impl Collection {
                     edit,
                     (next < self.len()).then_some(PieceCursor::ListIndex(next)),
                 )
+            }
+            PieceCursor::RecordKey(from) => {
+                let Self::Stream(records) = self else {
+                    unreachable!("a cursor ends when its key is replaced")
+                };
+                let next = records.encode_from(&from, max_bytes, out);
+                (Edit::Extend(out), next.map(PieceCursor::RecordKey))
             }
             PieceCursor::HashPosition(from) => {
                 let next = self.encode_segment(from, max_bytes, hashing, out);

@@ -52,7 +52,8 @@ fn open(payload: &[u8]) -> Option<(Kind, &[u8])> {
     let (body, checksum) = payload.split_last_chunk()?;
     match body {
         [value @ .., kind, VERSION] if crc32c::crc32c(body).to_le_bytes() == *checksum => {
-            let kind = Kind::from_bits(*kind).filter(|kind| *kind != Kind::HashTable)?;
+            let kind = Kind::from_bits(*kind)
+                .filter(|kind| !matches!(kind, Kind::HashTable | Kind::Demoted))?;
             Some((kind, value))
         }
         _ => None,

@@ -169,12 +169,12 @@ fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> D
             return Err(WriteError::KeyTooLong.into());
         }
         if !call.keyspace.has_level_2 {
-            return Err(WriteError::FeatureLevel.into());
+            return Err(WriteError::FeatureLevel(2).into());
         }
         if call.keyspace.is_large(from) {
             let source = call.key(1);
             // A resync or a migration may cover only one of two slots.
-            let is_same_stream = source.slot == key.slot || !call.keyspace.journal.is_enabled();
+            let is_same_stream = source.slot == key.slot || !call.keyspace.journal.is_replicated();
             if source.database == database && is_same_stream {
                 call.keyspace.release_transient();
                 let is_move = call.command.name != "copy";
@@ -335,6 +335,7 @@ fn encoding(call: &Call<'_>, addr: EntryAddr) -> &'static str {
         Kind::String if value.len() <= 44 => "embstr",
         Kind::String | Kind::Demoted => "raw",
         Kind::List => "quicklist",
+        Kind::Stream => "stream",
         Kind::Set if is_compact(SET_MAX_INTEGERS, &|member| integer(member).is_some()) => "intset",
         Kind::Set | Kind::HashTable => "hashtable",
         Kind::SortedSet if is_compact(ZSET_MAX_ENTRIES, &is_short) => "listpack",

@@ -11,6 +11,7 @@ mod dump;
 mod error;
 mod expiry;
 mod hashes;
+mod hyperloglog;
 mod keys;
 mod leases;
 mod lists;
@@ -23,6 +24,7 @@ mod set_algebra;
 mod sets;
 mod sorted_ranges;
 mod sorted_sets;
+mod streams;
 mod strings;
 mod table;
 mod tracking;
@@ -82,6 +84,8 @@ pub struct Keys {
     pub step: u8,
     /// The position of a `numkeys` argument, which that many further keys follow; 0 if there is none.
     pub count_at: u8,
+    /// Whether the keys follow the word `STREAMS`.
+    pub follow_streams: bool,
 }
 
 impl Keys {
@@ -92,6 +96,10 @@ impl Keys {
     const PAIRS: Self = Self::new(1, -1, 2);
     /// After a subcommand.
     const SECOND: Self = Self::new(2, 2, 1);
+    const STREAMS: Self = Self {
+        follow_streams: true,
+        ..Self::NONE
+    };
 
     const fn new(first: u8, last: i8, step: u8) -> Self {
         Self {
@@ -99,6 +107,7 @@ impl Keys {
             last,
             step,
             count_at: 0,
+            follow_streams: false,
         }
     }
 
@@ -196,11 +205,16 @@ impl Command {
             .filter(|_| count_at > 0)
             .and_then(integer)
             .map_or(0, |count| count.max(0) as usize);
+        let movable = if self.keys.follow_streams {
+            streams::read::key_positions(args).unwrap_or(0..0)
+        } else {
+            count_at + 1..count_at + 1 + counted
+        };
         let from = args.from(usize::from(self.keys.first));
         from.iter()
             .take(count)
             .step_by(usize::from(self.keys.step.max(1)))
-            .chain(args.from(count_at + 1).iter().take(counted))
+            .chain(args.from(movable.start).iter().take(movable.len()))
     }
 }
 

@@ -6,7 +6,7 @@ use super::{Command, Flags, find};
 use crate::acl::{Acl, Denial};
 
 /// Redis commands that this cache lacks, and that ACL files commonly name.
-const ABSENT: [&str; 24] = [
+const ABSENT: [&str; 17] = [
     "bgrewriteaof",
     "bgsave",
     "debug",
@@ -16,8 +16,6 @@ const ABSENT: [&str; 24] = [
     "lastsave",
     "migrate",
     "module",
-    "pfadd",
-    "pfcount",
     "psync",
     "replconf",
     "save",
@@ -26,11 +24,6 @@ const ABSENT: [&str; 24] = [
     "sort_ro",
     "swapdb",
     "sync",
-    "xadd",
-    "xinfo",
-    "xlen",
-    "xrange",
-    "xread",
 ];
 
 /// Redis's subcommands besides HELP, so that a misspelt rule is refused instead of restricting nothing.
@@ -53,6 +46,8 @@ fn subcommands(command: &str) -> Option<&'static str> {
         "pubsub" => "channels numpat numsub shardchannels shardnumsub",
         "script" => "debug exists flush kill load",
         "slowlog" => "get len reset",
+        "xgroup" => "create createconsumer delconsumer destroy setid",
+        "xinfo" => "consumers groups stream",
         _ => return None,
     })
 }
@@ -128,6 +123,8 @@ impl Command {
                 true,
             ),
             "copy" => (index == 0, index > 0),
+            "pfmerge" => (true, index == 0),
+            "xreadgroup" | "xclaim" | "xautoclaim" => (true, true),
             name if name.ends_with("store") || name == "bitop" => (index > 0, index == 0),
             name if name.contains("move")
                 || name.contains("rename")

@@ -68,7 +68,7 @@ pub(super) fn publish(call: &mut Call<'_>) -> Done {
         (call.command.name == "spublish", call.arg(1), call.arg(2));
     let outbox = &mut call.services.outbox;
     if !call.keyspace.has_level_2 {
-        return Err(WriteError::FeatureLevel.into());
+        return Err(WriteError::FeatureLevel(2).into());
     }
     if call.in_cluster {
         outbox.message_bytes += channel.len() + message.len();

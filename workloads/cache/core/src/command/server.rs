@@ -62,7 +62,9 @@ fn describe(command: &Command, reply: &mut Reply<'_>) {
     reply.bulk(command.name.as_bytes());
     reply.integer(command.arity.into());
     let mut flags = command.flags.names();
-    flags.extend((command.keys.count_at > 0).then_some("movablekeys"));
+    flags.extend(
+        (command.keys.count_at > 0 || command.keys.follow_streams).then_some("movablekeys"),
+    );
     reply.set(flags.len());
     flags.iter().for_each(|flag| reply.simple(flag));
     reply.integer(command.keys.first.into());

@@ -78,7 +78,7 @@ const TRANSACTION: Flags = NO_SCRIPT.and(Flags::FAST).and(Flags::NOT_QUEUED);
 
 const EXEC: Flags = NO_SCRIPT.and(Flags::NOT_QUEUED).and(Flags::RUNS_QUEUE);
 const NO_SCRIPT: Flags = Flags::NO_SCRIPT;
-const BLOCKING: Flags = WRITE.and(Flags::BLOCKING).and(NO_SCRIPT);
+const BLOCKING: Flags = WRITE.and(Flags::BLOCKING);
 const PUBLISH: Flags = Flags::PUBSUB.and(Flags::FAST);
 const SUBSCRIBE: Flags = Flags::PUBSUB.and(NO_SCRIPT);
 
@@ -182,6 +182,9 @@ pub(super) static COMMANDS: &[Command] = &[
     engine("pexpire", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's TTL in milliseconds", expiry::expire),
     engine("pexpireat", -3, WRITE_FAST, Keys::ONE, "generic", "Sets a key's expiry in Unix milliseconds", expiry::expire),
     engine("pexpiretime", 2, READ_FAST, Keys::ONE, "generic", "Returns a key's expiry in Unix milliseconds", expiry::ttl),
+    engine("pfadd", -2, GROW_FAST, Keys::ONE, "hyperloglog", "Adds elements", hyperloglog::pfadd),
+    engine("pfcount", -2, READ, Keys::ALL, "hyperloglog", "Estimates the number of distinct elements", hyperloglog::pfcount),
+    engine("pfmerge", -2, GROW, Keys::ALL, "hyperloglog", "Stores the union", hyperloglog::pfmerge),
     engine("ping", -1, Flags::FAST, Keys::NONE, "connection", "Tests the connection", connection::ping),
     engine("psetex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in milliseconds", strings::setex),
     engine("psubscribe", -2, SUBSCRIBE, Keys::NONE, "pubsub", "Subscribes to patterns", pubsub::subscribe),
@@ -245,6 +248,21 @@ pub(super) static COMMANDS: &[Command] = &[
     engine("unwatch", 1, NO_SCRIPT.and(Flags::FAST), Keys::NONE, "transactions", "Forgets all watched keys", transactions::unwatch),
     engine("wait", 3, ADMIN, Keys::NONE, "generic", "Waits until replicas have the client's writes", connection::wait),
     engine("watch", -2, TRANSACTION, Keys::ALL, "transactions", "Aborts the next EXEC if one of these keys changes", transactions::watch),
+    engine("xack", -4, WRITE_FAST, Keys::ONE, "stream", "Acknowledges pending entries", streams::groups::xack),
+    engine("xadd", -5, GROW_FAST, Keys::ONE, "stream", "Appends an entry", streams::entries::xadd),
+    engine("xautoclaim", -6, WRITE_FAST, Keys::ONE, "stream", "Finds and claims idle pending entries", streams::claim::xautoclaim),
+    engine("xclaim", -6, WRITE_FAST, Keys::ONE, "stream", "Claims pending entries", streams::claim::xclaim),
+    engine("xdel", -3, WRITE_FAST, Keys::ONE, "stream", "Removes entries", streams::entries::xdel),
+    engine("xgroup", -2, WRITE, Keys::SECOND, "stream", "Manages groups and consumers", streams::groups::xgroup),
+    engine("xinfo", -2, READ, Keys::SECOND, "stream", "Describes a stream, its groups or consumers", streams::info::xinfo),
+    engine("xlen", 2, READ_FAST, Keys::ONE, "stream", "Returns the number of entries", streams::entries::xlen),
+    engine("xpending", -3, READ, Keys::ONE, "stream", "Lists unacknowledged entries", streams::groups::xpending),
+    engine("xrange", -4, READ, Keys::ONE, "stream", "Returns a range of entries", streams::entries::xrange),
+    engine("xread", -4, READ.and(Flags::BLOCKING), Keys::STREAMS, "stream", "Reads or awaits entries", streams::read::xread),
+    engine("xreadgroup", -7, BLOCKING, Keys::STREAMS, "stream", "XREAD as a consumer of a group", streams::read::xreadgroup),
+    engine("xrevrange", -4, READ, Keys::ONE, "stream", "XRANGE in reverse", streams::entries::xrange),
+    engine("xsetid", -3, GROW_FAST, Keys::ONE, "stream", "Sets the last ID", streams::entries::xsetid),
+    engine("xtrim", -4, WRITE, Keys::ONE, "stream", "Removes the oldest entries", streams::entries::xtrim),
     engine("zadd", -4, GROW_FAST, Keys::ONE, "sorted-set", "Adds members or sets their scores", sorted_sets::zadd),
     engine("zcard", 2, READ_FAST, Keys::ONE, "sorted-set", "Returns the number of members", collections::len),
     engine("zcount", 4, READ_FAST, Keys::ONE, "sorted-set", "Counts a range of scores", sorted_ranges::zcount),

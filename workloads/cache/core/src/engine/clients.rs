@@ -125,6 +125,7 @@ impl Engine {
     /// Ends a client's blocking command.
     pub fn unblock(&mut self, session: &mut Session) {
         session.is_blocked = false;
+        session.read_positions = Vec::new();
         self.services.blocked.remove(session.id);
     }
 

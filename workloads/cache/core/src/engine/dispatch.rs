@@ -56,6 +56,7 @@ impl Engine {
                     session.id,
                     block.kind,
                     keys.map(|key| (session.database, key.to_vec())).collect(),
+                    &session.read_positions,
                 );
                 Outcome::Blocked(block)
             }

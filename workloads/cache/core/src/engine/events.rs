@@ -20,6 +20,7 @@ fn notification(event: &KeyEvent, command: Option<&Command>) -> (char, &'static 
         Some("list") => 'l',
         Some("set") => 's',
         Some("hash") => 'h',
+        Some("stream") => 't',
         Some("sorted-set") => 'z',
         Some("generic") => 'g',
         _ => '$',
@@ -69,6 +70,7 @@ impl Engine {
     pub(super) fn publish_events(&mut self, source: Option<(&Command, u64)>) {
         if std::mem::take(&mut self.keyspace.events.was_flushed) {
             self.invalidate_client_caches();
+            self.services.blocked.on_flush();
         }
         if self.keyspace.events.recorded.is_empty() {
             return;
@@ -90,11 +92,13 @@ impl Engine {
             events.iter().for_each(|event| self.notify(event, command));
         }
         self.invalidate(&events, client);
-        for event in events
-            .into_iter()
-            .filter(|event| event.cause == Cause::Written)
-        {
-            self.services.blocked.on_write((event.database, event.key));
+        for event in events {
+            let (blocked, name) = (&mut self.services.blocked, (event.database, event.key));
+            match event.cause {
+                Cause::Written => blocked.on_write(name),
+                Cause::Deleted | Cause::Expired | Cause::Evicted => blocked.on_delete(name),
+                _ => {}
+            }
         }
     }
 

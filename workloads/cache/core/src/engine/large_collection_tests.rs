@@ -11,13 +11,15 @@ const KEYS: [&str; 3] = ["{a}1", "{a}2", "{a}3"];
 /// The commands that add the element `N` to the key `a`.
 const ADDS: [&str; 4] = ["rpush a N", "sadd a N", "zadd a 1 N", "hset a N v"];
 /// Per type: writes, of which the first adds elements.
-const WRITES: [&str; 4] = [
+pub const WRITES: [&str; 5] = [
     "rpush K D D D,lpush K D D,lpop K,rpop K 2,lrem K 0 D,lrem K -2 D,ltrim K 1 -2,lset K N D,linsert K after D D,lmove K K left right",
     "sadd K N N N,sadd K N N,srem K N N,smove K K N",
     "zadd K D N D N D N,zincrby K D N,zpopmin K,zpopmax K 2,zremrangebyscore K D 1,zremrangebyrank K 3 D,zrem K N",
     "hset K N N N N N N,hsetnx K N N,hincrby K N N,hdel K N N",
+    "xadd K 0-* N N,xadd K maxlen N 0-* N N,xdel K 0-D,xtrim K minid 0-D,xgroup create K g 0,xgroup create K g 0,xack K g 0-D,\
+     xreadgroup group g D count D streams K >,xautoclaim K g D 0 0-D,xgroup delconsumer K g D,xgroup destroy K g",
 ];
-const GENERIC: &str =
+pub const GENERIC: &str =
     "rename K K,rename K K,copy K K replace,copy K K replace,expire K 99,persist K,del K";
 
 fn member(level: u32, settings: Settings) -> Client {
@@ -43,18 +45,19 @@ fn with_tiny_pieces(level: u32, seed: u64) -> Client {
     )
 }
 
-fn draw(templates: &str, random: &mut Rng) -> String {
+pub fn draw(templates: &str, random: &mut Rng) -> String {
     let template = random.choice(Vec::from_iter(templates.split(','))).unwrap();
     let words = template.split(' ').map(|word| match word {
         "K" => random.choice(KEYS).unwrap().into(),
         "N" => random.u8(..60).to_string(),
         "D" => random.u8(..10).to_string(),
+        "0-D" => format!("0-{}", random.u8(..10)),
         _ => word.to_owned(),
     });
     Vec::from_iter(words).join(" ")
 }
 
-fn contents(client: &mut Client) -> Vec<String> {
+pub fn contents(client: &mut Client) -> Vec<String> {
     let mut found = Vec::new();
     for key in KEYS {
         for read in [
@@ -64,6 +67,10 @@ fn contents(client: &mut Client) -> Vec<String> {
             "smembers K",
             "zrange K 0 -1 withscores",
             "pttl K",
+            "xrange K - +",
+            "xinfo groups K",
+            "xinfo consumers K g",
+            "xpending K g - + 99",
         ] {
             found.push(client.request(&read.replace('K', key)));
         }
@@ -89,10 +96,11 @@ fn copy_step(snapshot: &mut Snapshot, from: &mut Client, to: &mut Client) -> (us
 /// The model is a member at level 2, which uses none of the code for large collections.
 #[test]
 fn a_copy_in_pieces_converges_under_writes_and_aborted_scripts() {
-    for seed in 0..400 {
-        let (mut random, writes) = (Rng::with_seed(seed), WRITES[seed as usize % 4]);
+    for seed in 0..500 {
+        let (mut random, writes) = (Rng::with_seed(seed), WRITES[seed as usize % 5]);
         let [mut primary, mut replica, mut model] =
-            [3, 3, 2].map(|level| with_tiny_pieces(level, random.u64(..)));
+            [4, 4, 2].map(|level| with_tiny_pieces(level, random.u64(..)));
+        model.engine.keyspace.has_level_4 = true;
         primary.request("config set lua-time-limit 20");
         for _ in 0..random.u8(..60) {
             let add = draw(writes.split(',').next().unwrap(), &mut random);

@@ -23,6 +23,9 @@ mod limit_tests;
 mod model_tests;
 #[cfg(test)]
 mod origin_tests;
+mod persistence;
+#[cfg(test)]
+mod persistence_tests;
 mod prefetch;
 mod reply;
 mod route;
@@ -103,6 +106,8 @@ pub struct Engine {
     config: Config,
     slow_log: SlowLog,
     hot_keys: HotKeys,
+    /// The reads that allow stale values, including those for other shards.
+    stale_reads: HotKeys,
     random: fastrand::Rng,
     jitter_percent: u8,
     services: Services,
@@ -130,6 +135,7 @@ impl Engine {
             slow_log: SlowLog::new(&config),
             config,
             hot_keys: HotKeys::default(),
+            stale_reads: HotKeys::exact(),
             random: fastrand::Rng::with_seed(settings.seed),
             jitter_percent: settings.jitter_percent,
             served: if settings.cluster {
@@ -180,6 +186,7 @@ impl Engine {
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.keyspace.now = now;
         self.hot_keys.rotate_window(now);
+        self.stale_reads.rotate_window(now);
         self.shrink_tracking();
         let Services {
             tracking, outbox, ..
@@ -245,6 +252,7 @@ impl Engine {
     /// Allows the commands and replication formats of the cluster's feature level. The level never falls.
     pub fn raise_feature_level(&mut self, level: u32) {
         self.keyspace.has_level_2 |= level >= 2;
+        self.keyspace.has_level_4 |= level >= 4;
         if level >= 3 {
             self.keyspace.enable_level_3();
         }
@@ -253,6 +261,11 @@ impl Engine {
     /// Whether collections, demotions and relayed messages may be sent to other members.
     pub fn has_level_2(&self) -> bool {
         self.keyspace.has_level_2
+    }
+
+    /// Whether streams and read index messages may be sent to other members.
+    pub fn has_level_4(&self) -> bool {
+        self.keyspace.has_level_4
     }
 
     /// Counts a read on a replica for this primary's eviction policy.
@@ -355,6 +368,23 @@ impl Engine {
         let threshold = self.config.number(config::HOT_KEY_REQUESTS);
         let is_hot = |hot: &&HotKey| hot.requests() as i64 >= threshold;
         self.hot_keys().iter().take_while(is_hot).count()
+    }
+
+    /// Counts a read that allows a stale value, and returns whether its key is hot. Such reads arrive at all `members`, so each
+    /// compares its own count with its share of `hot-key-requests`.
+    pub fn count_stale_read(&mut self, key: &[u8], members: usize) -> bool {
+        self.stale_reads
+            .count(0, key, self.keyspace.hashing().hash(key), false);
+        let threshold = self.config.number(config::HOT_KEY_REQUESTS) as u64;
+        [(&self.hot_keys, 1), (&self.stale_reads, members as u64)]
+            .iter()
+            .any(|(counted, factor)| {
+                counted
+                    .hottest()
+                    .iter()
+                    .take_while(|hot| hot.requests() * factor >= threshold)
+                    .any(|hot| hot.key == key)
+            })
     }
 
     /// Records how long the latest request took. A request that may contain a password stays out of the slow log.

@@ -11,7 +11,7 @@ use super::reply::PendingReply;
 use crate::command::{self, Command, CommandError, Done, Flags, Stop};
 use crate::keyspace::WriteError;
 use crate::push::Push;
-use crate::{Session, Settings};
+use crate::{Session, Settings, slot};
 
 /// The Lua heap may take 1/N of the memory.
 const HEAP_DIVISOR: u64 = 16;
@@ -187,6 +187,10 @@ impl Engine {
     }
 }
 
+fn is_keyslot(command: &Command, args: Args<'_>) -> bool {
+    command.name == "cluster" && args.len() == 3 && args[1].eq_ignore_ascii_case(b"keyslot")
+}
+
 struct ScriptHost<'a> {
     engine: &'a mut Engine,
     session: &'a mut Session,
@@ -203,6 +207,13 @@ impl ScriptHost<'_> {
             .ok_or_else(|| CommandError::other("Unknown Redis command called from script"))?;
         self.check(command, args)
             .inspect_err(|_| self.engine.services.stats.of(command.index()).rejected += 1)?;
+        if is_keyslot(command, args) {
+            if !self.engine.in_cluster {
+                return Err("ERR This instance has cluster support disabled".into());
+            }
+            Reply::new(out, self.session.version).integer(slot::of(&args[2]).into());
+            return Ok(());
+        }
         self.has_read |= command.flags.has(Flags::READ);
         self.engine.run(command, self.session, args, out)
     }
@@ -214,7 +225,9 @@ impl ScriptHost<'_> {
                 "Wrong number of args calling Redis command from script"
             }
             () if command.flags.has(Flags::NO_SCRIPT)
-                || command.is_handled_by_server() && command.name != "info" =>
+                || command.is_handled_by_server()
+                    && command.name != "info"
+                    && !is_keyslot(command, args) =>
             {
                 "This Redis command is not allowed from script"
             }
@@ -244,7 +257,7 @@ impl Host for ScriptHost<'_> {
             Err(Stop::Error(CommandError::Write(
                 WriteError::FrameTooLarge | WriteError::CollectionTooLarge,
             ))) => return Err(Abort::Memory),
-            Err(Stop::Error(CommandError::Write(WriteError::FeatureLevel))) => {
+            Err(Stop::Error(CommandError::Write(WriteError::FeatureLevel(_)))) => {
                 return Err(Abort::FeatureLevel);
             }
             Err(stop) => self.engine.reply_nested(stop, self.session, out, 0),

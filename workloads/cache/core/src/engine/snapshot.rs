@@ -1,4 +1,4 @@
-//! Incremental snapshots of the Cache's hash slots, for a full resync or a slot migration. Writes continue meanwhile.
+//! Incremental snapshots of the Cache's hash slots, for a full resync, a slot migration or persistence. Writes continue meanwhile.
 //!
 //! Snapshot chunks and journal frames, applied in the order in which they were produced, converge to the primary's state. A
 //! chunk has the entries as they are at that moment, and an update of an entry that was not sent yet is ignored by the receiver.
@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use super::Engine;
 use crate::change::{Change, Frame, Journal, frames};
 use crate::collection::PieceCursor;
-use crate::keyspace::Cursor;
+use crate::keyspace::{Cursor, DATABASES};
 use crate::planted::planted;
 use crate::slot::{self, SLOTS, Slots};
 
@@ -22,6 +22,9 @@ const FRAME_BYTES: usize = 256 << 10;
 #[derive(Clone, Debug)]
 pub struct Snapshot {
     slots: Slots,
+    database: u8,
+    /// Whether it covers all databases of a standalone member, where a copy may cross slots.
+    is_standalone: bool,
     /// `None` before the first chunk.
     at: Option<Cursor>,
     /// Whether only `pending` remains of the cursor's slot.
@@ -32,9 +35,16 @@ pub struct Snapshot {
 
 #[derive(Clone, Debug)]
 struct PendingKey {
+    database: u8,
     name: Vec<u8>,
     /// `None` before the first piece.
     cursor: Option<PieceCursor>,
+}
+
+impl PendingKey {
+    fn is(&self, database: u8, name: &[u8]) -> bool {
+        self.database == database && self.name == name
+    }
 }
 
 impl Snapshot {
@@ -42,9 +52,20 @@ impl Snapshot {
     pub fn of(slots: &Slots) -> Self {
         Self {
             slots: slots.clone(),
+            database: 0,
+            is_standalone: false,
             at: None,
             is_slot_scanned: false,
             pending: VecDeque::new(),
+        }
+    }
+
+    /// Starts a snapshot of all databases, for a receiver that starts empty.
+    pub(super) fn standalone() -> Self {
+        Self {
+            is_standalone: true,
+            at: Some(Cursor::default()),
+            ..Self::of(&Slots::all())
         }
     }
 
@@ -57,40 +78,53 @@ impl Snapshot {
     pub fn observe(&mut self, bytes: &[u8]) {
         for change in frames(bytes).flat_map(Frame::changes).flatten() {
             match (change, self.pending.front_mut()) {
-                (Change::Edit { key, edit, .. }, Some(first)) if first.name == key => {
-                    first.cursor = first.cursor.and_then(|cursor| cursor.after(edit));
+                (
+                    Change::Edit {
+                        database,
+                        key,
+                        edit,
+                    },
+                    Some(first),
+                ) if first.is(database, key) => {
+                    first.cursor = first.cursor.take().and_then(|cursor| cursor.after(edit));
                 }
-                (Change::Put { key, .. }, Some(first)) if first.name == key => {
+                (Change::Put { database, key, .. }, Some(first)) if first.is(database, key) => {
                     self.pending.pop_front();
                 }
                 (
                     Change::Copy {
-                        from, key, is_move, ..
+                        database,
+                        from,
+                        key,
+                        is_move,
                     },
                     _,
-                ) => self.observe_copy(from, key, is_move),
+                ) => self.observe_copy(database, from, key, is_move),
                 _ => {}
             }
         }
     }
 
     /// The receiver's target is only as complete as its source was.
-    fn observe_copy(&mut self, from: &[u8], to: &[u8], is_move: bool) {
+    fn observe_copy(&mut self, database: u8, from: &[u8], to: &[u8], is_move: bool) {
         let slot = slot::of(to);
-        if self.at.is_none_or(|cursor| cursor.slot != slot) || !self.slots.contains(slot) {
+        let is_current =
+            self.at.is_some_and(|cursor| cursor.slot == slot) && self.slots.contains(slot);
+        if !is_current && !self.is_standalone {
             return;
         }
-        self.pending.retain(|key| key.name != to);
-        match self.pending.iter_mut().find(|key| key.name == from) {
+        self.pending.retain(|key| !key.is(database, to));
+        match self.pending.iter_mut().find(|key| key.is(database, from)) {
             Some(source) if is_move => source.name = to.to_vec(),
-            None if self.is_slot_scanned => {}
-            _ => self.add_pending(to),
+            None if self.is_slot_scanned && !self.is_standalone => {}
+            _ => self.add_pending(database, to),
         }
     }
 
-    fn add_pending(&mut self, name: &[u8]) {
-        if self.pending.iter().all(|key| key.name != name) {
+    fn add_pending(&mut self, database: u8, name: &[u8]) {
+        if self.pending.iter().all(|key| !key.is(database, name)) {
             self.pending.push_back(PendingKey {
+                database,
                 name: name.to_vec(),
                 cursor: None,
             });
@@ -130,9 +164,12 @@ impl Engine {
                 snapshot.is_slot_scanned = next.is_none();
                 cursor = next.unwrap_or(cursor);
             } else if let Some(key) = snapshot.pending.front_mut() {
-                key.cursor = self
-                    .keyspace
-                    .write_piece(&key.name, key.cursor, &mut journal);
+                key.cursor = self.keyspace.write_piece(
+                    key.database,
+                    &key.name,
+                    key.cursor.take(),
+                    &mut journal,
+                );
                 if key.cursor.is_none() {
                     snapshot.pending.pop_front();
                 }
@@ -141,6 +178,12 @@ impl Engine {
             if snapshot.is_slot_scanned && snapshot.pending.is_empty() {
                 snapshot.is_slot_scanned = false;
                 cursor = Cursor::at(cursor.slot + 1);
+            }
+            if cursor.slot == SLOTS
+                && snapshot.is_standalone
+                && let Some(next) = (snapshot.database + 1..DATABASES).find(|it| self.len(*it) > 0)
+            {
+                (snapshot.database, cursor) = (next, Cursor::default());
             }
         }
         snapshot.at = Some(cursor);
@@ -158,10 +201,12 @@ impl Engine {
         if planted!(SnapshotRescansSlot) {
             std::hint::black_box(self.keys_in_slot(cursor.slot, usize::MAX));
         }
-        let (addrs, next) = self.keyspace.segment_within(cursor, FRAME_BYTES);
+        let (addrs, next) = self
+            .keyspace
+            .segment_within(snapshot.database, cursor, FRAME_BYTES);
         for addr in addrs {
             if self.keyspace.is_large(addr) {
-                snapshot.add_pending(self.keyspace.entry(addr).key());
+                snapshot.add_pending(snapshot.database, self.keyspace.entry(addr).key());
             } else {
                 self.keyspace.write_snapshot(addr, to);
             }

@@ -22,6 +22,15 @@ impl Keyspace {
                 self.put_collection(&self.checked_key(database, key)?, collection, expires)
                     .map(drop)
             }
+            Change::Put {
+                database,
+                key,
+                kind: Kind::Demoted,
+                expires,
+                value,
+            } => {
+                return self.load_demoted(&self.checked_key(database, key)?, value, expires);
+            }
             Change::Edit {
                 database,
                 key,

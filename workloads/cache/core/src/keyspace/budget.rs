@@ -163,13 +163,24 @@ impl Keyspace {
         let max = (self.budget.configured / FRAME_DIVISOR)
             .max(self.max_value_bytes)
             .min(MAX_VALUE_LEN / 2);
-        !self.journal.is_enabled() || bytes <= max
+        !self.journal.is_replicated() || bytes <= max
     }
 
     /// The memory for a collection that a command builds from others, which it must not evict: what is free, and a margin.
     pub fn max_result_bytes(&self) -> usize {
         self.data_limit(0).saturating_sub(self.data_bytes())
             + self.budget.configured / RESULT_OVERSHOOT_DIVISOR
+    }
+
+    /// The memory that a consumer may add to a stream in one command. With `noeviction` it comes from the headroom, so that a full
+    /// cache can be drained.
+    pub fn room_for_edits(&self) -> usize {
+        let max = self.budget.configured / FRAME_DIVISOR;
+        if self.eviction != Eviction::Disabled {
+            return max;
+        }
+        let live = self.data_bytes() - self.collections.garbage.bytes();
+        self.data_limit(0).saturating_sub(live).min(max)
     }
 
     pub fn configured_bytes(&self) -> usize {
@@ -188,7 +199,7 @@ impl Keyspace {
     /// The memory available to data when an entry of this size is added. Headroom is kept for returning, moving or replicating
     /// the largest value, so that reading a value never evicts it.
     fn data_limit(&self, size: usize) -> usize {
-        let size = match self.journal.is_enabled() {
+        let size = match self.journal.is_replicated() {
             true => size.max(self.collections.largest()),
             false => size,
         };
@@ -266,7 +277,7 @@ impl Keyspace {
     /// limit.
     pub fn check_frame_size(&self, bytes: impl FnOnce() -> usize) -> Result<(), WriteError> {
         let max = self.budget.configured / FRAME_DIVISOR;
-        match self.journal.is_enabled() && self.journal.written() + bytes() > max {
+        match self.journal.is_replicated() && self.journal.written() + bytes() > max {
             true => Err(WriteError::FrameTooLarge),
             false => Ok(()),
         }

@@ -7,6 +7,7 @@ use crate::Millis;
 use crate::change::Journal;
 use crate::collection::{Collection, Edit, Garbage, MEMORY_OVERHEAD};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
+use crate::stream::Stream;
 
 /// An entry's value is the collection's type and its handle.
 const VALUE_BYTES: usize = 5;
@@ -175,6 +176,23 @@ impl Keyspace {
         self.collections.get(self.entry(addr))
     }
 
+    pub fn as_stream(&self, entry: Entry<'_>) -> Option<Stream<'_>> {
+        match entry
+            .kind()
+            .is_collection()
+            .then(|| self.collections.get(entry))?
+        {
+            Collection::Stream(records) => Some(Stream(records)),
+            _ => None,
+        }
+    }
+
+    /// The value of an entry that is a stream.
+    pub fn stream(&self, addr: EntryAddr) -> Stream<'_> {
+        self.as_stream(self.entry(addr))
+            .expect("the type was checked")
+    }
+
     /// The score of a member of a set or sorted set, if both exist.
     pub fn score(&self, addr: Option<EntryAddr>, member: &[u8]) -> Option<f64> {
         self.collection(addr?).score(member, self.hashing())
@@ -187,8 +205,15 @@ impl Keyspace {
         collection: Collection,
         expires: Option<Millis>,
     ) -> Result<EntryAddr, WriteError> {
+        if collection.kind() == Kind::Stream {
+            // A replicated stream proves that the cluster has the level.
+            self.has_level_4 |= self.is_replica;
+            if !self.has_level_4 {
+                return Err(WriteError::FeatureLevel(4));
+            }
+        }
         if !self.has_level_2 && !self.is_replica {
-            return Err(WriteError::FeatureLevel);
+            return Err(WriteError::FeatureLevel(2));
         }
         let kind = collection.kind();
         let layout = EntryLayout {
@@ -202,7 +227,11 @@ impl Keyspace {
         let stored = self.store(key, layout, |value| value[0] = kind.bits());
         self.defers_eviction = deferred;
         let addr = stored?;
-        if self.journal.is_enabled() {
+        if self.journal.is_saving() && self.is_too_large_to_save_whole(&collection) {
+            // A copy onto itself deletes the key at the receiver, and makes the snapshot send it in pieces.
+            self.journal
+                .copy_key(key.database, key.name, key.name, false);
+        } else if self.journal.is_enabled() {
             self.journal.touch(key.slot);
             self.journal
                 .put_value(self.pages.entry(addr), &collection.encode());
@@ -258,10 +287,11 @@ impl Keyspace {
         }
     }
 
-    /// Appends an entry to a snapshot. A value in the tier is left out, as if it had been evicted.
+    /// Appends an entry to a snapshot. Only this member can read its tier, so replicas get no value from there.
     pub fn write_snapshot(&self, addr: EntryAddr, to: &mut Journal) {
         match self.entry(addr).kind() {
             Kind::String | Kind::Hash => to.put(self.entry(addr)),
+            Kind::Demoted if self.journal.is_saving() => to.put(self.entry(addr)),
             Kind::Demoted => {}
             _ => self.write_parts(addr, to),
         }

@@ -3,11 +3,13 @@
 
 use super::{Key, Keyspace, WriteError};
 use crate::change::Journal;
-use crate::collection::PieceCursor;
+use crate::collection::{Collection, PieceCursor};
 use crate::memory::EntryAddr;
 
 /// A collection is large if it has more than this many pieces.
 const MAX_WHOLE_PIECES: usize = 16;
+/// During a snapshot on disk, a new collection of up to 1/N of the memory is journalled whole.
+const SAVED_WHOLE_DIVISOR: usize = 64;
 
 impl Keyspace {
     /// Whether all members can apply the changes to large collections.
@@ -27,6 +29,11 @@ impl Keyspace {
         self.has_level_3()
             && self.entry(addr).kind().is_collection()
             && self.collection(addr).encoded_bytes() > self.large_bytes()
+    }
+
+    /// Whether two more copies of a new collection, for a snapshot on disk, could break the memory limit.
+    pub(super) fn is_too_large_to_save_whole(&self, collection: &Collection) -> bool {
+        collection.encoded_bytes() > self.configured_bytes() / SAVED_WHOLE_DIVISOR
     }
 
     /// Checks a change of the encoded size against `maxCollectionBytes`.
@@ -98,11 +105,12 @@ impl Keyspace {
     /// cursor, or `None` if the key is complete or gone.
     pub fn write_piece(
         &self,
+        database: u8,
         name: &[u8],
         cursor: Option<PieceCursor>,
         to: &mut Journal,
     ) -> Option<PieceCursor> {
-        let addr = self.index.find(&self.pages, &self.key(0, name))?;
+        let addr = self.index.find(&self.pages, &self.key(database, name))?;
         if !self.is_large(addr) {
             self.write_snapshot(addr, to);
             return None;
@@ -113,7 +121,7 @@ impl Keyspace {
             PieceCursor::start(collection)
         });
         let (edit, next) = collection.piece(cursor, self.piece_bytes, self.hashing(), &mut buffer);
-        to.edit(0, name, edit);
+        to.edit(database, name, edit);
         next
     }
 

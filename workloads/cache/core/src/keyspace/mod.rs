@@ -82,9 +82,9 @@ pub(crate) enum WriteError {
     #[error("ERR collection exceeds maximum allowed size (limits.maxCollectionBytes)")]
     CollectionOverLimit,
     #[error(
-        "TRYAGAIN This command needs feature level 2, which starts once all members are upgraded and ready"
+        "TRYAGAIN This command needs feature level {0}, which starts once all members are upgraded and ready"
     )]
-    FeatureLevel,
+    FeatureLevel(u8),
 }
 
 /// Counters for `INFO` and metrics.
@@ -124,6 +124,8 @@ pub(crate) struct Keyspace {
     piece_bytes: usize,
     /// Whether all members can apply collections and demotions.
     pub has_level_2: bool,
+    /// Whether all members can apply streams.
+    pub has_level_4: bool,
     /// Whether the current request has changed a value.
     pub has_written: bool,
     /// While set, allocations neither evict nor move entries, and may exceed the budget.
@@ -154,6 +156,7 @@ impl Keyspace {
         Self {
             now: 0,
             has_level_2: !settings.cluster,
+            has_level_4: !settings.cluster,
             has_written: false,
             defers_eviction: false,
             events: Events::default(),

@@ -46,10 +46,15 @@ impl Keyspace {
         Some(Cursor { from, ..cursor })
     }
 
-    /// One hash table segment of database 0, cut short once its entries take `bytes`, and where to continue in the slot.
-    pub fn segment_within(&self, cursor: Cursor, bytes: usize) -> (Vec<EntryAddr>, Option<Cursor>) {
+    /// One hash table segment, cut short once its entries take `bytes`, and where to continue in the slot.
+    pub fn segment_within(
+        &self,
+        database: u8,
+        cursor: Cursor,
+        bytes: usize,
+    ) -> (Vec<EntryAddr>, Option<Cursor>) {
         let mut addrs = Vec::new();
-        let next = self.segment(0, cursor, &mut addrs);
+        let next = self.segment(database, cursor, &mut addrs);
         if addrs.iter().map(|addr| self.bytes(*addr)).sum::<usize>() <= bytes {
             return (addrs, next);
         }

@@ -1,10 +1,11 @@
 //! The second tier: evicted strings go to a circular log on disk, as in memcached's extstore. The caller does the I/O.
 //!
-//! A demoted key keeps its entry, whose value is then a [`TierLocation`]. The log is reachable only through these entries and is
-//! never recovered. Whatever deletes, overwrites or expires a key therefore also makes its value on disk unreachable.
+//! A demoted key keeps its entry, whose value is then a [`TierLocation`]. The log is reachable only through these entries, also
+//! after a restart. Whatever deletes, overwrites or expires a key therefore also makes its value on disk unreachable.
 
 use super::{Key, Keyspace};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, List, ListKind};
+use crate::{CorruptFrame, Millis};
 
 const LOCATION_BYTES: usize = 16;
 /// Demoting a shorter value would free almost no memory.
@@ -45,6 +46,8 @@ pub struct Tier {
     end: u64,
     written: u64,
     pending: Vec<u8>,
+    /// Set while a snapshot is loaded: whether its locations refer to this log. Nothing is demoted meanwhile.
+    loading: Option<bool>,
     /// The demoted entries, in log order. The eviction policy does not know them.
     pub(super) entries: List,
     /// The memory of these entries.
@@ -58,6 +61,7 @@ impl Tier {
             end: 0,
             written: 0,
             pending: Vec::new(),
+            loading: None,
             entries: List::new(ListKind::Eviction),
             entry_bytes: 0,
         }
@@ -66,6 +70,11 @@ impl Tier {
     /// The number of keys whose value is on disk.
     pub fn keys(&self) -> usize {
         self.entries.len()
+    }
+
+    /// The offset after the newest value.
+    pub fn end(&self) -> u64 {
+        self.end
     }
 
     /// The size of the next write.
@@ -102,7 +111,11 @@ impl Keyspace {
         let (entry, tier) = (self.pages.entry(addr), &mut self.tier);
         let value = entry.value();
         let fits = (MIN_VALUE_BYTES..=tier.capacity as usize / 4).contains(&value.len());
-        if !fits || entry.kind() != Kind::String || tier.end - tier.written >= MAX_UNWRITTEN_BYTES {
+        if !fits
+            || tier.loading.is_some()
+            || entry.kind() != Kind::String
+            || tier.end - tier.written >= MAX_UNWRITTEN_BYTES
+        {
             return false;
         }
         let location = TierLocation {
@@ -128,13 +141,11 @@ impl Keyspace {
         self.unschedule(addr);
         self.index.moved(&key, addr, to);
         self.pages.free(addr);
-        self.schedule(to);
-        self.pages.record_access(to, self.now);
-        self.tier.entries.push(&mut self.pages, to);
-        self.tier.entry_bytes += self.pages.size(to);
+        self.enqueue_demoted(to);
         self.statistics.demoted += 1;
         self.journal.touch(key.slot);
         match self.has_level_2 {
+            _ if self.journal.is_saving() => self.journal.put(self.pages.entry(to)),
             true => self.journal.demote(key.database, key.name),
             false => self.journal.delete(key.database, key.name),
         }
@@ -144,6 +155,62 @@ impl Keyspace {
             self.evict_entry(oldest);
         }
         true
+    }
+
+    fn enqueue_demoted(&mut self, addr: EntryAddr) {
+        self.schedule(addr);
+        self.pages.record_access(addr, self.now);
+        self.tier.entries.push(&mut self.pages, addr);
+        self.tier.entry_bytes += self.pages.size(addr);
+    }
+
+    /// Prepares for a snapshot that was taken with a tier of this size. In another size, its offsets mean other places.
+    pub fn begin_tier_load(&mut self, capacity: u64) {
+        self.tier.loading = Some(capacity > 0 && capacity == self.tier.capacity);
+    }
+
+    /// Loads a demoted key of a snapshot. If its place in the log was overwritten before a crash, its checksum shows that.
+    pub(super) fn load_demoted(
+        &mut self,
+        key: &Key<'_>,
+        location: &[u8],
+        expires: Option<Millis>,
+    ) -> Result<(), CorruptFrame> {
+        if let Some(old) = self.index.find(&self.pages, key) {
+            self.delete(old);
+        }
+        if self.tier.loading.ok_or(CorruptFrame)? {
+            let layout = EntryLayout {
+                kind: Kind::Demoted,
+                database: key.database,
+                key: key.name.len(),
+                value: location.len(),
+                expires,
+            };
+            let addr = self.allocate(layout.size()).map_err(|_| CorruptFrame)?;
+            layout
+                .write(self.pages.chunk_mut(addr), key.name)
+                .copy_from_slice(location);
+            self.index.insert(&self.pages, key, addr);
+            self.enqueue_demoted(addr);
+        }
+        Ok(())
+    }
+
+    /// Puts the loaded keys in log order, and continues the log after the newest.
+    pub fn finish_tier_load(&mut self) {
+        let loaded = std::mem::replace(&mut self.tier.entries, List::new(ListKind::Eviction));
+        let mut addrs = Vec::from_iter(std::iter::successors(loaded.last(), |addr| {
+            loaded.newer(&self.pages, *addr)
+        }));
+        addrs.sort_unstable_by_key(|addr| TierLocation::of(self.entry(*addr)).offset);
+        if let Some(newest) = addrs.last().map(|addr| TierLocation::of(self.entry(*addr))) {
+            self.tier.end = newest.offset + u64::from(newest.length);
+        }
+        (self.tier.written, self.tier.loading) = (self.tier.end, None);
+        for addr in addrs {
+            self.tier.entries.push(&mut self.pages, addr);
+        }
     }
 
     /// Where a key's value is, if it is demoted and has not expired.

@@ -50,6 +50,8 @@ pub enum Kind {
     Demoted,
     /// A large hash, stored as a collection (feature level 3).
     HashTable,
+    /// Entries in the order of their IDs, with consumer groups (feature level 4).
+    Stream,
 }
 
 impl Kind {
@@ -59,6 +61,7 @@ impl Kind {
             Self::String | Self::Demoted => "string",
             Self::List => "list",
             Self::Set => "set",
+            Self::Stream => "stream",
             Self::SortedSet => "zset",
             Self::Hash | Self::HashTable => "hash",
         }
@@ -73,13 +76,14 @@ impl Kind {
             Self::SortedSet => 4,
             Self::Demoted => 5,
             Self::HashTable => 6,
+            Self::Stream => 7,
         }
     }
 
     pub(crate) fn is_collection(self) -> bool {
         matches!(
             self,
-            Self::List | Self::Set | Self::SortedSet | Self::HashTable
+            Self::List | Self::Set | Self::SortedSet | Self::HashTable | Self::Stream
         )
     }
 
@@ -106,6 +110,8 @@ impl Kind {
             Self::Set,
             Self::SortedSet,
             Self::HashTable,
+            Self::Stream,
+            Self::Demoted,
         ]
         .into_iter()
         .find(|kind| kind.bits() == bits)

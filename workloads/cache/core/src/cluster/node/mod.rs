@@ -16,6 +16,7 @@ mod replica_link;
 mod replica_link_tests;
 mod role;
 mod shutdown;
+mod staleness;
 mod stall;
 #[cfg(test)]
 mod tests;
@@ -35,6 +36,7 @@ use self::migrating::Migrating;
 use self::primary::Primary;
 use self::replica::Replica;
 use self::shutdown::Handover;
+use self::staleness::ReadIndexes;
 use super::bus::{ControllerRequest, ControllerResponse, Message, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
@@ -158,6 +160,7 @@ pub struct Node {
     importing: Importing,
     handover: Handover,
     failures: FailureReport,
+    read_indexes: ReadIndexes,
     /// The deadline of a requested step-down. Writes are paused until then.
     step_down_until: Duration,
     is_shutting_down: bool,
@@ -183,6 +186,7 @@ impl Node {
             importing: Importing::default(),
             handover: Handover::default(),
             failures: FailureReport::default(),
+            read_indexes: ReadIndexes::default(),
             step_down_until: Duration::ZERO,
             is_shutting_down: false,
             has_failed: false,
@@ -221,6 +225,8 @@ impl Node {
                     .iter()
                     .for_each(|message| data.engine.deliver(message)),
                 Message::HotKeys(keys) => keys.iter().for_each(|key| data.engine.touch(key)),
+                Message::ReadIndexRequest(sent) => self.answer_read_index(from, sent, now, out),
+                Message::ReadIndex(index) => self.on_read_index(index),
                 Message::Response(response) => {
                     self.handle_response(&from, response, now, data, out)
                 }
