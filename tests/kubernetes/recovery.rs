@@ -15,13 +15,14 @@ pub const NAMESPACE: &str = "recovery";
 const CERT_MANAGER: &str = "github.com/cert-manager/cert-manager@v1.21.2";
 
 #[test]
-#[ignore = "the fast tier has all but the rebuild: make soak PART=recovery"]
+#[ignore = "the fast tier lacks the CommitLog and the rebuild: make soak PART=recovery"]
 fn certificates_restore_and_rebuild() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_operator_chart(&cluster)?;
     check(&cluster)?;
+    check_commit_log(&cluster.within(NAMESPACE))?;
     check_rebuild(&cluster.within(NAMESPACE))
 }
 
@@ -109,6 +110,54 @@ fn check_restore(cluster: &Cluster) -> Result<()> {
     let spec = json!({ "members": 1, "tls": tls, "backup": { "volume": volume }, "restoreFrom": { "name": name, "volume": volume } });
     let copy = apply(cluster, "copy", spec)?;
     ensure!(kv(&copy, "get key")? == "value");
+    copy.delete()
+}
+
+/// Uses the claim of [`check_restore`]. A single broker has an admin port only for backups.
+fn check_commit_log(cluster: &Cluster) -> Result<()> {
+    let start = |name, mut spec: Value| {
+        spec["resources"] = json!({ "requests": { "cpu": "10m" } });
+        cluster.apply(&json!({ "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog", "metadata": { "name": name }, "spec": spec }))?;
+        let resource = Resource {
+            cluster: cluster.clone(),
+            kind: "commitlog",
+            name,
+        };
+        resource.wait_ready().map(|_| resource)
+    };
+    let http = |pod: &str, path: &str, options: &[&str]| {
+        let pod = cluster.get(&["pod", pod])?;
+        let address = pod["status"]["podIP"].as_str().context("no address")?;
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-fsS",
+            "--noproxy",
+            "*",
+            "-H",
+            "content-type: application/json",
+        ])
+        .args(options)
+        .arg(format!("http://{address}:7070/{path}"));
+        run(curl)
+    };
+    let volume = json!({ "claimName": "backups" });
+    let source = start("source", json!({ "backup": { "volume": volume } }))?;
+    http("source-clg-0", "topics", &["-d", r#"{"name": "t"}"#])?;
+    http(
+        "source-clg-0",
+        "topics/t/records",
+        &["-d", r#"{"records": [{"value": "hello"}]}"#],
+    )?;
+    let name = quorate(
+        cluster,
+        &format!("backup create commitlog/source --kubernetes -n {NAMESPACE}"),
+    )?;
+    source.delete()?;
+    let copy = start(
+        "copy",
+        json!({ "restoreFrom": { "name": name, "volume": volume } }),
+    )?;
+    ensure!(http("copy-clg-0", "topics/t/records", &[])?.contains("hello"));
     copy.delete()
 }
 

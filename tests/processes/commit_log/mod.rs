@@ -1,6 +1,7 @@
 //! CommitLog tests on real processes: the fixture, the example commands that `quorate up` prints, and kcat while brokers are
 //! killed.
 
+mod backup;
 mod brokers;
 mod faults;
 mod security;
@@ -8,7 +9,7 @@ mod stress;
 mod suites;
 mod terminal;
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -18,7 +19,7 @@ use rustix::process::Signal;
 use serde_json::json;
 use tempfile::TempDir;
 
-use crate::shell::run_shell;
+use crate::shell::{cached, run_shell};
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
@@ -150,6 +151,14 @@ fn with_certificates_clients_speak_tls() -> Result<()> {
     ])?;
     ensure!(read == numbers(0..9), "{read:?}");
     Ok(())
+}
+
+/// The folder of the Python package confluent-kafka.
+fn confluent_kafka() -> Result<PathBuf> {
+    cached(
+        "confluent-kafka-2.16.2",
+        "python3 -m pip install -q --target . confluent-kafka==2.16.2",
+    )
 }
 
 fn path(file: &Path) -> Result<&str> {

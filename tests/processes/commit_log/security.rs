@@ -97,6 +97,14 @@ fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()>
         ("admin:wrong", "subjects", "401"),
         ("alice:alice-secret", "topics/t/records", "403"),
         ("alice:alice-secret", "subjects/t-value/versions", "403"),
+        ("alice:alice-secret", "topics/t -X DELETE", "403"),
+        ("alice:alice-secret", "topics/t/compact -X POST", "403"),
+        ("alice:alice-secret", "groups/g/poll -X POST", "403"),
+        (
+            "alice:alice-secret",
+            r#"topics -H content-type:application/json -d '{"name": "u"}'"#,
+            "403",
+        ),
         ("admin:admin-secret", "topics/t/records", "200"),
     ] {
         let found = log.run_shell(&[&format!(

@@ -2,21 +2,32 @@
 
 use anyhow::Result;
 
+use super::super::confluent_kafka;
 use super::compare;
 use crate::known_failures::SuiteResult;
-use crate::shell::{cached, run};
+use crate::shell::run;
 use crate::test_lock::lock_machine;
 
-const GET: &str = "python3 -m pip install -q --target . confluent-kafka==2.16.2";
+const MIGRATION: &str = include_str!("group_migration.py");
 const SCRIPT: &str = include_str!("confluent.py");
 
 #[test]
 #[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
 fn confluent_kafka_behaves_as_on_kafka() -> Result<()> {
+    compare_script("commit log: confluent-kafka", SCRIPT)
+}
+
+#[test]
+#[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
+fn a_running_group_changes_its_protocol_as_on_kafka() -> Result<()> {
+    compare_script("commit log: group migration", MIGRATION)
+}
+
+fn compare_script(suite: &str, script: &str) -> Result<()> {
     let _lock = lock_machine();
-    let folder = cached("confluent-kafka-2.16.2", GET)?;
-    compare("commit log: confluent-kafka", "", |address| {
-        let environment = [("SCRIPT", SCRIPT), ("BROKER", address)];
+    let folder = confluent_kafka()?;
+    compare(suite, "", |address| {
+        let environment = [("SCRIPT", script), ("BROKER", address)];
         let printed = run(&folder, "timeout 300 python3 -c \"$SCRIPT\"", &environment)?;
         Ok(SuiteResult::parse(&printed, "passed ", "failed "))
     })

@@ -209,6 +209,9 @@ mod tests {
             alias: Some("old".into()),
             ..Default::default()
         };
+        let mut session = crate::security::Session::new(identity.clone(), true);
+        session.handshake("PLAIN", 1);
+        assert_eq!(session.identity.names().count(), 0, "SASL replaces both");
         let access = Access::new(Some(&Policy::default()), identity.into(), metadata.into());
         assert_eq!(
             ["a", "b", "c", "d"].map(|it| access.topic(Read, it)),

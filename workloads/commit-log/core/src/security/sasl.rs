@@ -65,6 +65,11 @@ impl Session {
                 .is_some_and(|user| before.tag(user) != after.tag(user))
     }
 
+    fn log_out(&mut self) {
+        let identity = Arc::make_mut(&mut self.identity);
+        (identity.user, identity.alias) = (None, None);
+    }
+
     /// Handles SaslHandshake. SASL replaces the identity of a certificate.
     pub fn handshake(&mut self, mechanism: &str, version: i16) -> SaslHandshakeResponse {
         let scram = Hash::ALL
@@ -79,7 +84,7 @@ impl Session {
             None => (State::Failed, ErrorCode::UNSUPPORTED_SASL_MECHANISM),
         };
         (self.state, self.is_raw) = (state, version == 0);
-        Arc::make_mut(&mut self.identity).user = None;
+        self.log_out();
         let enabled = Hash::ALL
             .map(Hash::mechanism)
             .into_iter()
@@ -93,7 +98,7 @@ impl Session {
     /// Handles a token and returns the broker's; `None` if authentication fails. `connection` is unique in this process.
     pub fn authenticate(&mut self, token: &[u8], users: &Users, connection: u64) -> Option<Bytes> {
         let state = std::mem::replace(&mut self.state, State::Failed);
-        Arc::make_mut(&mut self.identity).user = None;
+        self.log_out();
         let token = str::from_utf8(token).ok()?;
         let (user, response) = match state {
             State::Plain => {

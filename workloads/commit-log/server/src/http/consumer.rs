@@ -16,7 +16,7 @@ use super::Api;
 const REBALANCE_TIMEOUT_MS: i32 = 45_000;
 const FETCH_BYTES: i32 = 1 << 20;
 
-type Result<T> = std::result::Result<T, ErrorCode>;
+type Result<T, E = ErrorCode> = std::result::Result<T, E>;
 
 quorate_kafka::message! {
     /// What a client passes from one request to the next.

@@ -1,0 +1,85 @@
+"""The load and the checks of backup.rs. Usage: backup.py write|check BROKERS
+
+Transaction N of a writer puts N into each partition of `events`, under the writer's key in the compacted
+topic `table`, and into the offset of the writer's group. `check` prints the number of transactions.
+"""
+
+import itertools
+import os
+import sys
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition, admin
+
+BROKERS = {
+    "bootstrap.servers": sys.argv[2],
+    "reconnect.backoff.max.ms": 200,
+    "security.protocol": "sasl_plaintext",
+    "sasl.mechanism": "SCRAM-SHA-256",
+    "sasl.username": "alice",
+    "sasl.password": "alice",
+}
+WRITERS, PARTITIONS = "abcd", 6
+
+
+def start(writer):
+    producer = Producer({**BROKERS, "transactional.id": writer, "linger.ms": 0, "retry.backoff.ms": 10})
+    producer.init_transactions(60)
+    return producer, Consumer({**BROKERS, "group.id": writer})
+
+
+def write(writer):
+    producer, consumer = start(writer)
+    for number in itertools.takewhile(lambda _: not os.path.exists("stop"), itertools.count()):
+        producer.begin_transaction()
+        for partition in range(PARTITIONS):
+            producer.produce("events", str(number), writer, partition)
+        producer.produce("table", str(number), writer)
+        producer.send_offsets_to_transaction([TopicPartition("events", 0, number)], consumer.consumer_group_metadata())
+        producer.commit_transaction(60)
+        if number == 20:
+            Path("started").touch()
+
+
+def read(topic, partition):
+    """The offset, key and value of each committed record."""
+    consumer = Consumer({**BROKERS, "group.id": "reader", "enable.partition.eof": True, "fetch.wait.max.ms": 10})
+    consumer.assign([TopicPartition(topic, partition, 0)])
+    while not (record := consumer.poll(60)).error():
+        yield record.offset(), record.key().decode(), int(record.value())
+    assert record.error().code() == KafkaError._PARTITION_EOF, record.error()
+    consumer.close()
+
+
+def set_up():
+    client = admin.AdminClient({**BROKERS, "sasl.username": "admin", "sasl.password": "admin"})
+    compacted = {"cleanup.policy": "compact", "segment.bytes": "4096"}
+    topics = [admin.NewTopic("events", PARTITIONS), admin.NewTopic("table", 1, config=compacted)]
+    kinds = ["TOPIC", "GROUP", "TRANSACTIONAL_ID"]
+    acls = [admin.AclBinding(kind, "*", "LITERAL", "User:alice", "*", "ALL", "ALLOW") for kind in kinds]
+    for future in [*client.create_acls(acls).values(), *client.create_topics(topics).values()]:
+        future.result()
+
+
+def check():
+    events = [list(read("events", partition)) for partition in range(PARTITIONS)]
+    table = {key: value for _, key, value in read("table", 0)}
+    assert set(map(str, events[0])) <= set(Path("original").read_text().splitlines()), "offsets have changed"
+    for writer in WRITERS:
+        last = table.get(writer, -1)
+        for records in events:
+            numbers = [value for _, key, value in records if key == writer]
+            assert numbers == list(range(last + 1)), f"{writer}: {numbers[-3:]}, and {last} in the table"
+        _, consumer = start(writer)
+        offset = consumer.committed([TopicPartition("events", 0)], 60)[0].offset
+        assert max(offset, -1) == last, f"{writer}: offset {offset}, and {last} in the table"
+    print(len(events[0]))
+
+
+if sys.argv[1] == "write":
+    set_up()
+    list(ThreadPoolExecutor(len(WRITERS)).map(write, WRITERS))
+    Path("original").write_text("\n".join(map(str, read("events", 0))))
+else:
+    check()
