@@ -4,6 +4,9 @@ use serde::{Deserialize, Serialize};
 
 use super::CacheLayout;
 
+/// The [`crate::MemberProblem::code`] of a member whose latest snapshot failed.
+pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
+
 /// Memory use and hit statistics of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]

@@ -6,10 +6,8 @@
 use std::borrow::Cow;
 use std::ops::Range;
 
-const INDEX_BITS: u32 = 14;
-const REGISTERS: usize = 1 << INDEX_BITS;
-/// The hash bits that are not part of the index.
-const RANK_BITS: usize = 64 - INDEX_BITS as usize;
+use quorate_resp::hyperloglog::{REGISTERS, estimate, position};
+
 pub(crate) const HEADER_BYTES: usize = 16;
 /// Little-endian. Its highest bit marks it as outdated.
 pub(crate) const CACHED_COUNT: Range<usize> = 8..HEADER_BYTES;
@@ -49,11 +47,7 @@ impl<'a> HyperLogLog<'a> {
     }
 
     pub fn add(&mut self, element: &[u8]) -> Result<()> {
-        let hash = murmur64a(element);
-        let (index, rank) = (
-            hash as usize % REGISTERS,
-            (hash >> INDEX_BITS | 1 << RANK_BITS).trailing_zeros() as u8 + 1,
-        );
+        let (index, rank) = position(element);
         if self.0[ENCODING] == 1 {
             if rank <= MAX_SPARSE_VALUE && self.0.len() < MAX_SPARSE_BYTES {
                 return self.raise_sparse(index, rank);
@@ -146,49 +140,9 @@ impl Registers {
         out
     }
 
-    /// The improved raw estimator of Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017).
     pub fn count(&self) -> i64 {
-        // Four histograms, because consecutive increments of one counter wait for each other.
-        let mut histograms = [[0_u16; 4]; 64];
-        for four in self.0.as_chunks::<4>().0 {
-            for (lane, value) in four.iter().enumerate() {
-                histograms[usize::from(value & 63)][lane] += 1;
-            }
-        }
-        let (counts, m) = (
-            histograms.map(|lanes| f64::from(lanes.iter().sum::<u16>())),
-            REGISTERS as f64,
-        );
-        let saturated = m * tau(1.0 - counts[RANK_BITS + 1] / m);
-        let sum = counts[1..=RANK_BITS]
-            .iter()
-            .rfold(saturated, |sum, count| (sum + count) / 2.0);
-        (m * m / (2.0 * std::f64::consts::LN_2) / (sum + m * sigma(counts[0] / m))).round() as i64
+        estimate(&self.0).min(i64::MAX as u64) as i64
     }
-}
-
-/// x + Σ x^(2^k) 2^(k-1). For x = 1 it diverges, and 64 terms make the estimate zero.
-fn sigma(x: f64) -> f64 {
-    let terms = std::iter::successors(Some((x * x, 1.0)), |(power, weight)| {
-        Some((power * power, weight * 2.0))
-    });
-    x + terms
-        .take(64)
-        .map(|(power, weight)| power * weight)
-        .sum::<f64>()
-}
-
-/// (1 - x - Σ (1 - x^(2^-k))² 2^-k) / 3.
-fn tau(x: f64) -> f64 {
-    let terms = std::iter::successors(Some((x.sqrt(), 0.5)), |(root, weight)| {
-        Some((root.sqrt(), weight / 2.0))
-    });
-    (1.0 - x
-        - terms
-            .take(64)
-            .map(|(root, weight)| (1.0 - root) * (1.0 - root) * weight)
-            .sum::<f64>())
-        / 3.0
 }
 
 /// The four registers in three bytes.
@@ -212,7 +166,7 @@ fn pack([a, b, c, d]: &[u8; 4]) -> [u8; 3] {
 fn read_run(bytes: &[u8]) -> Result<(u8, usize, usize)> {
     match *bytes {
         [code @ ..0x40, ..] => Ok((0, usize::from(code) + 1, 1)),
-        [code @ 0x80.., ..] => Ok(((code >> 2 & 31) + 1, usize::from(code & 3) + 1, 1)),
+        [code @ 0x80..=0xff, ..] => Ok(((code >> 2 & 31) + 1, usize::from(code & 3) + 1, 1)),
         [high, low, ..] => Ok((0, usize::from(u16::from_be_bytes([high & 63, low])) + 1, 2)),
         _ => Err(CORRUPT),
     }
@@ -229,23 +183,4 @@ fn write_run(out: &mut Vec<u8>, value: u8, count: usize) {
                 .map(|more| 0x80 | (value - 1) << 2 | more.min(3) as u8),
         ),
     }
-}
-
-/// MurmurHash64A, with Redis's seed.
-fn murmur64a(bytes: &[u8]) -> u64 {
-    let multiply = |word: u64| word.wrapping_mul(0xc6a4_a793_5bd1_e995);
-    let shift = |word: u64| word ^ word >> 47;
-    let (words, tail) = bytes.as_chunks();
-    let mut hash = 0xadc8_3b19 ^ multiply(bytes.len() as u64);
-    for word in words {
-        hash = multiply(hash ^ multiply(shift(multiply(u64::from_le_bytes(*word)))));
-    }
-    if !tail.is_empty() {
-        hash = multiply(
-            hash ^ tail
-                .iter()
-                .rfold(0, |word, byte| word << 8 | u64::from(*byte)),
-        );
-    }
-    shift(multiply(shift(hash)))
 }

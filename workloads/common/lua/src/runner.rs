@@ -165,11 +165,10 @@ unsafe fn raise(state: *mut lua_State, message: &str) -> ! {
     }
 }
 
+type Respond = fn(&mut dyn Host, Args<'_>, Version, &mut Vec<u8>) -> Result<(), Abort>;
+
 /// Reads the arguments as a request, and pushes the reply that `respond` writes. Returns whether that is an error.
-unsafe fn dispatch(
-    state: *mut lua_State,
-    respond: fn(&mut dyn Host, Args<'_>, Version, &mut Vec<u8>) -> Result<(), Abort>,
-) -> bool {
+unsafe fn dispatch(state: *mut lua_State, respond: Respond) -> bool {
     // SAFETY: A C function starts with 20 free slots. Scripts have no finalizers, so an allocation runs none of their code.
     unsafe {
         let Invocation {

@@ -8,6 +8,7 @@ mod args;
 mod connection;
 pub mod double;
 pub mod glob;
+pub mod hyperloglog;
 mod inline;
 mod number;
 mod parser;
