@@ -1,10 +1,13 @@
-//! The command that RaftCluster's key-value store replicates: conditions and operations, like an etcd transaction. PUT, DELETE
+//! The command of the `/kv` API: conditions and operations, like an etcd transaction. PUT, DELETE
 //! and batch all map to it.
 
 use std::collections::BTreeSet;
 
 use bytes::{Buf, Bytes};
 use prost::Message;
+
+use crate::header::MVCC_LEVEL;
+use crate::lease::MAX_TTL_SECONDS;
 
 /// A transaction. If all conditions hold, all operations are applied atomically under one revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -58,6 +61,8 @@ pub enum Operation {
         key: Bytes,
         /// Its new value.
         value: Bytes,
+        /// The seconds after which the key is deleted, unless it is written again.
+        ttl: Option<u64>,
     },
     /// Removes a key. Deleting a missing key changes nothing.
     Delete {
@@ -138,7 +143,18 @@ impl Command {
                 .collect::<Result<_, _>>()?,
             single: batch.single,
         };
-        command.check()?;
+        // Earlier versions cannot decode a TTL, so they could not reject the command either.
+        let is_valid_ttl = |ttl| (1..=MAX_TTL_SECONDS).contains(&ttl);
+        let checked = command.check();
+        if command
+            .ttls()
+            .any(|ttl| checked.is_err() || !is_valid_ttl(ttl))
+        {
+            return Err(InvalidCommand::Undecodable(
+                "it has a TTL and is invalid".into(),
+            ));
+        }
+        checked?;
         Ok(command)
     }
 
@@ -156,9 +172,34 @@ impl Command {
                 Expect::Missing | Expect::Exists | Expect::Revision(_) => 0,
             });
         let operations = operations.iter().map(|operation| match operation {
-            Operation::Put { key: _, value: _ } | Operation::Delete { key: _ } => 0,
+            Operation::Put {
+                key: _,
+                value: _,
+                ttl,
+            } => ttl.map_or(0, |_| MVCC_LEVEL),
+            Operation::Delete { key: _ } => 0,
         });
         conditions.chain(operations).fold(0, u32::max)
+    }
+
+    /// Whether a log entry holds this command, which has tag 1, and not a [`crate::Proposal`].
+    pub fn is_encoded_in(bytes: &[u8]) -> bool {
+        bytes.first().is_some_and(|field| field >> 3 == 1)
+    }
+
+    pub(crate) fn needs_space(&self) -> bool {
+        self.operations
+            .iter()
+            .any(|it| matches!(it, Operation::Put { .. }))
+    }
+
+    pub(crate) fn ttls(&self) -> impl Iterator<Item = u64> {
+        self.operations
+            .iter()
+            .filter_map(|operation| match operation {
+                Operation::Put { ttl, .. } => *ttl,
+                Operation::Delete { .. } => None,
+            })
     }
 
     /// Checks that the command is not empty and writes no key twice.
@@ -216,7 +257,9 @@ impl TryFrom<wire::Condition> for Condition {
 impl From<&Operation> for wire::Operation {
     fn from(operation: &Operation) -> Self {
         let write = match operation.clone() {
-            Operation::Put { key, value } => wire::OperationKind::Put(wire::Put { key, value }),
+            Operation::Put { key, value, ttl } => {
+                wire::OperationKind::Put(wire::Put { key, value, ttl })
+            }
             Operation::Delete { key } => wire::OperationKind::Delete(wire::Delete { key }),
         };
         Self {
@@ -233,6 +276,7 @@ impl TryFrom<wire::Operation> for Operation {
             Some(wire::OperationKind::Put(put)) => Ok(Self::Put {
                 key: put.key,
                 value: put.value,
+                ttl: put.ttl,
             }),
             Some(wire::OperationKind::Delete(delete)) => Ok(Self::Delete { key: delete.key }),
             None => Err(InvalidCommand::Undecodable(
@@ -304,6 +348,8 @@ mod wire {
         pub key: Bytes,
         #[prost(bytes = "bytes", tag = "2")]
         pub value: Bytes,
+        #[prost(uint64, optional, tag = "3")]
+        pub ttl: Option<u64>,
     }
 
     #[derive(Clone, PartialEq, prost::Message)]
@@ -344,6 +390,7 @@ mod tests {
         let put = Operation::Put {
             key: key.clone(),
             value: Bytes::new(),
+            ttl: None,
         };
         let command = Command {
             conditions: vec![],

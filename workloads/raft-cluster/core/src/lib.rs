@@ -1,22 +1,60 @@
 //! The replicated key-value state machine of a RaftCluster: commands, responses and the stored layout.
 //!
-//! The store has one revision counter, and each command that changes something increments it. As in etcd, a record has a
-//! `create_revision`, a `mod_revision` and a `version`, so that etcd's protocol could be served from the same commands.
+//! It is a multi-version store with etcd's data model. [`Command`] is a write of the `/kv` API, and
+//! [`Proposal`] is any other. `docs/kinds/raft-cluster-design.md` has the design.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod alarm;
+mod batch;
+mod change;
 mod command;
-mod feed;
+mod compaction;
+mod error;
+mod expiry;
+mod hash_check;
+mod header;
+mod history;
+mod import;
+mod key_range;
 mod layout;
+mod lease;
+mod lessor;
 mod machine;
+mod maintenance;
 #[cfg(test)]
 mod model;
+mod planted;
+mod proposal;
+mod range;
 mod record;
+mod replay;
 mod response;
+mod staged;
+mod store;
+mod table;
+#[cfg(test)]
+mod tests;
+mod txn;
+pub mod validate;
+mod versions;
 mod view;
 
+pub use change::{Change, Compacted};
 pub use command::{Command, Condition, Expect, InvalidCommand, Operation};
-pub use feed::{Change, ChangeFeed, Compacted};
+pub use error::KvError;
+pub use hash_check::HashAction;
+pub use header::{Header, MVCC_LEVEL};
+pub use key_range::KeyRange;
+pub use lease::MAX_TTL_SECONDS;
 pub use machine::KeyValue;
-pub use record::Record;
+pub use maintenance::{Maintenance, MaintenanceConfig, MemberFacts};
+#[cfg(feature = "planted-bugs")]
+pub use planted::{Bug, plant};
+pub use proposal::{
+    DiskReport, HashReport, LeaseIds, LeaseTtls, Op, OpResponse, Output, Proposal, Tick, Voters,
+};
+pub use range::passes_filters;
+pub use record::{Record, RecordMeta};
+pub use replay::ChangePage;
 pub use response::{Applied, CommandResponse, Failed, OperationResult, Verdict};
 pub use view::{Entry, Page, PageQuery, View};

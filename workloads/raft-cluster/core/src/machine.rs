@@ -1,14 +1,28 @@
-//! RaftCluster's Raft state machine: applies committed commands to the key-value state.
+//! RaftCluster's Raft state machine: decodes committed commands and dispatches them.
 
-use bytes::{Buf, Bytes};
+use bytes::Bytes;
+use prost::Message;
+use quorate_etcd_proto::{AlarmResponse, Empty, EtcdError, LeaseGrantResponse};
 use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use crate::command::{Command, InvalidCommand, Operation};
-use crate::feed::{Change, ChangeFeed};
-use crate::layout::{RECORDS, REVISION, decode_revision, record_key};
+use crate::alarm::{self, Alarms};
+use crate::change::Change;
+use crate::command::{Command, InvalidCommand};
+use crate::error::KvError;
+use crate::header::{Header, MVCC_LEVEL};
+use crate::layout::{HASH_CHECK, IMPORT, RECORDS};
+use crate::lessor::Lessor;
+use crate::proposal::{LeaseTtls, Op, OpResponse, Output, Proposal};
 use crate::record::Record;
-use crate::response::{Applied, CommandResponse, Failed, OperationResult, Verdict};
+use crate::response::{CommandResponse, Verdict};
+use crate::staged::{Staged, commit};
+use crate::store::{EntryContext, Store};
+use crate::table::Table;
+use crate::{batch, compaction, expiry, hash_check, history, import, lease, txn};
+
+/// The most that a write returns. The response must fit into one peer message.
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// The state machine of a RaftCluster.
 #[derive(Clone, Copy, Debug, Default)]
@@ -18,18 +32,26 @@ impl StateMachine for KeyValue {
     fn apply(
         &self,
         txn: &mut Txn<'_, '_>,
-        _index: u64,
+        index: u64,
         command: Bytes,
     ) -> Result<Bytes, StateError> {
-        Ok(apply(txn, command)?.to_bytes())
+        Ok(self.apply_with_changes(txn, index, command)?.0)
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        match Command::decode(command.clone()) {
-            Ok(command) => Ok(command.required_level()),
-            Err(InvalidCommand::Undecodable(why)) => Err(undecodable("a command", why)),
+        Ok(match decode(command.clone())? {
+            Decoded::Batch(command) => command.required_level(),
             // Every version rejects these in the same way.
-            Err(InvalidCommand::Empty | InvalidCommand::DuplicateKey(_)) => Ok(0),
+            Decoded::Invalid(_) => 0,
+            Decoded::Proposal(_) => MVCC_LEVEL,
+        })
+    }
+
+    fn needs_space(&self, command: &Bytes) -> bool {
+        match decode(command.clone()) {
+            Ok(Decoded::Batch(command)) => command.needs_space(),
+            Ok(Decoded::Proposal(proposal)) => proposal.op.is_none_or(|op| op.needs_space()),
+            Ok(Decoded::Invalid(_)) | Err(_) => true,
         }
     }
 
@@ -46,313 +68,186 @@ impl StateMachine for KeyValue {
     }
 
     fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
-        txn.put(REVISION, Bytes::copy_from_slice(&index.to_be_bytes()));
-        Ok(())
+        let entry = context(txn, index);
+        finish_restore(txn, entry)
     }
 }
 
 impl KeyValue {
-    /// Like [`StateMachine::apply`], and publishes the changes.
-    pub fn apply_and_publish(
+    /// Like [`StateMachine::apply`], and returns the changes too. They may span several revisions.
+    pub fn apply_with_changes(
         self,
         txn: &mut Txn<'_, '_>,
+        index: u64,
         command: Bytes,
-        feed: &ChangeFeed,
-    ) -> Result<Bytes, StateError> {
-        let (response, changes) = apply_with_changes(txn, command)?;
-        if !changes.is_empty() {
-            feed.publish(response.revision, changes);
-        }
-        Ok(response.to_bytes())
+    ) -> Result<(Bytes, Vec<Change>), StateError> {
+        let entry = context(txn, index);
+        apply(txn, entry, command)
     }
 }
 
-/// The storage operations that applying a command needs.
-pub(crate) trait Table {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
-    fn put(&mut self, key: &[u8], value: Bytes);
-    fn delete(&mut self, key: &[u8]);
+enum Decoded {
+    Batch(Command),
+    Invalid(InvalidCommand),
+    Proposal(Proposal),
 }
 
-impl Table for Txn<'_, '_> {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        Txn::get(self, key)
+fn decode(command: Bytes) -> Result<Decoded, StateError> {
+    if !Command::is_encoded_in(&command) {
+        return Proposal::from_bytes(command).map(Decoded::Proposal);
     }
-
-    fn put(&mut self, key: &[u8], value: Bytes) {
-        Txn::put(self, key, value);
-    }
-
-    fn delete(&mut self, key: &[u8]) {
-        Txn::delete(self, key);
-    }
-}
-
-pub(crate) fn apply(txn: &mut impl Table, command: Bytes) -> Result<CommandResponse, StateError> {
-    Ok(apply_with_changes(txn, command)?.0)
-}
-
-fn apply_with_changes(
-    txn: &mut impl Table,
-    command: Bytes,
-) -> Result<(CommandResponse, Vec<Change>), StateError> {
-    let mut revision = decode_revision(txn.get(REVISION)?.as_deref())?;
-    let unchanged = |verdict| Ok((CommandResponse::new(revision, verdict), Vec::new()));
-    let command = match Command::decode(command) {
-        Ok(command) => command,
+    match Command::decode(command) {
+        Ok(command) => Ok(Decoded::Batch(command)),
         // A newer member applies this command, so skipping it would diverge.
-        Err(InvalidCommand::Undecodable(why)) => return Err(undecodable("a command", why)),
-        Err(invalid) => return unchanged(Verdict::Rejected(invalid.to_string())),
-    };
-    if let Some(failed) = first_failed(txn, &command)? {
-        return unchanged(Verdict::Failed(failed));
+        Err(InvalidCommand::Undecodable(why)) => Err(undecodable("a command", why)),
+        Err(invalid) => Ok(Decoded::Invalid(invalid)),
     }
-    let mut changes = Vec::with_capacity(command.operations.len());
-    let mut results = Vec::with_capacity(command.operations.len());
-    for operation in command.operations {
-        let previous = find(txn, operation.key())?;
-        changes.extend(write(txn, operation, previous.as_ref(), revision + 1));
-        results.push(OperationResult {
-            previous: previous.map_or(0, |record| record.mod_revision),
-        });
-    }
-    if !changes.is_empty() {
-        revision += 1;
-        txn.put(REVISION, Bytes::copy_from_slice(&revision.to_be_bytes()));
-    }
-    Ok((
-        CommandResponse::new(revision, Verdict::Applied(Applied { results })),
-        changes,
-    ))
 }
 
-/// Finds the first failing condition. All are evaluated before any write.
-fn first_failed(txn: &impl Table, command: &Command) -> Result<Option<Failed>, StateError> {
-    for (at, condition) in (0..).zip(&command.conditions) {
-        let found = find(txn, &condition.key)?.map(|record| record.mod_revision);
-        if !condition.expect.holds(found) {
-            return Ok(Some(Failed {
-                condition: at,
-                found: found.unwrap_or(0),
+fn context(txn: &Txn<'_, '_>, index: u64) -> EntryContext {
+    EntryContext {
+        index,
+        term: txn.term(),
+        clock_ms: txn.clock_ms(),
+        level: txn.level(),
+    }
+}
+
+pub(crate) fn apply(
+    table: &mut dyn Table,
+    entry: EntryContext,
+    command: Bytes,
+) -> Result<(Bytes, Vec<Change>), StateError> {
+    let header = Header::read(table)?;
+    let mut store = Store {
+        table,
+        entry,
+        header,
+        changes: Vec::new(),
+    };
+    let response = match decode(command)? {
+        Decoded::Batch(command) => {
+            let result = split(batch::apply(&mut store, command))?;
+            let verdict = result.unwrap_or_else(|error| Verdict::Refused(error as u32));
+            CommandResponse::new(store.header.revision, verdict).to_bytes()
+        }
+        Decoded::Invalid(why) => {
+            CommandResponse::new(header.revision, Verdict::Rejected(why.to_string())).to_bytes()
+        }
+        Decoded::Proposal(proposal) => {
+            let result = split(execute(&mut store, proposal))?;
+            assert!(
+                result.is_ok() || store.header == header,
+                "a refused command changes nothing"
+            );
+            OpResponse::new(store.header.revision, result)
+                .encode_to_vec()
+                .into()
+        }
+    };
+    if store.header != header {
+        store.header.write(store.table, entry.level);
+    }
+    Ok((response, store.changes))
+}
+
+/// Separates a refusal, which the client gets, from a failure, which stops the member.
+fn split<T>(result: Result<T, KvError>) -> Result<Result<T, EtcdError>, StateError> {
+    match result {
+        Ok(value) => Ok(Ok(value)),
+        Err(KvError::Etcd(error)) => Ok(Err(error)),
+        Err(KvError::State(error)) => Err(error),
+    }
+}
+
+fn execute(store: &mut Store<'_>, proposal: Proposal) -> Result<Output, KvError> {
+    let op = proposal.op.expect("a decoded proposal has an operation");
+    if let Op::Put(_)
+    | Op::DeleteRange(_)
+    | Op::Txn(_)
+    | Op::Compact(_)
+    | Op::LeaseGrant(_)
+    | Op::LeaseRevoke(_) = op
+    {
+        store.header.check_writable(op.needs_space())?;
+    }
+    match op {
+        Op::Put(request) => return write(store, &request, txn::put).map(Output::Put),
+        Op::DeleteRange(request) => {
+            return write(store, &request, txn::delete_range).map(Output::DeleteRange);
+        }
+        Op::Txn(request) => return write(store, &request, txn::txn).map(Output::Txn),
+        Op::LeaseGrant(request) => {
+            let ttl = request.ttl.max(1);
+            let id = lease::grant(store, request.id, ttl.cast_unsigned(), false)?;
+            return Ok(Output::LeaseGrant(LeaseGrantResponse {
+                header: None,
+                id,
+                ttl,
             }));
         }
+        Op::LeaseRenew(leases) => {
+            let ttls = lease::renew(store, &leases.ids)?;
+            return Ok(Output::LeaseRenew(LeaseTtls { ttls }));
+        }
+        Op::Alarm(request) => {
+            let alarms = alarm::apply(store, &request)?;
+            return Ok(Output::Alarm(AlarmResponse {
+                header: None,
+                alarms,
+            }));
+        }
+        Op::LeaseRevoke(id) => expiry::revoke(store, id)?,
+        Op::Compact(revision) => compaction::compact(store, revision)?,
+        Op::Initialize(_) => {
+            store.header.revision = store.header.revision.max(1);
+            store.header.is_initialized = true;
+        }
+        Op::Import(step) => import::apply(store, step)?,
+        Op::Tick(_) | Op::StartHashCheck(_) if store.header.is_importing => {}
+        Op::Tick(tick) => {
+            compaction::advance(&mut store.header, tick.compact_to);
+            compaction::purge(store, tick.target_bytes.unwrap_or(u64::MAX))?;
+            expiry::tick(store)?;
+        }
+        Op::ReportDisk(disk) => Alarms::update(store, |alarms| {
+            alarm::set(&mut alarms.full_disks, disk.member, disk.is_full)
+        })?,
+        Op::StartHashCheck(voters) => hash_check::start(store, voters.ids)?,
+        Op::ReportHash(report) => hash_check::record(store, report)?,
     }
-    Ok(None)
+    Ok(Output::Done(Empty {}))
 }
 
-fn find(txn: &impl Table, key: &[u8]) -> Result<Option<Record>, StateError> {
-    txn.get(&record_key(key))?
-        .map(Record::from_bytes)
-        .transpose()
+/// Stages a request, and commits its changes if it succeeds.
+fn write<Request, Response>(
+    store: &mut Store<'_>,
+    request: &Request,
+    stage: fn(&mut Staged<'_>, &Request, &mut usize) -> Result<Response, KvError>,
+) -> Result<Response, KvError> {
+    let (mut staged, mut budget) = (Staged::new(store.table, &store.header), MAX_RESPONSE_BYTES);
+    let response = stage(&mut staged, request, &mut budget)?;
+    let changes = staged.changes;
+    commit(store, changes)?;
+    Ok(response)
 }
 
-/// Applies an operation. Returns its change, if it made one.
-fn write(
-    txn: &mut impl Table,
-    operation: Operation,
-    previous: Option<&Record>,
-    revision: u64,
-) -> Option<Change> {
-    let mut key = record_key(operation.key());
-    let stored = match operation {
-        Operation::Put { value, .. } => {
-            let stored = Record::written(previous, revision, value).to_bytes();
-            txn.put(&key, stored.clone());
-            Some(stored)
-        }
-        Operation::Delete { .. } => {
-            previous?;
-            txn.delete(&key);
-            None
-        }
+/// Keeps the keys and leases, and drops what describes the old group's past.
+pub(crate) fn finish_restore(table: &mut dyn Table, entry: EntryContext) -> Result<(), StateError> {
+    let header = Header::read(table)?;
+    let store = &mut Store {
+        table,
+        entry,
+        header,
+        changes: Vec::new(),
     };
-    // The command's own key would keep the whole peer message in memory.
-    key.advance(size_of_val(&RECORDS));
-    Some(Change {
-        revision,
-        key,
-        stored,
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
-    use quorate_multi_raft_core::conformance::assert_stops_at_command;
-
-    use super::*;
-    use crate::command::{Condition, Expect};
-    use crate::model::{Model, Stored, command};
-    use crate::view::PageQuery;
-
-    fn put(key: &'static str, value: &'static str) -> Operation {
-        Operation::Put {
-            key: key.into(),
-            value: value.into(),
-        }
+    history::reset(store, entry.index.max(header.revision + 1));
+    if entry.level >= MVCC_LEVEL {
+        store.table.delete(HASH_CHECK);
+        store.table.delete(IMPORT);
+        Alarms::update(store, |alarms| *alarms = Alarms::default())?;
+        Lessor::resume(store)?;
     }
-
-    fn delete(key: &'static str) -> Operation {
-        Operation::Delete { key: key.into() }
-    }
-
-    fn when(key: &'static str, expect: Expect) -> Condition {
-        Condition {
-            key: key.into(),
-            expect,
-        }
-    }
-
-    fn run(
-        stored: &mut Stored,
-        conditions: Vec<Condition>,
-        operations: Vec<Operation>,
-    ) -> (u64, Verdict) {
-        let response = apply(
-            stored,
-            Command {
-                conditions,
-                operations,
-                single: false,
-            }
-            .encode(),
-        )
-        .unwrap();
-        (response.revision, response.verdict.unwrap())
-    }
-
-    fn applied(previous: &[u64]) -> Verdict {
-        Verdict::Applied(Applied {
-            results: previous
-                .iter()
-                .map(|previous| OperationResult {
-                    previous: *previous,
-                })
-                .collect(),
-        })
-    }
-
-    #[test]
-    fn each_change_takes_one_revision() {
-        let stored = &mut Stored::default();
-        assert_eq!(run(stored, vec![], vec![put("a", "1")]), (1, applied(&[0])));
-        assert_eq!(
-            run(stored, vec![], vec![put("a", "1")]),
-            (2, applied(&[1])),
-            "the same value is a change too"
-        );
-        assert_eq!(
-            run(stored, vec![], vec![delete("b")]),
-            (2, applied(&[0])),
-            "nothing to delete, no change"
-        );
-        assert_eq!(
-            run(
-                stored,
-                vec![],
-                vec![put("b", "1"), put("c", "1"), delete("a")]
-            ),
-            (3, applied(&[0, 0, 2]))
-        );
-        assert_eq!(run(stored, vec![], vec![put("a", "1")]), (4, applied(&[0])));
-        let a = stored.view(|view| view.get(b"a")).unwrap();
-        assert_eq!(
-            (a.create_revision, a.mod_revision, a.version),
-            (4, 4, 1),
-            "a recreated key starts at version 1"
-        );
-    }
-
-    #[test]
-    fn all_conditions_are_checked_before_any_write() {
-        let stored = &mut Stored::default();
-        run(stored, vec![], vec![put("a", "1")]);
-        let failed = Verdict::Failed(Failed {
-            condition: 1,
-            found: 0,
-        });
-        let conditions = || vec![when("a", Expect::Revision(1)), when("b", Expect::Exists)];
-        assert_eq!(
-            run(stored, conditions(), vec![put("b", "1"), put("a", "2")]),
-            (1, failed)
-        );
-        assert_eq!(stored.view(|view| view.get(b"a")).unwrap().value, "1");
-        assert_eq!(
-            run(stored, vec![when("a", Expect::Revision(1))], vec![]),
-            (1, applied(&[])),
-            "a read-only command takes no revision"
-        );
-    }
-
-    #[test]
-    fn invalid_command_is_rejected_and_changes_nothing() {
-        let stored = &mut Stored::default();
-        run(stored, vec![], vec![put("a", "1")]);
-        let duplicate = Command {
-            operations: vec![put("a", "2"), delete("a")],
-            ..Command::default()
-        };
-        for command in [Command::default(), duplicate] {
-            let response = apply(stored, command.encode()).unwrap();
-            assert!(
-                matches!(
-                    response,
-                    CommandResponse {
-                        revision: 1,
-                        verdict: Some(Verdict::Rejected(_))
-                    }
-                ),
-                "{response:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn an_undecodable_command_stops_the_member() {
-        let known = Command::single(vec![], put("a", "1")).encode();
-        let unknown_kind = b"\x12\x00";
-        let unknown_operation = b"\x0a\x04\x12\x02\x1a\x00";
-        let put_with_unknown_field = b"\x0a\x09\x12\x07\x0a\x05\x0a\x01a\x18\x07";
-        for unknown in [
-            &b""[..],
-            b"\xff\xff",
-            unknown_kind,
-            unknown_operation,
-            put_with_unknown_field,
-        ] {
-            assert_stops_at_command(&KeyValue, &known, &unknown.into());
-        }
-    }
-
-    #[test]
-    fn corrupt_record_is_an_error() {
-        let stored = &mut Stored::default();
-        stored.put(&record_key(b"a"), Bytes::from_static(b"\xff"));
-        assert!(matches!(
-            apply(stored, Command::single(vec![], put("a", "1")).encode()),
-            Err(StateError::Corrupt(_))
-        ));
-    }
-
-    proptest! {
-        #[test]
-        fn agrees_with_the_model(commands in prop::collection::vec(command(), 1..40)) {
-            let (mut stored, mut model) = (Stored::default(), Model::default());
-            for command in commands {
-                let answer = apply(&mut stored, command.encode()).unwrap();
-                prop_assert_eq!(answer, model.apply(&command));
-                let all = stored.view(|view| view.page(&PageQuery { limit: usize::MAX, bytes: usize::MAX, ..PageQuery::default() }));
-                prop_assert_eq!(all.revision, model.revision);
-                let all: Vec<_> = all.entries.into_iter().map(|entry| (entry.key, entry.record)).collect();
-                prop_assert_eq!(all, model.records.clone().into_iter().collect::<Vec<_>>());
-            }
-        }
-
-        #[test]
-        fn exactly_the_proposable_bytes_are_applied(bytes in prop::collection::vec(any::<u8>(), 0..100)) {
-            let bytes = Bytes::from(bytes);
-            let is_proposable = KeyValue.required_level(&bytes).is_ok();
-            prop_assert_eq!(apply(&mut Stored::default(), bytes).is_ok(), is_proposable);
-        }
-    }
+    store.header.write(store.table, entry.level);
+    Ok(())
 }

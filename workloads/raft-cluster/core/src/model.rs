@@ -4,14 +4,16 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use proptest::prelude::*;
+use quorate_etcd_proto::EtcdError;
 use quorate_multi_raft_core::machine_prefix;
-use quorate_store::{Read, StateError};
+use quorate_store::{Batch, BatchWrite, MapStore, StateError, StateStore};
 
-use crate::machine::Table;
+use crate::store::EntryContext;
+use crate::table::{Rows, Table, Visit};
 use crate::view::View;
 use crate::{
-    Applied, Command, CommandResponse, Condition, Expect, Failed, Operation, OperationResult,
-    Record, Verdict,
+    Applied, Change, Command, CommandResponse, Condition, Expect, Failed, MVCC_LEVEL, Op,
+    OpResponse, Operation, OperationResult, Output, Proposal, Record, Verdict,
 };
 
 /// The reference model.
@@ -64,7 +66,7 @@ impl Model {
         for operation in command.operations.clone() {
             match operation {
                 Operation::Delete { key } => drop(self.records.remove(&key)),
-                Operation::Put { key, value } => {
+                Operation::Put { key, value, .. } => {
                     let new = Record {
                         create_revision: self.revision,
                         ..Record::default()
@@ -81,47 +83,96 @@ impl Model {
 }
 
 /// The stored state of group 1, in a map.
-#[derive(Default)]
-pub(crate) struct Stored(BTreeMap<Vec<u8>, Bytes>);
+pub(crate) struct Stored {
+    pub store: MapStore,
+    /// The last entry. Tests set its level, term and clock.
+    pub entry: EntryContext,
+    /// All changes that apply has returned.
+    pub changes: Vec<Change>,
+}
+
+impl Default for Stored {
+    fn default() -> Self {
+        let entry = EntryContext {
+            level: MVCC_LEVEL,
+            term: 1,
+            ..EntryContext::default()
+        };
+        Self {
+            store: MapStore::default(),
+            entry,
+            changes: Vec::new(),
+        }
+    }
+}
 
 impl Stored {
-    pub(crate) fn view<T>(&self, read: impl FnOnce(&View<'_>) -> Result<T, StateError>) -> T {
-        read(&View::new(self, 1)).unwrap()
+    pub(crate) fn reader(&self) -> View<'_> {
+        View::new(&self.store, 1)
     }
 
-    fn at(key: &[u8]) -> Vec<u8> {
-        [&machine_prefix(1)[..], key].concat()
+    pub(crate) fn view<T>(&self, read: impl FnOnce(&View<'_>) -> Result<T, StateError>) -> T {
+        read(&self.reader()).unwrap()
+    }
+
+    pub(crate) fn apply(&mut self, command: Bytes) -> Result<Bytes, StateError> {
+        self.entry.index += 1;
+        let entry = self.entry;
+        let (response, changes) = crate::machine::apply(self, entry, command)?;
+        self.changes.extend(changes);
+        Ok(response)
+    }
+
+    pub(crate) fn run(&mut self, proposal: impl Into<Proposal>) -> Result<Output, EtcdError> {
+        let response = self.apply(proposal.into().to_bytes()).unwrap();
+        OpResponse::from_bytes(response).unwrap().into_result()
+    }
+
+    /// Lets time pass, and applies a tick.
+    pub(crate) fn tick(&mut self, after_ms: u64) {
+        self.entry.clock_ms += after_ms;
+        self.run(Op::Tick(Default::default())).unwrap();
+    }
+
+    fn write(&self, write: BatchWrite) {
+        self.store
+            .write(Batch {
+                writes: vec![write],
+            })
+            .unwrap();
+    }
+
+    fn at(key: &[u8]) -> Bytes {
+        [&machine_prefix(1)[..], key].concat().into()
+    }
+}
+
+/// Applies a `/kv` command.
+pub(crate) fn apply(stored: &mut Stored, command: Bytes) -> Result<CommandResponse, StateError> {
+    Ok(prost::Message::decode(stored.apply(command)?).unwrap())
+}
+
+impl Rows for Stored {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        self.reader().row(key)
+    }
+
+    fn scan(&self, start: &[u8], end: &[u8], visit: Visit<'_>) -> Result<(), StateError> {
+        Rows::scan(&self.reader(), start, end, visit)
     }
 }
 
 impl Table for Stored {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        Ok(self.0.get(&Self::at(key)).cloned())
-    }
-
     fn put(&mut self, key: &[u8], value: Bytes) {
-        self.0.insert(Self::at(key), value);
+        self.write(BatchWrite::Put(Self::at(key), value));
     }
 
     fn delete(&mut self, key: &[u8]) {
-        self.0.remove(&Self::at(key));
-    }
-}
-
-impl Read for Stored {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        Ok(self.0.get(key).cloned())
+        self.write(BatchWrite::Delete(Self::at(key)));
     }
 
-    fn scan(
-        &self,
-        start: &[u8],
-        end: &[u8],
-        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), StateError> {
-        let mut range = self.0.range(start.to_vec()..end.to_vec());
-        range.all(|(key, value)| visit(key, value));
-        Ok(())
+    fn delete_range(&mut self, start: &[u8], end: &[u8]) {
+        self.write(BatchWrite::DeleteRange(Self::at(start), Self::at(end)));
     }
 }
 
@@ -140,7 +191,7 @@ pub(crate) fn command() -> impl Strategy<Value = Command> {
     let condition = (key(), expect).prop_map(|(key, expect)| Condition { key, expect });
     let value = prop::collection::vec(any::<u8>(), 0..4).prop_map(Bytes::from);
     let operation = prop_oneof![
-        3 => (key(), value).prop_map(|(key, value)| Operation::Put { key, value }),
+        3 => (key(), value).prop_map(|(key, value)| Operation::Put { key, value, ttl: None }),
         1 => key().prop_map(|key| Operation::Delete { key }),
     ];
     (

@@ -2,7 +2,10 @@
 
 use bytes::Bytes;
 use prost::Message;
+use quorate_etcd_proto::KeyValue;
 use quorate_store::StateError;
+
+use crate::table::corrupt;
 
 /// A key's value, revisions and version. The tags are those of etcd's `mvccpb.KeyValue`.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -19,16 +22,41 @@ pub struct Record {
     /// The value.
     #[prost(bytes = "bytes", tag = "5")]
     pub value: Bytes,
+    /// The ID of its lease, or 0.
+    #[prost(int64, tag = "6")]
+    pub lease: i64,
+}
+
+/// A [`Record`] without its value, which decodes without an allocation.
+#[derive(Clone, Copy, PartialEq, prost::Message)]
+pub struct RecordMeta {
+    #[prost(uint64, tag = "2")]
+    pub(crate) create_revision: u64,
+    #[prost(uint64, tag = "3")]
+    pub(crate) mod_revision: u64,
+    #[prost(uint64, tag = "4")]
+    pub(crate) version: u64,
+    #[prost(int64, tag = "6")]
+    pub(crate) lease: i64,
+}
+
+impl RecordMeta {
+    /// Decodes a stored record.
+    pub fn of(stored: &[u8]) -> Result<Self, StateError> {
+        Self::decode(stored).map_err(corrupt)
+    }
 }
 
 impl Record {
-    /// The record after a PUT at `revision`.
-    pub(crate) fn written(previous: Option<&Self>, revision: u64, value: Bytes) -> Self {
-        Self {
-            create_revision: previous.map_or(revision, |record| record.create_revision),
-            mod_revision: revision,
-            version: previous.map_or(0, |record| record.version) + 1,
-            value,
+    /// The record as etcd's API returns it.
+    pub fn into_key_value(self, key: Bytes) -> KeyValue {
+        KeyValue {
+            key,
+            create_revision: self.create_revision.cast_signed(),
+            mod_revision: self.mod_revision.cast_signed(),
+            version: self.version.cast_signed(),
+            value: self.value,
+            lease: self.lease,
         }
     }
 
@@ -38,7 +66,6 @@ impl Record {
 
     /// Decodes a stored record without copying its value.
     pub(crate) fn from_bytes(stored: Bytes) -> Result<Self, StateError> {
-        Self::decode(stored)
-            .map_err(|error| StateError::Corrupt(format!("a record cannot be decoded: {error}")))
+        Self::decode(stored).map_err(corrupt)
     }
 }

@@ -10,7 +10,7 @@ pub struct CommandResponse {
     #[prost(uint64, tag = "1")]
     pub revision: u64,
     /// The outcome.
-    #[prost(oneof = "Verdict", tags = "2, 3, 4")]
+    #[prost(oneof = "Verdict", tags = "2, 3, 4, 5")]
     pub verdict: Option<Verdict>,
 }
 
@@ -26,6 +26,9 @@ pub enum Verdict {
     /// The command is invalid and nothing changed. The text gives the reason.
     #[prost(string, tag = "4")]
     Rejected(String),
+    /// An alarm or an import forbids writes, and nothing changed. It holds an `EtcdError`'s number.
+    #[prost(uint32, tag = "5")]
+    Refused(u32),
 }
 
 /// The results of an applied command.

@@ -1,11 +1,28 @@
-//! Reads RaftCluster's key-value state: one key, or a page of a key range.
+//! Reads RaftCluster's key-value state from a snapshot of the store.
 
 use bytes::Bytes;
+use prost::Message;
+use quorate_etcd_proto::{
+    AlarmMember, HashKvResponse, LeaseTimeToLiveResponse, RangeRequest, RangeResponse, TxnRequest,
+    TxnResponse,
+};
 use quorate_multi_raft_core::{GroupId, machine_prefix};
 use quorate_store::{Read, StateError};
 
-use crate::layout::{RECORDS, REVISION, decode_revision, prefix_end, record_key};
+use crate::alarm::Alarms;
+use crate::change::Compacted;
+use crate::error::KvError;
+use crate::hash_check::{self, HashAction};
+use crate::header::Header;
+use crate::key_range::KeyRange;
+use crate::layout::{LEASES, RECORDS, prefix_end, record_key};
+use crate::lease::{self, Lease};
+use crate::range::{self, header_at};
 use crate::record::Record;
+use crate::replay::{self, ChangePage};
+use crate::staged::Staged;
+use crate::table::{Rows, Visit, corrupt};
+use crate::{txn, versions};
 
 /// Read access to a group's records. To get a record and the revision consistently, read both from one snapshot.
 pub struct View<'a> {
@@ -57,15 +74,128 @@ impl<'a> View<'a> {
 
     /// The revision of the last command that changed something; 0 at first.
     pub fn revision(&self) -> Result<u64, StateError> {
-        decode_revision(self.read.get(&self.storage_key(REVISION))?.as_deref())
+        Ok(self.header()?.revision)
+    }
+
+    /// The store's counters.
+    pub fn header(&self) -> Result<Header, StateError> {
+        Header::read(self)
     }
 
     /// The record of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Record>, StateError> {
-        self.read
-            .get(&self.storage_key(&record_key(key)))?
+        self.row(&record_key(key))?
             .map(Record::from_bytes)
             .transpose()
+    }
+
+    /// Answers a Range request with at most `max_bytes` of pairs.
+    pub fn range(
+        &self,
+        request: &RangeRequest,
+        mut max_bytes: usize,
+    ) -> Result<RangeResponse, KvError> {
+        range::range(
+            &mut Staged::new(self, &self.header()?),
+            request,
+            &mut max_bytes,
+        )
+    }
+
+    /// Answers a read-only Txn request with at most `max_bytes` of pairs.
+    pub fn txn(&self, request: &TxnRequest, mut max_bytes: usize) -> Result<TxnResponse, KvError> {
+        let header = self.header()?;
+        let mut staged = Staged::new(self, &header);
+        let response = txn::txn(&mut staged, request, &mut max_bytes)?;
+        assert!(staged.changes.is_empty(), "a write must go through the log");
+        Ok(response)
+    }
+
+    /// Visits keys and encoded records at a revision (0 is the current), until `visit` is false.
+    pub fn scan(
+        &self,
+        keys: &KeyRange<'_>,
+        revision: i64,
+        visit: Visit<'_>,
+    ) -> Result<(), KvError> {
+        let header = self.header()?;
+        let revision = header.readable(revision)?;
+        versions::scan(self, &header, keys, revision, &mut |key, stored| {
+            Ok(visit(key, stored))
+        })?;
+        Ok(())
+    }
+
+    /// The next changes after a revision whose keys match. A page never splits a revision.
+    pub fn changes(
+        &self,
+        after: u64,
+        matches: &dyn Fn(&[u8]) -> bool,
+    ) -> Result<Result<ChangePage, Compacted>, StateError> {
+        let header = self.header()?;
+        if after < header.history_start - 1 {
+            return Ok(Err(Compacted(header.history_start - 1)));
+        }
+        replay::page(self, &header, after, matches).map(Ok)
+    }
+
+    /// Answers a LeaseTimeToLive request.
+    pub fn time_to_live(
+        &self,
+        id: i64,
+        with_keys: bool,
+    ) -> Result<LeaseTimeToLiveResponse, StateError> {
+        let header = header_at(self.revision()?);
+        Ok(LeaseTimeToLiveResponse {
+            header,
+            ..lease::time_to_live(self, id, with_keys)?
+        })
+    }
+
+    /// The IDs of all leases.
+    pub fn lease_ids(&self) -> Result<Vec<i64>, StateError> {
+        let mut ids = Vec::new();
+        self.try_scan(&[LEASES], &[LEASES + 1], &mut |_, stored| {
+            let lease = Lease::decode(stored).map_err(corrupt)?;
+            ids.extend((lease.ttl > 0).then_some(lease.id));
+            Ok(true)
+        })?;
+        Ok(ids)
+    }
+
+    /// The active alarms.
+    pub fn alarms(&self) -> Result<Vec<AlarmMember>, StateError> {
+        Ok(Alarms::read(self)?.list())
+    }
+
+    /// Answers a HashKV request. It reads every record.
+    pub fn hash(&self, revision: i64) -> Result<HashKvResponse, KvError> {
+        let header = self.header()?;
+        let revision = header.readable(revision)?;
+        let hash = hash_check::hash(self, &header, revision, &|| false)?;
+        Ok(HashKvResponse {
+            header: header_at(header.revision),
+            hash: hash.expect("it is not cancelled"),
+            compact_revision: if header.compacted == 0 {
+                -1
+            } else {
+                header.compacted.cast_signed()
+            },
+            hash_revision: revision.cast_signed(),
+        })
+    }
+
+    /// What the latest hash check requires of this member. For a report, it reads every record.
+    pub fn hash_action(
+        &self,
+        member: u64,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<Option<HashAction>, StateError> {
+        hash_check::action(self, member, is_cancelled)
+    }
+
+    pub(crate) fn row(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        self.read.get(&self.storage_key(key))
     }
 
     /// The keys of a page, in order.
@@ -103,13 +233,25 @@ impl<'a> View<'a> {
     }
 }
 
+impl Rows for View<'_> {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        self.row(key)
+    }
+
+    fn scan(&self, start: &[u8], end: &[u8], visit: Visit<'_>) -> Result<(), StateError> {
+        let (start, end) = (self.storage_key(start), self.storage_key(end));
+        self.read.scan(&start, &end, &mut |key, value| {
+            visit(&key[self.prefix.len()..], value)
+        })
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::machine::apply;
-    use crate::model::{Model, Stored, command, key};
+    use crate::model::{Model, Stored, apply, command, key};
 
     fn query(prefix: &'static [u8], start: &'static [u8], limit: usize) -> PageQuery {
         PageQuery {
@@ -126,6 +268,7 @@ mod tests {
             let put = crate::Operation::Put {
                 key: Bytes::from_static(key),
                 value: Bytes::from_static(b"four"),
+                ttl: None,
             };
             apply(&mut stored, crate::Command::single(vec![], put).encode()).unwrap();
         }
@@ -186,9 +329,11 @@ mod tests {
     #[test]
     fn another_groups_records_are_not_seen() {
         let stored = stored(&[b"a"]);
-        assert_eq!(View::new(&stored, 2).get(b"a").unwrap(), None);
+        assert_eq!(View::new(&stored.store, 2).get(b"a").unwrap(), None);
         assert_eq!(
-            View::new(&stored, 0).page(&query(b"", b"", 9)).unwrap(),
+            View::new(&stored.store, 0)
+                .page(&query(b"", b"", 9))
+                .unwrap(),
             Page::default()
         );
     }

@@ -1,0 +1,97 @@
+//! Compaction: makes old revisions unreadable at once, then purges their history in bounded steps.
+
+use quorate_etcd_proto::EtcdError;
+use quorate_store::StateError;
+
+use crate::error::KvError;
+use crate::header::Header;
+use crate::history::HistoryRow;
+use crate::layout::{HISTORY, numbered_key, split_numbered_key, version_key};
+use crate::planted::planted;
+use crate::store::Store;
+
+/// The limits of one step, which bound how long it delays other commands.
+const MAX_STEP_ROWS: usize = if cfg!(test) { 6 } else { 16_384 };
+const MAX_STEP_BYTES: u64 = 8 << 20;
+/// Fewer rows are deleted one by one, because each range tombstone slows reads.
+const MIN_RANGE_DELETE_ROWS: usize = if cfg!(test) { 3 } else { 512 };
+
+/// A client's compaction.
+pub(crate) fn compact(store: &mut Store<'_>, revision: i64) -> Result<(), KvError> {
+    let header = &mut store.header;
+    match u64::try_from(revision) {
+        Ok(revision) if revision > header.revision => Err(EtcdError::FutureRev.into()),
+        Ok(revision) if revision > header.compacted || header.compacted == 0 => {
+            advance(header, revision);
+            Ok(purge(store, u64::MAX)?)
+        }
+        _ => Err(EtcdError::Compacted.into()),
+    }
+}
+
+/// Raises the compacted revision, at most to the current one.
+pub(crate) fn advance(header: &mut Header, revision: u64) {
+    let revision = revision.min(header.revision);
+    if revision > header.compacted {
+        (header.compacted, header.history_start) = (revision, revision);
+        header.is_purging = true;
+    }
+}
+
+/// Deletes some compacted history, and compacts further while the history exceeds `target_bytes`.
+pub(crate) fn purge(store: &mut Store<'_>, target_bytes: u64) -> Result<(), StateError> {
+    let Store { table, header, .. } = store;
+    if !header.is_purging && header.history_bytes <= target_bytes {
+        return Ok(());
+    }
+    let (mut deleted, mut stripped, mut index_entries) = (Vec::new(), Vec::new(), Vec::new());
+    let (mut bytes, mut has_more) = (0, false);
+    let start = numbered_key(HISTORY, header.purged, &[]);
+    table.try_scan(&start, &[HISTORY + 1], &mut |row_key, value| {
+        has_more = deleted.len() + stripped.len() >= MAX_STEP_ROWS || bytes >= MAX_STEP_BYTES;
+        if has_more {
+            return Ok(false);
+        }
+        let (revision, key) = split_numbered_key(row_key)?;
+        if header.history_bytes - bytes > target_bytes {
+            advance(header, revision + 1);
+        }
+        if revision > header.compacted {
+            return Ok(false);
+        }
+        header.purged = revision;
+        let mut row = HistoryRow::decode(value)?;
+        if row.is_indexed()? {
+            index_entries.push(version_key(key, revision));
+        }
+        let first_kept = if planted!(CompactionDropsLastEvents) {
+            u64::MAX
+        } else {
+            header.compacted
+        };
+        if revision < first_kept {
+            bytes += (row_key.len() + value.len()) as u64;
+            deleted.push(row_key.to_vec());
+        } else if let Some(previous) = row.previous.take() {
+            // A watch may start at the compacted revision, so its events stay, without old values.
+            bytes += previous.len() as u64;
+            stripped.push((row_key.to_vec(), row.encode()));
+        }
+        Ok(true)
+    })?;
+    if deleted.len() >= MIN_RANGE_DELETE_ROWS {
+        // The range's end is exclusive, so the last row is deleted below.
+        deleted.drain(..deleted.len() - 1);
+        table.delete_range(&start, &deleted[0]);
+    }
+    for key in deleted.iter().chain(&index_entries) {
+        table.delete(key);
+    }
+    for (key, value) in stripped {
+        table.put(&key, value);
+    }
+    header.history_bytes -= bytes;
+    header.purged_bytes += bytes;
+    header.is_purging = has_more;
+    Ok(())
+}
