@@ -13,7 +13,10 @@ use serde_json::{Value, json};
 use tokio::runtime::Runtime;
 
 /// Singular, plural, API path, and whether the kind is namespaced.
-const KINDS: [(&str, &str, &str, bool); 28] = [
+const KINDS: [(&str, &str, &str, bool); 31] = [
+    ("webapp", "webapps", "apis/quorate.dev/v1alpha1", true),
+    ("deployment", "deployments", "apis/apps/v1", true),
+    ("rollout", "rollouts", "apis/argoproj.io/v1alpha1", true),
     (
         "application",
         "applications",

@@ -33,6 +33,7 @@ use crate::stages::{Scenario, in_parallel, stage};
 use crate::stream_processor;
 use crate::validation::check_validation_cases;
 use crate::web::Web;
+use crate::web_app;
 
 /// kubectl's user, which makes the test's own edits.
 const TEST_USER: &str = "admin";
@@ -125,6 +126,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
             "certificates are issued, and a backup is restored",
             Box::new(|| recovery::check(&cluster)),
         ),
+        (
+            "a WebApp uses a Cache",
+            Box::new(|| web_app::check(&cluster)),
+        ),
     ];
     if !skipped("passwords and traces") {
         small.push((
@@ -166,6 +171,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         kv_store::NAMESPACE,
         stream_processor::NAMESPACE,
         recovery::NAMESPACE,
+        web_app::NAMESPACE,
         "mistakes",
     ];
     uninstall_all(&cluster, &namespaces)?;

@@ -106,9 +106,9 @@ fn integration_values() -> String {
     match external_loader() {
         None => format!(
             "prometheus=http://{PROMETHEUS},prometheusFailurePolicy=Ignore,argoInstanceId={ARGO_INSTANCE},\
-             tracing.endpoint=http://{COLLECTOR}"
+             tracing.endpoint=http://{COLLECTOR},webApps.enabled=true"
         ),
-        Some(_) => "prometheus=".to_owned(),
+        Some(_) => "prometheus=,webApps.enabled=true".to_owned(),
     }
 }
 

@@ -73,7 +73,7 @@ fn check_no_leader_alert(demo: &RaftFixture, prometheus: &Prometheus) -> Result<
 /// Installs the Prometheus operator's CRDs, possibly while our operator is running.
 pub fn install_prometheus_crds(cluster: &Cluster) -> Result<()> {
     let folder = go_module(MODULE)?;
-    for kind in ["podmonitors", "prometheusrules"] {
+    for kind in ["podmonitors", "prometheusrules", "servicemonitors"] {
         let definition = format!("{folder}/{DEFINITIONS}{kind}.yaml");
         cluster.kubectl(&["apply", "--server-side", "-f", &definition])?;
     }

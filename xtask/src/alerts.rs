@@ -131,7 +131,7 @@ fn dashboards_query_only_metrics_that_the_kind_exports() {
     let surface = crate::root().unwrap().join("docs/reference/surface.txt");
     let surface = fs::read_to_string(surface).unwrap();
     let objectives = slos();
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let app = kind.kind_names().app;
         let queries = panels(&objectives[app].dashboard(""));
         let tokens = queries.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
@@ -147,7 +147,7 @@ fn dashboards_query_only_metrics_that_the_kind_exports() {
 #[test]
 fn dashboards_select_pools_of_any_name() {
     let slos = slos();
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let (app, tag) = (kind.kind_names().app, kind.kind_names().tag);
         // The rules of a resource with several pools list their names.
         let has_pools = alerts(&slos[app])
@@ -182,7 +182,11 @@ fn disk_alerts_fire_before_writes_stop_in_every_kind() {
             kinds.insert(alerts[0].labels["kind"].clone());
         }
     }
-    assert_eq!(kinds.len(), quorate_plan::kinds().len(), "{kinds:?}");
+    assert_eq!(
+        kinds.len(),
+        quorate_plan::stateful_kinds().len(),
+        "{kinds:?}"
+    );
 }
 
 fn promtool(command: &[&str], files: &[String]) {
@@ -303,7 +307,7 @@ fn an_experiment_and_the_runbooks_of_its_alerts_name_each_other() {
 #[test]
 fn each_kind_has_a_member_killed_and_a_day_of_faults() {
     let all = experiments();
-    for kind in quorate_plan::kinds() {
+    for kind in quorate_plan::stateful_kinds() {
         let app = kind.kind_names().app;
         let matching = all.iter().filter(|(folder, ..)| folder == app);
         let texts: Vec<_> = matching.map(|(.., text)| text).collect();

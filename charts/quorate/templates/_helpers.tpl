@@ -14,9 +14,20 @@
 {{- if .Values.namespaces }}-of-{{ .Release.Namespace }}{{ end }}
 {{- end }}
 
+{{- /* The value of --applications. */}}
+{{- define "quorate.applications" }}
+{{- quote (.Values.webApps.enabled | default false) }}
+{{- end }}
+
 {{- define "quorate.validate" }}
+{{- if and .Values.webApps.enabled .Values.namespacedInstall }}
+{{- fail "`webApps.enabled` needs an admission policy, which `namespacedInstall` omits: without it, the author of a WebApp would gain the operator's rights" }}
+{{- end }}
 {{- if and .Values.namespace .Values.namespaces }}
 {{- fail "`namespace` and `namespaces` are both set; add the namespace to `namespaces`, and set `namespace` to an empty string" }}
+{{- end }}
+{{- if and .Values.namespacedInstall (.Values.webApps).enabled }}
+{{- fail "`webApps.enabled` needs the admission policies that check an author's rights, which `namespacedInstall` cannot create; turn one of the two off" }}
 {{- end }}
 {{- if and .Values.namespacedInstall (not .Values.namespaces) }}
 {{- fail "`namespacedInstall` needs `namespaces`: without that list, the operator needs a ClusterRole" }}
@@ -130,4 +141,9 @@
 {{- $env = append $env . }}
 {{- end }}
 {{- toJson $env }}
+{{- end }}
+
+{{- /* The kind of the guardrails' Gatekeeper constraint. Each release has its own. */}}
+{{- define "quorate.constraintKind" -}}
+QuorateGuardrails{{ with include "quorate.scope" . }}{{ sha256sum . | trunc 8 }}{{ end }}
 {{- end }}

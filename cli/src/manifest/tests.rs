@@ -76,7 +76,7 @@ fn unknown_fields_are_refused_at_every_level() {
             assert!(printed.contains(error), "{kind}: {printed}");
         }
     }
-    for resource_type in kinds() {
+    for resource_type in kinds().filter(|it| it.custom.unwrap().has_members()) {
         let spec = "spec: {pods: {tolerations: [{kee: a}]}, slo: {classes: {read: {zone: }}}}";
         let printed = error_of(resource(&resource_type.kind, spec));
         for path in ["pods.tolerations[0].kee", "slo.classes.read.zone"] {

@@ -47,3 +47,4 @@ data:
   resource.customizations.health.quorate.dev_JobQueue: *health
   resource.customizations.health.quorate.dev_KvStore: *health
   resource.customizations.health.quorate.dev_StreamProcessor: *health
+  resource.customizations.health.quorate.dev_WebApp: *health

@@ -1,4 +1,4 @@
-//! The [`StatefulKind`] trait, which holds everything that the operator does differently for each CRD, and its type-erased forms. The
+//! What the operator does differently for each CRD: [`AnyKind`], and [`StatefulKind`] for the kinds with members. The
 //! reconcile loop, the CLI and the generators reach all kinds through the registry, [`kinds`](crate::kinds).
 
 pub mod cache;

@@ -7,7 +7,7 @@ use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-use quorate_manager::manifests::{NAME, NAMESPACE};
+use quorate_manager::manifests::{NAME, NAMESPACE, application_rules};
 use quorate_manager::monitoring;
 use quorate_plan::Registry;
 use quorate_plan::slo::{REVISION, RUNBOOKS};
@@ -33,6 +33,8 @@ const POLICY_NAMESPACES: &str = "  {{- with .Values.namespaces }}
         values: {{ toJson . }}
   {{- end }}
 ";
+/// The last rule of the operator's role. It stands for those that `webApps.enabled` adds.
+const APPLICATION_RULES: &str = "APPLICATION_RULES";
 const DEFINITIONS: &str = "charts/quorate-crds";
 
 /// The operator's chart, from the objects of examples/operator.yaml. Its notes and helpers are written by hand.
@@ -44,6 +46,13 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
     insert_placeholders(&mut settings, deployment)?;
     let named_templates = settings::defaults(&settings) + &include_helpers(deployment)?;
     let check = check(deployment)?;
+    let role = objects
+        .iter_mut()
+        .find(|it| it["kind"] == "ClusterRole" && it["metadata"]["name"] == NAME);
+    let role_rules = role.and_then(|role| role["rules"].as_array_mut());
+    role_rules
+        .context("the operator has no ClusterRole")?
+        .push(json!(APPLICATION_RULES));
     let roles = roles_per_namespace(&objects)?;
     objects.iter_mut().for_each(add_scope_to_names);
     let mut all = format!("{DEFAULTS}{CHECKS}");
@@ -158,7 +167,16 @@ fn document(object: &Value) -> Result<String> {
     let field = format!("namespace: {NAMESPACE}\n");
     let text = text.replace(&field, "namespace: {{ quote .Release.Namespace }}\n");
     let text = text.replace(NAMESPACE, "{{ .Release.Namespace }}");
-    Ok(format!("---\n{}", expression(&text)))
+    Ok(format!(
+        "---\n{}",
+        expression(&with_application_rules(&text)?)
+    ))
+}
+
+fn with_application_rules(role: &str) -> Result<String> {
+    let rules = serde_saphyr::to_string(&application_rules())?;
+    let optional = format!("\n{{{{- if ($.Values.webApps).enabled }}}}\n{rules}{{{{- end }}}}");
+    Ok(role.replace(&format!("\n- {APPLICATION_RULES}"), &optional))
 }
 
 /// Renders the documents only if this value is empty or false.
@@ -261,7 +279,10 @@ fn check(deployment: &Value) -> Result<Value> {
 
 /// One PodMonitor for the operator and all members, which serve metrics on their `health` port.
 fn monitor(kinds: Registry) -> Value {
-    let members = kinds.iter().map(|kind| kind.kind_names().app);
+    let members = kinds
+        .iter()
+        .filter(|kind| kind.has_members())
+        .map(|kind| kind.kind_names().app);
     let pods: Vec<_> = std::iter::once(NAME).chain(members).collect();
     json!({
         "apiVersion": "monitoring.coreos.com/v1", "kind": "PodMonitor",

@@ -81,6 +81,9 @@ fn kind_page(reference: &Reference, all: &[Reference]) -> Result<String> {
         let (common, own): (Vec<_>, Vec<_>) = reference.sections[section]
             .iter()
             .partition(|entry| shared_by(all, section, entry).is_some());
+        if common.is_empty() && own.is_empty() {
+            continue;
+        }
         writeln!(page, "## {title}\n")?;
         let link = format!("{COMMON_PAGE}#{}", title.to_lowercase().replace(' ', "-"));
         let fields: Vec<_> = common.iter().filter_map(|it| it.field.as_deref()).collect();
@@ -251,7 +254,12 @@ fn type_of(schema: &JSONSchemaProps) -> String {
         return values.collect::<Vec<_>>().join(" \\| ");
     }
     if schema.x_kubernetes_int_or_string == Some(true) {
-        return "quantity".into();
+        return if schema.default.as_ref().is_some_and(|it| it.0 == "http") {
+            "port"
+        } else {
+            "quantity"
+        }
+        .into();
     }
     let item = match &schema.items {
         Some(JSONSchemaPropsOrArray::Schema(item)) => Some(type_of(item)),
@@ -307,6 +315,9 @@ fn collect(schema: &JSONSchemaProps, always: &mut Vec<Entry>, changes: &mut Vec<
 
 fn overrides(kind: &dyn AnyKind) -> Vec<Entry> {
     let mut entries = Vec::new();
+    if !kind.has_members() {
+        return entries;
+    }
     for (path, reason) in forbidden_overrides(kind.kind_names()) {
         let path = path.replace(' ', ".");
         entries.push(Entry::line(&format!("| `{path}` | {reason} |")));

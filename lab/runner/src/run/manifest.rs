@@ -16,7 +16,11 @@ pub(super) struct Manifest {
 
 impl Manifest {
     pub fn new(kind: &str, spec: &Value, dependency: Option<&Value>) -> Result<Self> {
-        let kinds = || resource_types().iter().filter(|it| it.custom.is_some());
+        let kinds = || {
+            resource_types()
+                .iter()
+                .filter(|it| it.custom.is_some_and(|kind| kind.has_members()))
+        };
         let resource_type = kinds().find(|it| it.kind == kind).with_context(|| {
             let names: Vec<_> = kinds().map(|it| it.kind.as_str()).collect();
             format!(

@@ -72,6 +72,12 @@ impl Binding {
             Protocol::Etcd => {
                 self.set("ETCD_ENDPOINTS", "endpoints", &uri);
                 self.set("ETCDCTL_ENDPOINTS", "endpoints", &uri);
+                if let Some(password) = password {
+                    self.set("ETCD_USERNAME", "username", "root");
+                    self.set("ETCD_PASSWORD", "password", password);
+                    self.set("ETCDCTL_USER", "username", "root");
+                    self.set("ETCDCTL_PASSWORD", "password", password);
+                }
                 ("etcd", "ETCDCTL_CACERT".into())
             }
         };

@@ -232,6 +232,38 @@ pub fn settings() -> Vec<Setting> {
             }),
         ),
         setting(
+            "webApps",
+            "Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts.",
+            &[],
+            json!({
+                "type": "object", "additionalProperties": false,
+                "properties": { "enabled": { "type": "boolean" } },
+                "default": { "enabled": false },
+            }),
+        ),
+        setting(
+            "guardrails",
+            "Requires TLS, authentication, backups, three members and pinned images in the namespaces of `namespaceSelector`, by default those labelled quorate.dev/environment=production. The `engine` may be Gatekeeper, and the `action` Warn.",
+            &[],
+            json!({
+                "type": "object", "additionalProperties": false,
+                "properties": {
+                    "enabled": { "type": "boolean" },
+                    "engine": { "enum": ["ValidatingAdmissionPolicy", "Gatekeeper"] },
+                    "action": { "enum": ["Deny", "Warn"] },
+                    "namespaceSelector": {
+                        "type": "object", "additionalProperties": false,
+                        "properties": { "matchLabels": { "type": "object" }, "matchExpressions": { "type": "array" } },
+                    },
+                    "skip": {
+                        "type": "array", "maxItems": 4,
+                        "items": { "enum": ["tls", "authentication", "backups", "members", "pinnedImages"] },
+                    },
+                },
+                "default": { "enabled": false, "engine": "ValidatingAdmissionPolicy", "action": "Deny", "namespaceSelector": {}, "skip": [] },
+            }),
+        ),
+        setting(
             "dashboards",
             "For Grafana's sidecar: a ConfigMap per dashboard, with the label grafana_dashboard.",
             &[],
@@ -269,6 +301,7 @@ pub fn insert_placeholders(settings: &mut [Setting], deployment: &mut Value) -> 
 /// which lists the variables that `env` may not set.
 pub fn include_helpers(deployment: &mut Value) -> Result<String> {
     *Variable("QUORATE_NAMESPACES").of(deployment)? = json!(helper("namespaceList"));
+    *Variable("QUORATE_APPLICATIONS").of(deployment)? = json!(helper("applications"));
     *Variable("QUORATE_RULE_LABELS").of(deployment)? = json!(helper("ruleLabelList"));
     *Field("/spec/template/spec/volumes").of(deployment)? = json!(helper("volumes"));
     *Field("/spec/template/spec/containers/0/volumeMounts").of(deployment)? =

@@ -18,6 +18,10 @@ use crate::{Event, Observed, Reason, ReasonMessage};
 
 /// New pods have no metrics at first, so an autoscaler's failure is reported only after this time.
 const AUTOSCALER_GRACE_SECONDS: i64 = 180;
+/// The dependencies of a new resource may be in the same manifest, and `Degraded` fails a GitOps sync.
+const DEPENDENCY_GRACE_SECONDS: i64 = 30;
+
+const AUTOSCALING_FAILED: Reason = Reason("AutoscalingFailed");
 
 pub(super) fn active_pods(observed: &Observed) -> impl Iterator<Item = (&String, &Pod)> {
     observed
@@ -132,8 +136,6 @@ fn set_conditions(
     }
 }
 
-const AUTOSCALING_FAILED: Reason = Reason("AutoscalingFailed");
-
 /// What keeps the resource from being Ready. The autoscaler's changes above its minimum do not.
 fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
     let (app, live) = (plan.app, &plan.live["status"]);
@@ -177,7 +179,10 @@ fn updated(plan: &Plan<'_>) -> i32 {
 /// The cause for the `Degraded` condition.
 fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
     if let Some(Hold::Dependency(cause)) = &plan.hold {
-        return Some((Reason("DependencyUnavailable"), cause.clone()));
+        let created = plan.app.metadata.creation_timestamp.as_ref();
+        let is_due =
+            created.is_none_or(|it| now.duration_since(it.0).as_secs() >= DEPENDENCY_GRACE_SECONDS);
+        return is_due.then(|| (Reason("DependencyUnavailable"), cause.clone()));
     }
     let live = if plan.is_observed() {
         &plan.live
@@ -230,9 +235,8 @@ fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
                 container.and_then(|it| it.state.as_ref()?.running.as_ref()?.started_at.as_ref());
             since.is_some_and(|since| now.duration_since(since.0).as_secs() >= 60)
         })?;
-    let port = plan.app.spec.port;
     let text = format!(
-        "{name} runs but fails its readiness probe; check that it listens on $HOST and port {port}"
+        "{name} runs but fails its readiness probe; check that it listens on $HOST and $PORT"
     );
     Some((Reason("PodNotReady"), text))
 }
@@ -293,11 +297,23 @@ fn endpoints(plan: &Plan<'_>) -> Vec<String> {
             owner.namespace()
         )];
     }
-    let addresses =
-        active_pods(plan.observed).filter_map(|(_, pod)| pod.status.as_ref()?.pod_ip.as_ref());
-    addresses
-        .map(|address| format!("http://{address}:{port}"))
-        .collect()
+    // `quorate up` moves a pod to another port if its own is in use.
+    let urls = active_pods(plan.observed).filter_map(|(_, pod)| {
+        let port = pod
+            .spec
+            .as_ref()?
+            .containers
+            .first()?
+            .ports
+            .as_ref()?
+            .first()?
+            .container_port;
+        Some(format!(
+            "http://{}:{port}",
+            pod.status.as_ref()?.pod_ip.as_ref()?
+        ))
+    });
+    urls.collect()
 }
 
 fn ignored_fields(plan: &Plan<'_>) -> Vec<String> {

@@ -1,1 +1,362 @@
-//! Tests.
+//! Decisions for a WebApp, against objects that are stored as the operator applies them.
+
+use jiff::Timestamp;
+use k8s_openapi::ByteString;
+use quorate_api::cases::Case;
+use serde_json::{Value, json};
+
+use super::WebApps;
+use crate::{
+    APPLICATION_TYPES, Action, AnyKind, Argo, DependencyKey, Env, ErrorBudget, IGNORE_BLOCKERS,
+    Object, Observed, Platform, stateful_kinds,
+};
+
+fn env() -> Env {
+    Env {
+        cluster_domain: "cluster.local".into(),
+        default_image: "member".into(),
+        operator_namespace: None,
+        platform: Platform::Kubernetes,
+    }
+}
+
+fn resource(name: &str, spec: Value) -> Value {
+    json!({ "metadata": { "name": name, "namespace": "n", "uid": name }, "spec": spec })
+}
+
+struct Scenario {
+    app: Value,
+    observed: Observed,
+}
+
+impl Scenario {
+    /// It has no replicas, so that it can be Ready without pods.
+    fn new(mut spec: Value) -> Self {
+        (spec["image"], spec["replicas"]) = (json!("shop:1"), json!(0));
+        let observed = Observed {
+            application_types: APPLICATION_TYPES.iter().collect(),
+            ..Observed::default()
+        };
+        Self {
+            app: resource("shop", spec),
+            observed,
+        }
+    }
+
+    fn put(&mut self, plural: &'static str, name: &str, object: Option<Value>) {
+        self.observed.dependencies.0.insert(
+            DependencyKey {
+                plural,
+                name: name.into(),
+            },
+            object,
+        );
+    }
+
+    fn store(&mut self, plural: &'static str, spec: Value) {
+        let mut store = resource("s", spec);
+        let ready = json!({ "type": "Ready", "status": "True", "lastTransitionTime": "2026-01-01T00:00:00Z" });
+        store["status"] = json!({ "conditions": [ready] });
+        self.put(plural, "s", Some(store));
+    }
+
+    fn secret(&mut self, name: &str, entries: &[(&str, &str)]) {
+        let data = entries
+            .iter()
+            .map(|(key, text)| (*key, json!(ByteString(text.as_bytes().into()))));
+        self.put(
+            "secrets",
+            name,
+            Some(json!({ "data": Value::from_iter(data) })),
+        );
+    }
+
+    /// Reconciles once. Each workload then reports that it is complete.
+    fn step(&mut self) {
+        let desired = WebApps.validate(&self.app, &env()).unwrap();
+        let changes =
+            desired.binding_secrets(&self.observed, &mut self.observed.dependencies.reader());
+        for secret in changes.wanted {
+            self.put(
+                "secrets",
+                secret.metadata.name.as_ref().unwrap(),
+                Some(json!(secret)),
+            );
+        }
+        for name in changes.unused {
+            self.put("secrets", &name, None);
+        }
+        let decision = desired.decide(&self.observed, Timestamp::UNIX_EPOCH);
+        self.app["status"] = decision.status.json();
+        let Some(stage) = decision.stage else { return };
+        for object in desired.build_observed(&stage, &self.observed) {
+            self.remove(object.kind(), object.name());
+            self.observed.objects.push(object);
+        }
+        for action in decision.actions {
+            let Action::DeleteObject { kind, name, .. } = action else {
+                panic!("{action:?}")
+            };
+            self.remove(kind, &name);
+        }
+    }
+
+    /// Returns the reason and message of `Ready`.
+    fn settle(&mut self) -> String {
+        self.step();
+        self.step();
+        let mut conditions = self.app["status"]["conditions"].as_array().unwrap().iter();
+        let ready = conditions.find(|it| it["type"] == "Ready").unwrap();
+        format!("{} {}", ready["reason"], ready["message"])
+    }
+
+    #[track_caller]
+    fn expect(&mut self, text: &str) {
+        let ready = self.settle();
+        assert!(ready.contains(text), "{ready}");
+    }
+
+    fn remove(&mut self, kind: &str, name: &str) {
+        self.observed
+            .objects
+            .retain(|it| (it.kind(), it.name()) != (kind, name));
+    }
+
+    fn object(&self, kind: &str, name: &str) -> Value {
+        json!(
+            self.observed
+                .objects
+                .iter()
+                .find(|it| (it.kind(), it.name()) == (kind, name))
+        )
+    }
+
+    fn template(&self) -> Value {
+        self.object("Deployment", "shop-web")["spec"]["template"].take()
+    }
+
+    /// The value of a variable that refers to a Secret.
+    fn variable(&self, name: &str) -> String {
+        let variables = self.template()["spec"]["containers"][0]["env"].take();
+        let variable = variables
+            .as_array()
+            .unwrap()
+            .iter()
+            .find(|it| it["name"] == name)
+            .unwrap();
+        let [secret, key] =
+            ["name", "key"].map(|it| variable["valueFrom"]["secretKeyRef"][it].as_str().unwrap());
+        self.observed
+            .dependencies
+            .reader()
+            .secret_text(secret, key)
+            .unwrap()
+    }
+}
+
+fn using(kind: &str) -> Scenario {
+    Scenario::new(
+        json!({ "uses": [{ "kind": kind, "name": "s" }], "security": { "networkPolicy": "strict" } }),
+    )
+}
+
+#[test]
+fn each_validation_case_has_its_result() {
+    for case in serde_saphyr::from_str::<Vec<Case>>(WebApps.example().cases).unwrap() {
+        match (
+            WebApps.validate(&resource("a", case.spec), &env()),
+            case.error,
+        ) {
+            (Ok(desired), None) => assert!(desired.build(&Default::default()).iter().len() > 3),
+            (Err(error), Some(text)) => assert!(error.to_string().contains(&text), "{error}"),
+            (result, _) => panic!("{}: {:?}", case.case, result.err()),
+        }
+    }
+}
+
+#[test]
+fn every_kind_publishes_its_ca_and_client_credentials_only() {
+    for kind in stateful_kinds() {
+        let mut spec = kind.example().sized(&[]);
+        spec["tls"] = json!({ "secretName": "tls" });
+        match kind.names().kind.as_str() {
+            "JobQueue" => spec["tenants"] = json!([{ "name": "a" }]),
+            "CommitLog" => {
+                spec["auth"] = json!({ "usersSecretName": "auth", "superUsers": ["User:admin"] })
+            }
+            _ => spec["auth"] = json!({ "secretName": "auth" }),
+        }
+        let mut it = Scenario::new(json!({}));
+        it.secret("tls", &[("ca.crt", "CA"), ("tls.key", "PRIVATE")]);
+        it.secret("auth", &[("admin", "PRIVATE"), ("password", "client\n")]);
+        it.secret("s-job-tenant-a", &[("token", "client")]);
+        let desired = kind.validate(&resource("s", spec), &env()).unwrap();
+        let mut changes =
+            desired.binding_secrets(&it.observed, &mut it.observed.dependencies.reader());
+        let data = changes.wanted.remove(0).data.unwrap();
+        let text = |key: &str| str::from_utf8(&data[key].0).unwrap();
+        assert_eq!(
+            ["ca.crt", "password", "provider"].map(text),
+            ["CA\n", "client", "quorate"],
+            "{kind:?}"
+        );
+        assert!(
+            data.keys().all(|key| !text(key).contains("PRIVATE")),
+            "{kind:?}"
+        );
+        assert_eq!(data.contains_key("tenant"), kind.names().kind == "JobQueue");
+    }
+}
+
+#[test]
+fn a_changed_password_rolls_the_pods_and_a_missing_store_does_not() {
+    let mut it = using("Cache");
+    it.expect("cannot use Cache s: it does not exist");
+    assert!(it.template().is_null());
+    it.store("caches", json!({ "auth": { "secretName": "auth" } }));
+    it.secret("auth", &[("password", "p@ss/word")]);
+    it.expect("AsSpecified");
+    assert_eq!(
+        it.variable("REDIS_URL"),
+        "redis://default:p%40ss%2Fword@s-che-client.n.svc:6379"
+    );
+    let first = it.template();
+    it.secret("auth", &[("password", "new")]);
+    it.settle();
+    let second = it.template();
+    assert_ne!(first, second);
+    it.put("caches", "s", None);
+    it.expect("DependencyUnavailable");
+    assert_eq!(
+        (it.template(), it.variable("REDIS_PASSWORD")),
+        (second, "new".into())
+    );
+    assert!(
+        it.object("NetworkPolicy", "shop-web.s-che.egress")
+            .is_object()
+    );
+}
+
+#[test]
+fn a_super_user_is_never_handed_out() {
+    let mut it = using("CommitLog");
+    let auth = json!({ "usersSecretName": "users", "superUsers": ["User:admin"] });
+    it.store(
+        "commitlogs",
+        json!({ "auth": auth, "tls": { "issuer": "Operator" } }),
+    );
+    it.secret("s-clg-tls", &[("ca.crt", "CA")]);
+    it.secret("users", &[("admin", "0"), ("a", "1"), ("b", "2")]);
+    it.expect("set `user`");
+    it.app["spec"]["uses"][0]["user"] = json!("admin");
+    it.expect("is a super user");
+    it.app["spec"]["uses"][0]["user"] = json!("b");
+    it.settle();
+    assert_eq!(
+        ["KAFKA_PASSWORD", "KAFKA_SECURITY_PROTOCOL"].map(|name| it.variable(name)),
+        ["2", "SASL_SSL"]
+    );
+}
+
+#[test]
+fn policies_open_one_pair_for_as_long_as_a_pod_needs_it() {
+    let mut it = using("Cache");
+    it.store("caches", json!({}));
+    it.settle();
+    let names = ["shop-web.s-che", "shop-web.s-che.egress"];
+    let policies =
+        |it: &Scenario| names.map(|name| it.object("NetworkPolicy", name)["spec"].take());
+    let [ingress, egress] = policies(&it);
+    assert_eq!(
+        egress["podSelector"],
+        it.object("Deployment", "shop-web")["spec"]["selector"]
+    );
+    assert_eq!(ingress["podSelector"]["matchLabels"][crate::INSTANCE], "s");
+    let ports = json!([{ "port": 6379, "protocol": "TCP" }, { "port": 7070, "protocol": "TCP" }]);
+    assert_eq!(
+        ingress["ingress"],
+        json!([{ "from": [{ "podSelector": egress["podSelector"] }], "ports": ports }])
+    );
+    assert_eq!(
+        egress["egress"],
+        json!([{ "to": [{ "podSelector": ingress["podSelector"] }], "ports": ports }])
+    );
+
+    it.store("caches", json!({ "networkPolicy": { "enabled": false } }));
+    it.observed
+        .pods
+        .insert("old".into(), serde_json::from_value(it.template()).unwrap());
+    it.settle();
+    it.app["spec"]["uses"] = json!([]);
+    it.settle();
+    assert_eq!(policies(&it), [Value::Null, egress]);
+    it.observed.pods.clear();
+    it.settle();
+    assert_eq!(policies(&it), [Value::Null, Value::Null]);
+    assert!(it.observed.dependencies.reader().secret(names[0]).is_err());
+}
+
+#[test]
+fn a_burning_budget_holds_only_new_revisions() {
+    let mut it =
+        Scenario::new(json!({ "monitoring": {}, "envFrom": [{ "secretRef": { "name": "s" } }] }));
+    let deploy = |it: &mut Scenario, image: &str, reason| {
+        it.app["spec"]["image"] = json!(image);
+        it.expect(reason);
+        it.template()["spec"]["containers"][0]["image"].take()
+    };
+    it.secret("s", &[]);
+    deploy(&mut it, "one", "AsSpecified");
+    deploy(&mut it, "two", "AsSpecified");
+    it.observed.budget = Some(ErrorBudget {
+        remaining: None,
+        is_burning: Some(true),
+    });
+    it.secret("s", &[("A", "rotated")]);
+    it.expect("AsSpecified");
+    it.app["spec"]["replicas"] = json!(7);
+    assert_eq!(deploy(&mut it, "three", "BudgetBurns"), "two");
+    assert_eq!(it.object("Deployment", "shop-web")["spec"]["replicas"], 7);
+    it.app["spec"]["replicas"] = json!(0);
+    assert_eq!(deploy(&mut it, "one", "AsSpecified"), "one");
+    it.app["metadata"]["annotations"][IGNORE_BLOCKERS] = json!("true");
+    assert_eq!(deploy(&mut it, "three", "AsSpecified"), "three");
+}
+
+#[test]
+fn the_autoscaler_keeps_its_replica_count() {
+    let mut it = Scenario::new(json!({ "autoscaling": {} }));
+    it.step();
+    for (manager, expected) in [
+        ("quorate/objects", json!(5)),
+        ("kube-controller-manager", Value::Null),
+    ] {
+        let mut live = it.object("Deployment", "shop-web");
+        live["spec"]["replicas"] = json!(5);
+        live["metadata"]["managedFields"] =
+            json!([{ "manager": manager, "fieldsV1": { "f:spec": { "f:replicas": {} } } }]);
+        it.observed.objects = vec![Object::of(live).unwrap()];
+        it.step();
+        assert_eq!(
+            it.object("Deployment", "shop-web")["spec"]["replicas"],
+            expected
+        );
+    }
+}
+
+#[test]
+fn what_the_cluster_lacks_is_refused_with_the_reason() {
+    let mut it = Scenario::new(json!({ "monitoring": {}, "rollout": {} }));
+    for (served, text) in [
+        (0, "webApps.enabled"),
+        (3, "needs Argo Rollouts"),
+        (7, "needs a Prometheus"),
+    ] {
+        it.observed.application_types = APPLICATION_TYPES[..served].iter().collect();
+        it.expect(text);
+        assert_eq!(it.observed.objects, []);
+    }
+    it.observed.argo = Argo::of(true, Some("http://prometheus".into()), None);
+    it.expect("AsSpecified");
+    assert!(it.object("Rollout", "shop-web").is_object());
+}
