@@ -52,10 +52,10 @@ spec:
   #  maxRequestBytes: 16777216
   #  maxOutputBytes: 67108864
 
-  # A hash, list, set or sorted set may fill the memory, unless `limits.maxCollectionBytes` is set.
+  # A hash, list, set, sorted set or stream may fill the memory, unless `limits.maxCollectionBytes` is set.
   # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {issuer: Operator}` they use TLS.
   # docs/kinds/cache.md describes `notifyKeyspaceEvents` and `origins` (read-through).
-  # docs/kinds/cache-operations.md describes `acl` (users) and `tier` (a disk tier).
+  # docs/kinds/cache-operations.md describes `acl` (users), `tier` (a disk tier) and `persistence` (snapshots and backups).
 
   #service:
   #  type: ClusterIP

@@ -1,6 +1,7 @@
 //! The list of `quorate demo` scenarios for Cache, the Redis-compatible cache.
 
 mod hot_key;
+mod hot_reads;
 mod load;
 mod origin;
 mod origin_outage;
@@ -36,8 +37,8 @@ pub(super) const KIND: Kind = Kind {
         },
         Demo {
             name: "hot-key",
-            about: "one of 10,000 keys suddenly gets hot, and HOTKEYS finds it",
-            resource: standalone,
+            about: "one of 10,000 keys suddenly gets hot: HOTKEYS finds it, and replicas take over most HTTP reads",
+            resource: hot_key::resource,
             show: |harness| Box::pin(hot_key::show(harness)),
         },
         Demo {

@@ -133,6 +133,29 @@
   old: {}
   spec: { tier: { size: 64Mi } }
   error: tier cannot be added
+- case: persistence added to a cache without a volume
+  old: {}
+  spec: { persistence: {} }
+  error: tier cannot be added
+- case: persistence in a cluster
+  spec: { mode: Cluster, shards: 3, persistence: {} }
+  error: persistence is for mode Standalone
+- case: snapshots without a pause
+  spec: { persistence: { intervalSeconds: 0 } }
+  error: persistence.intervalSeconds must be
+- case: backups without persistence
+  spec: { backup: { volume: { claimName: backups } } }
+  error: backup and restoreFrom need persistence
+- case: backups without a destination
+  spec: { persistence: {}, backup: {} }
+  error: backup needs exactly one
+- case: a restore without a source
+  spec: { persistence: {}, restoreFrom: { name: a } }
+  error: restoreFrom needs exactly one
+- case: a restore into an existing cache
+  old: { persistence: {} }
+  spec: { persistence: {}, restoreFrom: { name: a, volume: { claimName: backups } } }
+  error: restoreFrom cannot be added
 - case: an unknown class of keyspace events
   spec: { notifyKeyspaceEvents: Eq }
   error: notifyKeyspaceEvents must consist of
@@ -153,6 +176,10 @@
 - case: a tier that fills its volume
   spec: { tier: { size: 1Gi } }
   error: "spec.tier.size: must be at most 80% of storage.size"
+  by: Guard
+- case: a volume that is too small for two snapshots
+  spec: { memory: 1Gi, persistence: {} }
+  error: "spec.storage.size: must be at least 2048Mi"
   by: Guard
 - case: two origins for one prefix
   spec: { origins: [{ prefix: a, url: "http://one/" }, { prefix: a, url: "http://two/" }] }

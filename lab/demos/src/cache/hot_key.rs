@@ -1,4 +1,4 @@
-//! Cache demo: one key among thousands becomes hot, and `HOTKEYS` finds it.
+//! Cache demo: one key among thousands becomes hot, and `HOTKEYS` finds it. `hot_reads` then shows the mitigation.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -6,18 +6,42 @@ use std::time::Instant;
 
 use anyhow::Context;
 use quorate_net_client::redis::{Connection, Reply};
+use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::load::members;
-use crate::harness::{Assertion, Harness};
+use crate::harness::{Assertion, Harness, manifest};
 
 const CLIENTS: usize = 16;
 const KEYS: usize = 10_000;
 /// One in this many requests is for the hot key.
 const SHARE: usize = 5;
 
+pub(super) fn resource() -> Value {
+    manifest(
+        "Cache",
+        json!({ "mode": "Cluster", "replicas": 2, "memory": "64Mi", "hotKeyRequests": 100 }),
+    )
+}
+
 pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
-    let address = members(harness).await?.first().context("a member")?.clone();
+    let mut assertions = detect(harness).await?;
+    assertions.extend(super::hot_reads::show(harness).await?);
+    Ok(assertions)
+}
+
+async fn primary(harness: &Harness) -> anyhow::Result<Option<String>> {
+    for address in members(harness).await? {
+        let role = Connection::open(&address).await?.call(&["ROLE"]).await?;
+        if role.list().first().and_then(Reply::text) == Some("master") {
+            return Ok(Some(address));
+        }
+    }
+    Ok(None)
+}
+
+async fn detect(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
+    let address = primary(harness).await?.context("no primary")?;
     let hot = Arc::new(AtomicUsize::new(KEYS));
     let mut clients = JoinSet::new();
     for _ in 0..CLIENTS {
@@ -27,7 +51,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
     harness.say(format!("{CLIENTS} clients read {KEYS} keys uniformly"));
     let mut monitor = Connection::open(&address).await?;
     let (mut assertions, mut before) = (Vec::new(), String::new());
-    for _ in 0..if harness.brief { 1 } else { 4 } {
+    for _ in 0..if harness.brief { 1 } else { 2 } {
         harness.pause(10).await;
         let key = fastrand::usize(..KEYS);
         hot.store(key, Relaxed);

@@ -1,9 +1,12 @@
 //! Simulated Redis Cluster clients for the Cache simulation. Each has one request in flight, caches routes and follows redirects.
 
+use std::time::Duration;
+
 use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{AdmitError, Route};
 
 use super::commands::HOT_KEY;
+use super::invariants::includes;
 use super::op::{Kind, Op, Reply};
 use super::process::{Owner, PendingReply, Process};
 use super::state::{Event, World};
@@ -78,10 +81,29 @@ impl World {
         } = process;
         if op.kind == Kind::StaleRead {
             let is_replica = matches!(node.role(), Role::Replica { .. });
+            let (bound, mut effects) = (ms(20 << (op.number % 5)), Vec::new());
+            let is_fresh = node.check_staleness(
+                Duration::from_micros(bound),
+                clock,
+                &store.engine,
+                &mut effects,
+            );
             if let Some(value) = is_replica.then(|| store.read(op.key, now)).flatten() {
                 self.kind.oracle.check_read(op.key, value, now);
                 self.counters.add("stale reads");
+                self.counters
+                    .add_if("reads within a staleness bound", is_fresh);
+                let floor = self
+                    .kind
+                    .oracle
+                    .floor_before(op.key, now.saturating_sub(bound));
+                assert!(
+                    !is_fresh || includes(value, floor, self.kind.parameters.dataset),
+                    "staleness: key {} shows {value:?}, but {floor} was acknowledged over {bound} us ago",
+                    op.key
+                );
             }
+            self.apply_effects(at, effects);
             return self.send_reply(client, op, Reply::Done);
         }
         if let Err(error) = node.admits(matches!(op.kind, Kind::Write { .. }), clock) {

@@ -22,8 +22,8 @@ pub enum Dataset {
     Evicting,
 }
 
-/// Per data type: the command that reads a whole value, and the writes. `A` and `B` stand for the companions, and `#` for a digit.
-const TYPES: [(&str, &[&str]); 5] = [
+/// Per data type: the commands that read a whole value, and the writes. `A` and `B` stand for the companions, and `#` for a digit.
+const TYPES: [(&str, &[&str]); 7] = [
     (
         "GET A",
         &[
@@ -96,6 +96,21 @@ const TYPES: [(&str, &[&str]); 5] = [
             "ZRANGESTORE A B 0 #",
         ],
     ),
+    (
+        "XRANGE A - +,XINFO GROUPS A,XPENDING A g",
+        &[
+            "XADD A * # #",
+            "XADD A 1-* # #",
+            "XADD A MAXLEN # * # #",
+            "XDEL A 1-#",
+            "XGROUP CREATE A g 0 MKSTREAM",
+            "XREADGROUP GROUP g # COUNT # STREAMS A >",
+            "XAUTOCLAIM A g # 0 0",
+            "XACK A g 1-#",
+            "XGROUP DELCONSUMER A g #",
+        ],
+    ),
+    ("GET A", &["PFADD A ## ##", "PFMERGE A B"]),
 ];
 
 /// Writes to any type. The TTLs outlast the run. The script fails after its write.
@@ -120,7 +135,7 @@ impl Dataset {
     pub fn reads(self, number: u8) -> Vec<String> {
         let mut commands = Vec::new();
         if let Some((read, _)) = self.data_type(number) {
-            for template in [read, "PEXPIRETIME A"] {
+            for template in read.split(',').chain(["PEXPIRETIME A"]) {
                 commands.extend([false, true].map(|swaps| with_keys(template, number, swaps)));
             }
         }

@@ -17,7 +17,7 @@ pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
 }
 
 /// Whether a value is at least as new as a write, or may have been evicted.
-fn includes(value: Value, write: u64, dataset: Dataset) -> bool {
+pub(super) fn includes(value: Value, write: u64, dataset: Dataset) -> bool {
     value.write >= write || dataset == Dataset::Evicting && value == Value::default()
 }
 
@@ -144,6 +144,9 @@ impl World {
         }
         let floor = &mut self.kind.oracle.floor[usize::from(op.key)];
         *floor = value.write.max(*floor);
+        let floor = *floor;
+        let now = self.now();
+        self.kind.oracle.floors.insert((op.key, now), floor);
         let replicated = self.kind.parameters.settings.acknowledge == Acknowledge::Replica;
         // If the slot migrated before the reply was sent, check its new shard.
         let mut states = map.shards.iter();
@@ -263,6 +266,9 @@ impl World {
                     let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
                     let held = held.map_or(0, |held| held.write);
                     *floor = held.min(*floor);
+                }
+                for (_, earlier) in self.kind.oracle.floors.range_mut((key, 0)..(key + 1, 0)) {
+                    *earlier = (*earlier).min(*floor);
                 }
             }
             self.counters.add_if("failovers", old.epoch > 0 && !emptied);

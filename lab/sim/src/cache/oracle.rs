@@ -18,6 +18,8 @@ pub struct Oracle {
     written: BTreeSet<(u8, Value)>,
     /// Per key: the latest acknowledged write that must not be lost.
     pub(super) floor: [u64; KEYS as usize],
+    /// Per key and time: the floor after an acknowledgement.
+    pub(super) floors: BTreeMap<(u8, Time), u64>,
     /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
     /// When a Raft voter last exited.
@@ -41,6 +43,14 @@ impl Oracle {
 
     pub fn floor(&self, key: u8) -> u64 {
         self.floor[usize::from(key)]
+    }
+
+    /// The latest write that was acknowledged before a time, and must not be lost.
+    pub fn floor_before(&self, key: u8, time: Time) -> u64 {
+        self.floors
+            .range((key, 0)..(key, time))
+            .next_back()
+            .map_or(0, |(_, floor)| *floor)
     }
 
     /// Checks that a value, however stale, was written and has not expired.

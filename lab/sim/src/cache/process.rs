@@ -168,7 +168,7 @@ impl World {
         }
     }
 
-    fn apply_effects(&mut self, at: usize, effects: Vec<Effect>) {
+    pub(super) fn apply_effects(&mut self, at: usize, effects: Vec<Effect>) {
         let now = self.now();
         for effect in effects {
             match effect {

@@ -45,6 +45,7 @@ mod tests {
     async fn the_threshold_follows_the_file() {
         let (handle, jobs) = job_channel();
         let options = Options {
+            snapshots: None,
             cluster: None,
             jobs,
             engine: quorate_cache_core::Settings::default(),

@@ -15,6 +15,7 @@ mod http;
 mod limits;
 mod member;
 mod password;
+mod persistence;
 mod settings;
 mod status;
 mod surface;

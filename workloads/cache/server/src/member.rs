@@ -2,6 +2,7 @@
 
 use anyhow::Context;
 use quorate_cache_core::{Engine, Settings};
+use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_server_base::auth::Authenticator;
@@ -11,6 +12,7 @@ use crate::backends::{Backends, OriginClient, TierFile};
 use crate::connection_limits::ConnectionLimits;
 use crate::data::{self, Metrics, Options, RssSampler};
 use crate::http::{Api, authenticated};
+use crate::persistence::{BackupSource, Persistence};
 use crate::settings::{MemberSettings, Mode};
 use crate::status::CacheStatusSource;
 use crate::{KIND, acl_file, cluster, hot_keys, password};
@@ -36,9 +38,14 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         Some(file) => Some(read_acl(file, engine.clone()).await.context("acl-file")?),
         None => None,
     };
+    let backends = backends(&settings, &member)?;
+    let (persistence, snapshots) = Persistence::open(&member, &settings, backends.tier.clone())
+        .context("data-dir")?
+        .unzip();
     let options = Options {
         acl,
-        backends: backends(&settings, &member)?,
+        backends,
+        snapshots,
         cluster: context,
         jobs,
         engine,
@@ -77,11 +84,31 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         is_low_memory: true,
         ..ClientListener::new(http, connections.http, routes, None)
     });
-    let status = CacheStatusSource::new(&member, running.reports.clone(), cluster.as_ref());
-    member.serve_health(health, status);
+    let state = persistence.as_ref().map(|it| it.state.subscribe());
+    let status = CacheStatusSource::new(&member, running.reports.clone(), cluster.as_ref(), state);
+    let backups = Backups::new(&member, &settings.backup)?;
+    member.serve_health(health, backups.report_in(status));
 
     let served = member.serve(running.join(), cluster::failure(node_status));
-    MetadataGroup::run_until(cluster.map(|it| it.group), served).await
+    let Some(persistence) = persistence else {
+        return MetadataGroup::run_until(cluster.map(|it| it.group), served).await;
+    };
+    match persistence.clone().start(&backups).await {
+        Err(_) if member.stop.is_cancelled() => return Ok(()),
+        started => started?,
+    }
+    if settings.backup.backup_file.is_some() {
+        let (admin, source) = (
+            member.bind("admin", settings.raft.admin_port).await?,
+            persistence.clone(),
+        );
+        member.serve_admin(
+            admin,
+            backups.routes(move || Ok(BackupSource(source.clone()))),
+        );
+    }
+    served.await?;
+    persistence.shut_down().await
 }
 
 /// Reads the ACL file. A member does not start with an invalid one.
@@ -99,7 +126,13 @@ fn backends(settings: &MemberSettings, member: &Member) -> anyhow::Result<Backen
         .as_ref()
         .filter(|_| settings.tier_bytes > 0);
     let tier = folder
-        .map(|folder| TierFile::create(folder, settings.tier_bytes))
+        .map(|folder| {
+            TierFile::open(
+                folder,
+                settings.tier_bytes,
+                settings.snapshot_interval_seconds > 0,
+            )
+        })
         .transpose()
         .context("cannot create the tier's file in data-dir")?;
     let origins = settings

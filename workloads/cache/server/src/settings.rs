@@ -5,6 +5,7 @@ use std::sync::LazyLock;
 use std::time::Instant;
 
 use quorate_cache_core::{EventClasses, Eviction, Origin};
+use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
 use quorate_wire::cache as limits;
@@ -28,6 +29,10 @@ pub struct MemberSettings {
     #[command(flatten)]
     #[serde(flatten)]
     pub placement: ZoneSettings,
+    /// Backup and restore.
+    #[command(flatten)]
+    #[serde(flatten)]
+    pub backup: BackupSettings,
     /// Port for Redis clients
     #[arg(long, default_value_t = 6379)]
     pub client_port: u16,
@@ -37,7 +42,7 @@ pub struct MemberSettings {
     /// Port of the cluster bus: replication, slot migration and leases
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,
-    /// Directory for the cluster's Raft state and the tier
+    /// Directory for the cluster's Raft state, the tier and snapshots
     #[arg(long)]
     pub data_dir: Option<PathBuf>,
     /// File with the password that clients must send; reloaded when it changes
@@ -52,6 +57,9 @@ pub struct MemberSettings {
     /// Disk space in the data directory for evicted strings; 0 for no tier
     #[arg(long, default_value_t = 0)]
     pub tier_bytes: u64,
+    /// Save the keys in the data directory at this interval and on shutdown; 0 for no persistence
+    #[arg(long, default_value_t = 0)]
+    pub snapshot_interval_seconds: u32,
     /// Origins of read-through keys, as a JSON list with every field of spec.origins
     #[arg(long, default_value = "[]")]
     pub origins: String,
@@ -84,7 +92,7 @@ pub struct MemberSettings {
     /// Maximum size of a string, or of one element of a collection
     #[arg(long, default_value_t = limits::MAX_VALUE_BYTES.default as usize)]
     pub max_value_bytes: usize,
-    /// Maximum size of a hash, list, set or sorted set; only the memory limits it by default
+    /// Maximum size of a hash, list, set, sorted set or stream; only the memory limits it by default
     #[arg(long)]
     pub max_collection_bytes: Option<usize>,
     /// Maximum buffered input per client
@@ -221,6 +229,17 @@ impl Settings for MemberSettings {
                 "tier_bytes",
                 "must be at least 16 MiB, and needs data-dir and a policy that evicts",
             );
+        }
+        if self.snapshot_interval_seconds > 0
+            && (self.data_dir.is_none() || self.mode == Mode::Cluster)
+        {
+            errors.add(
+                "snapshot_interval_seconds",
+                "needs data-dir and the mode Standalone",
+            );
+        }
+        if self.backup.backup_file.is_some() && self.snapshot_interval_seconds == 0 {
+            errors.add("backup_file", "needs snapshot-interval-seconds");
         }
         if self.max_collection_bytes == Some(0) {
             errors.add("max_collection_bytes", "must be at least 1");

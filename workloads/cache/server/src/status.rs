@@ -5,21 +5,23 @@ use quorate_member_runtime::Member;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
-use quorate_wire::cache::CacheMemberStatus;
-use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::cache::{CacheMemberStatus, SNAPSHOT_FAILED};
+use quorate_wire::{LeadershipDeficit, MemberProblem, MemberStatus, RestartBlocker, SummaryPair};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
+use crate::persistence::PersistenceState;
 
 /// Supplies the health listener with the member's status.
 pub struct CacheStatusSource {
     about: MemberInfo,
-    /// Random per process. A new value means that the keys were lost.
+    /// Random per process.
     incarnation: String,
     reports: watch::Receiver<Report>,
     cluster: Option<ClusterStatus>,
+    persistence: Option<watch::Receiver<PersistenceState>>,
     stop: CancellationToken,
 }
 
@@ -37,6 +39,7 @@ impl CacheStatusSource {
         member: &Member,
         reports: watch::Receiver<Report>,
         metadata: Option<&Cluster>,
+        persistence: Option<watch::Receiver<PersistenceState>>,
     ) -> Self {
         let (about, stop) = (member.info.clone(), member.stop.clone());
         let cluster = metadata.map(|metadata| ClusterStatus {
@@ -49,6 +52,7 @@ impl CacheStatusSource {
             incarnation: format!("{:016x}", fastrand::u64(1..)),
             reports,
             cluster,
+            persistence,
             stop,
         }
     }
@@ -69,6 +73,14 @@ impl StatusSource for CacheStatusSource {
             }
             None => self.about.status(self.incarnation.clone(), ready),
         };
+        if let Some(state) = &self.persistence
+            && let PersistenceState::Failing(error) = &*state.borrow()
+        {
+            status.problems.push(MemberProblem {
+                code: SNAPSHOT_FAILED.into(),
+                message: format!("the latest snapshot failed; check the volume: {error}"),
+            });
+        }
         status.ready = ready;
         status.summary = summary(&own);
         status.kind_status = serde_json::to_value(&own).ok();
@@ -78,6 +90,13 @@ impl StatusSource for CacheStatusSource {
     fn readiness(&self) -> Result<(), String> {
         if self.stop.is_cancelled() {
             return Err("the member is stopping".into());
+        }
+        if self
+            .persistence
+            .as_ref()
+            .is_some_and(|it| *it.borrow() == PersistenceState::Loading)
+        {
+            return Err("it is loading its snapshot".into());
         }
         self.cluster
             .as_ref()

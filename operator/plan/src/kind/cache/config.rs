@@ -27,6 +27,13 @@ pub(super) fn lines(valid: &ValidCache) -> String {
     if let Some(events) = &valid.notify_keyspace_events {
         let _ = writeln!(file, "notifyKeyspaceEvents: {}", json!(events));
     }
+    if let Some(persistence) = &valid.persistence {
+        let _ = writeln!(
+            file,
+            "snapshotIntervalSeconds: {}",
+            persistence.interval_seconds
+        );
+    }
     if let Some(bytes) = valid.tier_bytes {
         let _ = writeln!(file, "tierBytes: {bytes}");
     }

@@ -37,3 +37,5 @@ pub(super) const PORTS: [Port; 6] = [
     Port::BUS,
 ];
 pub(super) const STANDALONE_PORT_COUNT: usize = 3;
+/// Backups need the admin port. It accepts the host name that the peer port gives a member.
+pub(super) const BACKUP_PORT_COUNT: usize = 5;

@@ -13,13 +13,13 @@ mod validate;
 
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus, MemberSummary, Status};
-use quorate_wire::cache::{CacheMemberStatus, Reshard};
+use quorate_wire::cache::{CacheMemberStatus, Reshard, SNAPSHOT_FAILED};
 use quorate_wire::{FailoverRequest, GroupRequest};
 use serde_json::Value;
 
 use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, saturating};
+use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
@@ -28,8 +28,8 @@ use crate::{
 };
 
 pub use binding::parse_acl_user;
+use constants::{BACKUP_PORT_COUNT, GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{Caches, POOL};
-use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use validate::{ValidCache, validate};
 
 /// The admin requests to its Raft group and to the cluster.
@@ -38,7 +38,7 @@ const REQUESTS: [&str; 9] = {
     [a, b, c, d, e, f, g, Reshard::NAME, FailoverRequest::NAME]
 };
 
-/// Startup is quick, because keys are not persisted.
+/// A member is live while it loads a snapshot.
 const STARTUP_TIMEOUT_SECONDS: i32 = 60;
 
 impl StatefulKind for Caches {
@@ -65,6 +65,9 @@ impl StatefulKind for Caches {
             ("MALLOC_MMAP_THRESHOLD_", "65536".to_owned()),
         ];
         let ports = match valid.mode {
+            CacheMode::Standalone if valid.common.backup.is_enabled() => {
+                &PORTS[..BACKUP_PORT_COUNT]
+            }
             CacheMode::Standalone => &PORTS[..STANDALONE_PORT_COUNT],
             CacheMode::Cluster => &PORTS,
         };
@@ -77,7 +80,10 @@ impl StatefulKind for Caches {
             config: config::lines(valid),
             live_file: Some(config::hot_keys(valid)),
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
-            problems: &[],
+            problems: &[Problem {
+                code: SNAPSHOT_FAILED,
+                affects_readiness: false,
+            }],
         };
         let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
         vec![Pool::new(&valid.common, POOL, valid.members(), program)]
@@ -104,7 +110,7 @@ impl StatefulKind for Caches {
     }
 
     fn panels() -> KindPanels {
-        dashboard::panels()
+        dashboard::panels().with_backups()
     }
 
     fn disk_reserve(valid: &ValidCache) -> Option<DiskReserve> {
@@ -187,6 +193,10 @@ impl StatefulKind for Caches {
 impl KindStatus for CacheStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        Some(&mut self.backup)
     }
 }
 

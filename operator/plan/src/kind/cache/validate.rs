@@ -2,10 +2,12 @@
 
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
-    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
+    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, CachePersistence,
+    Eviction, quantity,
 };
 
 use super::constants::{NAMES, POOL};
+use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::hosts::{client_names, pod_patterns};
 use crate::common::memory::{MIB, with_memory};
@@ -31,6 +33,7 @@ pub struct ValidCache {
     pub(super) acl: Option<CacheAcl>,
     pub(super) notify_keyspace_events: Option<String>,
     pub(super) tier_bytes: Option<u128>,
+    pub(super) persistence: Option<CachePersistence>,
     pub(super) origins: Vec<CacheOrigin>,
     /// Accepted HTTP `Host` names, besides the member's own address.
     pub(super) allowed_hosts: Vec<String>,
@@ -79,6 +82,16 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             "must be at most 80% of storage.size: raise storage.size",
         );
     }
+    let disk_bytes = 2 * memory + tier_bytes.unwrap_or(0);
+    if spec.persistence.is_some()
+        && quantity::whole(&spec.storage.size).is_some_and(|size| size < disk_bytes)
+    {
+        let size = disk_bytes.div_ceil(MIB);
+        errors.add(
+            "spec.storage.size",
+            format!("must be at least {size}Mi with persistence: twice memory, plus tier.size"),
+        );
+    }
     for (at, origin) in spec.origins.iter().enumerate() {
         if spec.origins[..at]
             .iter()
@@ -90,8 +103,18 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             );
         }
     }
-    let storage = (spec.mode == CacheMode::Cluster || spec.tier.is_some()).then_some(&spec.storage);
+    let storage =
+        (spec.mode == CacheMode::Cluster || spec.tier.is_some() || spec.persistence.is_some())
+            .then_some(&spec.storage);
     let mut common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
+    let status = resource.status.as_ref().and_then(|it| it.backup.as_ref());
+    common.backup = BackupPlan::checked(
+        spec.backup.as_ref(),
+        spec.restore_from.as_ref(),
+        &resource.metadata,
+        status,
+        &mut errors,
+    );
     // The host check is always on, so an empty list must restart no pod.
     common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
@@ -111,6 +134,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         acl: spec.acl.clone(),
         notify_keyspace_events: spec.notify_keyspace_events.clone(),
         tier_bytes,
+        persistence: spec.persistence.clone(),
         origins: spec.origins.clone(),
         allowed_hosts,
     };

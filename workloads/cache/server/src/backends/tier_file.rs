@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
 use quorate_cache_core::TierLocation;
+use tokio::runtime::Handle;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
 
@@ -30,18 +31,25 @@ pub struct TierFile {
 }
 
 impl TierFile {
-    /// Creates the file and unlinks it, so that no value outlasts the process.
-    pub fn create(folder: &Path, capacity: u64) -> io::Result<Arc<Self>> {
-        let path = folder.join("tier");
+    /// Its name in the data directory.
+    pub const NAME: &str = "tier";
+
+    /// Opens the file. Unless it is persistent it is unlinked, so that no value outlasts the process.
+    pub fn open(folder: &Path, capacity: u64, is_persistent: bool) -> io::Result<Arc<Self>> {
+        let path = folder.join(Self::NAME);
         std::fs::create_dir_all(folder)?;
         let file = File::options()
             .read(true)
             .write(true)
             .create(true)
-            .truncate(true)
+            .truncate(!is_persistent)
             .mode(0o600)
             .open(&path)?;
-        std::fs::remove_file(path)?;
+        if is_persistent {
+            file.set_len(file.metadata()?.len().min(capacity))?;
+        } else {
+            std::fs::remove_file(path)?;
+        }
         Ok(Arc::new(Self {
             file,
             capacity,
@@ -50,6 +58,23 @@ impl TierFile {
             write_needed: Notify::new(),
             readers: Semaphore::new(CONCURRENT_READS),
         }))
+    }
+
+    /// Continues a log that an earlier process has written up to `end`.
+    pub fn resume_at(&self, end: u64) {
+        self.written.send_replace(end);
+    }
+
+    /// Makes the log durable up to `end`. It blocks.
+    pub fn sync(&self, end: u64) -> io::Result<()> {
+        self.write_needed.notify_one();
+        let mut written = self.written.subscribe();
+        drop(
+            Handle::current()
+                .block_on(written.wait_for(|it| *it >= end))
+                .map_err(io::Error::other)?,
+        );
+        self.file.sync_data()
     }
 
     /// The file offset of a part of the log, and how many of its bytes come before the log wraps.

@@ -123,6 +123,17 @@ impl NodeDriver {
         }
     }
 
+    /// See [`Node::check_staleness`].
+    pub fn check_staleness(&mut self, bound: Duration, engine: &Engine) -> bool {
+        let is_fresh =
+            self.node
+                .check_staleness(bound, self.clock.now(), engine, &mut self.effects);
+        if !self.effects.is_empty() {
+            self.flush_needed.notify_one();
+        }
+        is_fresh
+    }
+
     /// Tells the node if it has stalled since it last ran. Returns the time.
     fn detect_stall(&mut self) -> Duration {
         let now = self.clock.now();

@@ -71,14 +71,14 @@ impl Server {
             || held <= budget / CONNECTIONS_DIVISOR && can_evict_enough
     }
 
-    /// The external memory that is tracked explicitly: connections and replication.
+    /// The external memory that is tracked explicitly: connections, replication and snapshots.
     fn tracked_bytes(&self) -> u64 {
         let connections = self.external.client_bytes() + self.clients.len() * IDLE_CONNECTION_BYTES;
         let backlog = self
             .driver
             .as_ref()
             .map_or(0, |driver| driver.node().memory_bytes());
-        (connections + READ_BUFFER_BYTES) as u64 + backlog
+        (connections + READ_BUFFER_BYTES + self.snapshots.reserved_bytes) as u64 + backlog
     }
 
     fn external_bytes(&self) -> u64 {

@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::future::poll_fn;
 use std::rc::Rc;
 use std::task::Poll;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quorate_cache_core::cluster::member::{Barrier, Release};
 use quorate_cache_core::{IoMode, Millis, Session};
@@ -18,6 +18,7 @@ use super::clients::Client;
 use super::external_memory::{Reservation, ReserveError};
 use super::resp_value::RespValue;
 use super::server::Server;
+use super::stale_reads::{self, StaleRoute};
 use super::{deferred, delivery, now, requests};
 
 /// The capacity of the job queue. Further callers wait.
@@ -141,6 +142,19 @@ impl JobContext<'_> {
             }
         });
         Some(receiver)
+    }
+
+    /// Lets the job read a key on this member if it is a replica that lags by at most `bound`.
+    pub fn route_stale_read(&mut self, key: &[u8], bound: Duration) -> StaleRoute {
+        if self.needs_auth() {
+            return StaleRoute::Primary;
+        }
+        let route = stale_reads::route(self.server, key, bound);
+        if let StaleRoute::Here = route {
+            // A replica then redirects a read that needs the tier or an origin.
+            (self.session.readonly, self.session.io) = (true, IoMode::Allowed);
+        }
+        route
     }
 
     /// Replaces the ACL users.

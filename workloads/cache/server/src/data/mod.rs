@@ -18,6 +18,8 @@ mod resp_value;
 mod rss;
 mod server;
 mod server_commands;
+mod snapshots;
+mod stale_reads;
 #[cfg(test)]
 mod tests;
 mod wait;
@@ -39,7 +41,7 @@ use quorate_wire::cache::CacheMemberStatus;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalOptions;
-use tokio::sync::watch;
+use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 
@@ -48,6 +50,8 @@ pub use jobs::{DataHandle, JobContext, JobReceiver, OutcomeUnknown, job_channel}
 pub use metrics::Metrics;
 pub use resp_value::RespValue;
 pub use rss::RssSampler;
+pub use snapshots::{SnapshotHandle, SnapshotReceiver, snapshot_channel};
+pub use stale_reads::StaleRoute;
 
 pub use crate::backends::Backends;
 pub use crate::limits::Limits;
@@ -67,6 +71,8 @@ pub struct Options {
     pub cluster: Option<ClusterContext>,
     /// Jobs from other threads.
     pub jobs: JobReceiver,
+    /// Set with persistence.
+    pub snapshots: Option<SnapshotReceiver>,
     /// The engine's settings.
     pub engine: quorate_cache_core::Settings,
     /// The initial content of the ACL file.
@@ -124,11 +130,15 @@ pub struct Running {
     /// The latest report.
     pub reports: watch::Receiver<Report>,
     thread: JoinHandle<()>,
+    drained: oneshot::Receiver<()>,
 }
 
 impl Running {
-    /// Waits for the thread to exit.
+    /// Waits for the thread to exit or, with persistence, until only the last snapshot remains.
     pub async fn join(self) -> io::Result<()> {
+        if self.drained.await.is_ok() {
+            return Ok(());
+        }
         let ended = tokio::task::spawn_blocking(move || self.thread.join()).await?;
         ended.map_err(|_| io::Error::other("the data thread panicked"))
     }
@@ -145,23 +155,30 @@ pub fn start(
 ) -> io::Result<Running> {
     let listener = listener.into_std()?;
     let (sender, reports) = watch::channel(Report::default());
+    let (on_drained, drained) = oneshot::channel();
     let thread = std::thread::Builder::new()
         .name("data".into())
         .spawn(move || {
             let mut runtime = tokio::runtime::Builder::new_current_thread();
             let runtime = runtime.enable_all().build_local(LocalOptions::default());
-            let served = runtime.and_then(|it| it.block_on(serve(listener, options, sender, stop)));
+            let served = runtime
+                .and_then(|it| it.block_on(serve(listener, options, sender, on_drained, stop)));
             if let Err(error) = served {
                 tracing::error!(%error, "the data thread failed");
             }
         })?;
-    Ok(Running { reports, thread })
+    Ok(Running {
+        reports,
+        thread,
+        drained,
+    })
 }
 
 async fn serve(
     listener: StdListener,
     options: Options,
     reports: watch::Sender<Report>,
+    on_drained: oneshot::Sender<()>,
     stop: CancellationToken,
 ) -> io::Result<()> {
     let listener = TcpListener::from_std(listener)?;
@@ -171,6 +188,7 @@ async fn serve(
         backends,
         cluster,
         jobs,
+        mut snapshots,
         tls,
         heartbeat,
         limits,
@@ -183,6 +201,11 @@ async fn serve(
     server.backends = backends;
     if let Some(acl) = acl {
         server.engine.load_acl(&acl).map_err(io::Error::other)?;
+    }
+    if let Some(snapshots) = &mut snapshots
+        && !snapshots.load(&mut server, &heartbeat).await
+    {
+        return Ok(());
     }
     let refused = server.metrics.refused.clone();
     let acceptor = Acceptor {
@@ -198,6 +221,7 @@ async fn serve(
         .map(|cluster| cluster::start(&server, cluster))
         .transpose()?;
     let jobs = spawn_local(jobs.run(Rc::clone(&server)));
+    let snapshots = snapshots.map(|it| spawn_local(it.run(Rc::clone(&server))));
     spawn_local(tick(Rc::clone(&server), reports, heartbeat));
     // Keep accepting during the failover, so that new clients are redirected to the new primary.
     let shutdown = async {
@@ -211,7 +235,13 @@ async fn serve(
     server.borrow_mut().clients.close_all();
     connections.wait().await;
     // Wait for the HTTP listener's jobs too.
-    jobs.await.map_err(io::Error::other)
+    jobs.await?;
+    if let Some(snapshots) = snapshots {
+        // After the drain timeout, the member no longer listens.
+        let _ = on_drained.send(());
+        snapshots.await?;
+    }
+    Ok(())
 }
 
 async fn connection(server: Rc<RefCell<Server>>, incoming: Incoming) -> io::Result<()> {

@@ -108,14 +108,15 @@ pub fn execute(
     executed
 }
 
-/// Whether a request has to wait: for slow replicas, for the end of a failover, or after a stall.
+/// Whether a request has to wait: for slow replicas or a snapshot, for the end of a failover, or after a stall.
 pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
     let Some(driver) = server
         .driver
         .as_ref()
         .filter(|driver| driver.pauses_writes())
     else {
-        return false;
+        return server.snapshot_pauses_writes()
+            && args.get(0).and_then(command::find).is_some_and(may_write);
     };
     let command = args.get(0).and_then(command::find);
     driver.pauses_all()

@@ -13,6 +13,7 @@ use tokio::sync::watch;
 
 use super::clients::Clients;
 use super::external_memory::{CONNECTIONS_DIVISOR, ExternalMemory, IDLE_CONNECTION_BYTES};
+use super::snapshots::Snapshots;
 use super::{Limits, Metrics, Report};
 use crate::backends::Backends;
 use crate::cluster::NodeDriver;
@@ -37,6 +38,7 @@ pub struct Server {
     pub limits: Limits,
     pub external: ExternalMemory,
     pub backends: Backends,
+    pub snapshots: Snapshots,
     /// The requests to origins that are in flight, by key.
     pub fetches: HashMap<Vec<u8>, watch::Receiver<Result<(), String>>>,
     /// For starting tasks that use the server.
@@ -73,6 +75,7 @@ impl Server {
         engine.set_max_clients(limits.clients);
         Self {
             backends: Backends::default(),
+            snapshots: Snapshots::default(),
             fetches: HashMap::new(),
             this: Weak::new(),
             topology: (0, false),
@@ -111,6 +114,10 @@ impl Server {
 
     /// Waits until writes are no longer paused.
     pub fn poll_writable(&mut self, cx: &Context<'_>) -> Poll<()> {
+        if self.snapshot_pauses_writes() {
+            self.snapshots.wake_later(cx);
+            return Poll::Pending;
+        }
         match &mut self.driver {
             Some(driver) if driver.pauses_writes() => {
                 driver.wake_later(cx);
@@ -127,6 +134,7 @@ impl Server {
     /// Runs active expiry. Returns the time of the next tick.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.report_external_bytes(now);
+        self.abandon_stalled_snapshot();
         let next = self.engine.tick(now);
         let ((since, before), commands) = (self.traffic.sample, self.engine.statistics().commands);
         if let elapsed @ 1000.. = now.abs_diff(since) {

@@ -40,6 +40,7 @@ impl Member {
         let address = listener.local_addr().unwrap();
         let in_cluster = cluster.is_some();
         let options = Options {
+            snapshots: None,
             cluster,
             jobs: job_channel().1,
             engine: quorate_cache_core::Settings {

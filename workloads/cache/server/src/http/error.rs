@@ -2,10 +2,11 @@
 
 use ::http::header::{LOCATION, WWW_AUTHENTICATE};
 use ::http::{HeaderName, StatusCode, Uri};
+use percent_encoding::percent_decode_str;
 use quorate_server_base::http::problem::{ApiError, HttpError};
 use utoipa::IntoResponses;
 
-use super::Api;
+use super::{Api, MAX_STALENESS_MS};
 use crate::data::{ReserveError, RespValue};
 
 /// A migration commit or planned failover usually finishes within this time.
@@ -18,6 +19,8 @@ pub enum JobError {
     Command(String),
     /// The precondition in this header failed.
     Precondition(HeaderName),
+    /// The replica with this host name should answer.
+    Replica(String),
     /// Anything else.
     Api(ApiError),
 }
@@ -60,6 +63,10 @@ impl Api {
     pub(super) fn to_http_error(&self, stop: JobError, uri: &Uri) -> HttpError {
         match stop {
             JobError::Api(error) => error.into(),
+            JobError::Replica(host) => self.redirect(
+                &host,
+                uri.path_and_query().map_or("/", |path| path.as_str()),
+            ),
             JobError::Precondition(header) => {
                 let detail = format!(
                     "{header} does not hold. Nothing was changed. Read the key again before retrying."
@@ -100,11 +107,23 @@ impl Api {
     fn moved(&self, rest: &str, uri: &Uri) -> HttpError {
         let address = rest.split_once(' ').map_or("", |(_, address)| address);
         let host = address.rsplit_once(':').map_or("", |(host, _)| host);
+        // With this parameter, the primary might redirect the client once more.
+        let is_kept = |part: &&str| {
+            !percent_decode_str(part)
+                .take(MAX_STALENESS_MS.len())
+                .eq(MAX_STALENESS_MS.bytes())
+        };
+        let query =
+            Vec::from_iter(uri.query().unwrap_or_default().split('&').filter(is_kept)).join("&");
+        let separator = if query.is_empty() { "" } else { "?" };
+        self.redirect(host, &format!("{}{separator}{query}", uri.path()))
+    }
+
+    fn redirect(&self, host: &str, path: &str) -> HttpError {
         let host = match host.contains(':') {
             true => format!("[{host}]"),
             false => host.to_owned(),
         };
-        let path = uri.path_and_query().map_or("/", |path| path.as_str());
         let location = format!("{}://{host}:{}{path}", self.scheme, self.port);
         let detail =
             format!("Another member serves this key: {location} (`curl --location` follows it).");

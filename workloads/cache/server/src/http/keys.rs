@@ -2,6 +2,7 @@
 //! a missing value.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use ::http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG};
 use ::http::{HeaderMap, HeaderName, StatusCode, Uri};
@@ -20,8 +21,8 @@ use siphasher::sip128::SipHasher13;
 
 use super::body::BodyLimits;
 use super::error::{JobError, KeyErrors, checked, no_such_key};
-use super::{Api, millis};
-use crate::data::{JobContext, RespValue};
+use super::{Api, MAX_STALENESS_MS, millis};
+use crate::data::{JobContext, RespValue, StaleRoute};
 
 /// The path prefix of keys.
 pub const KEYS: &str = "/cache/";
@@ -255,6 +256,7 @@ fn lease(key: &[u8], parameters: &Parameters) -> Result<Option<Request>, ApiErro
         ("leaseMs" = Option<u64>, Query, description = "Takes a lease of this length on a miss"),
         ("earlyMs" = Option<u64>, Query, description = "`EARLY` of the LEASE command"),
         ("costMs" = Option<u64>, Query, description = "`COST` of the LEASE command"),
+        ("maxStalenessMs" = Option<u64>, Query, description = "Lets a replica answer that lags by at most this much"),
         ConditionHeaders,
     ),
     responses(
@@ -277,11 +279,43 @@ pub async fn get(
     held: ConnectionUsage,
 ) -> Result<Response, HttpError> {
     let key = key(&uri, KEYS, api.limits.key)?;
-    let lease = lease(&key, &Parameters::of(&uri, &[LEASE_MS, EARLY_MS, COST_MS])?)?;
-    let conditions = Conditions::of(&headers)?;
-    api.load(&uri, &headers, &key).await?;
-    let job = move |context: &mut JobContext<'_>| Lookup::read(context, &key, lease.as_ref());
-    let found = api.run(&uri, &headers, job).await?;
+    let parameters = Parameters::of(&uri, &[LEASE_MS, EARLY_MS, COST_MS, MAX_STALENESS_MS])?;
+    let (lease, conditions) = (lease(&key, &parameters)?, Conditions::of(&headers)?);
+    let stale = match millis(&parameters, MAX_STALENESS_MS)? {
+        None => None,
+        Some(_) if lease.is_some() => {
+            return Err(bad_request(
+                MAX_STALENESS_MS,
+                "Only the primary grants leases: omit it or leaseMs.",
+            )
+            .into());
+        }
+        Some(bound) => {
+            let (key, bound, has_backends) = (
+                key.clone(),
+                Duration::from_millis(bound as u64),
+                api.has_backends,
+            );
+            let job =
+                move |context: &mut JobContext<'_>| match context.route_stale_read(&key, bound) {
+                    StaleRoute::Replica(host) => Err(JobError::Replica(host)),
+                    StaleRoute::Primary if has_backends => Ok(None),
+                    StaleRoute::Primary | StaleRoute::Here => {
+                        Lookup::read(context, &key, None).map(Some)
+                    }
+                };
+            api.run(&uri, &headers, job).await?
+        }
+    };
+    let found = match stale {
+        Some(found) => found,
+        None => {
+            api.load(&uri, &headers, &key).await?;
+            let job =
+                move |context: &mut JobContext<'_>| Lookup::read(context, &key, lease.as_ref());
+            api.run(&uri, &headers, job).await?
+        }
+    };
     let lease_status = match found.lease_status {
         0 => None,
         token @ 1.. => Some([(LEASE, token.to_string())]),

@@ -34,6 +34,8 @@ use self::error::{JobError, checked, outcome_unknown};
 use crate::cluster::NodeStatus;
 use crate::data::{DataHandle, JobContext, Limits, RespValue};
 
+/// The parameter of a read that a replica may answer.
+const MAX_STALENESS_MS: &str = "maxStalenessMs";
 /// The maximum number of requests in flight.
 const MAX_PENDING: usize = 4096;
 /// The timeout for reading a body, and for a job's acknowledgement.
