@@ -49,6 +49,9 @@ pub struct Header {
     pub(crate) has_no_space: bool,
     #[prost(bool, tag = "12")]
     pub(crate) is_initialized: bool,
+    /// A copy of [`crate::auth::AuthState::enabled`].
+    #[prost(bool, tag = "20")]
+    pub(crate) is_auth_enabled: bool,
 }
 
 impl Header {

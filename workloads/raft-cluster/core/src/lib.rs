@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod alarm;
+pub mod auth;
 mod batch;
 mod change;
 mod command;
@@ -15,6 +16,7 @@ mod hash_check;
 mod header;
 mod history;
 mod import;
+mod interval;
 mod key_range;
 mod layout;
 mod lease;
@@ -38,12 +40,14 @@ mod txn;
 pub mod validate;
 mod versions;
 mod view;
+pub mod watch;
 
 pub use change::{Change, Compacted};
 pub use command::{Command, Condition, Expect, InvalidCommand, Operation};
 pub use error::KvError;
 pub use hash_check::HashAction;
 pub use header::{Header, MVCC_LEVEL};
+pub use interval::Interval;
 pub use key_range::KeyRange;
 pub use lease::MAX_TTL_SECONDS;
 pub use machine::KeyValue;

@@ -1,6 +1,6 @@
 //! RaftCluster's Raft state machine: decodes committed commands and dispatches them.
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use prost::Message;
 use quorate_etcd_proto::{AlarmResponse, Empty, EtcdError, LeaseGrantResponse};
 use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
@@ -19,7 +19,7 @@ use crate::response::{CommandResponse, Verdict};
 use crate::staged::{Staged, commit};
 use crate::store::{EntryContext, Store};
 use crate::table::Table;
-use crate::{batch, compaction, expiry, hash_check, history, import, lease, txn};
+use crate::{auth, batch, compaction, expiry, hash_check, history, import, lease, txn};
 
 /// The most that a write returns. The response must fit into one peer message.
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
@@ -40,6 +40,7 @@ impl StateMachine for KeyValue {
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         Ok(match decode(command.clone())? {
+            _ if command.starts_with(auth::MARK) => MVCC_LEVEL,
             Decoded::Batch(command) => command.required_level(),
             // Every version rejects these in the same way.
             Decoded::Invalid(_) => 0,
@@ -92,7 +93,10 @@ enum Decoded {
     Proposal(Proposal),
 }
 
-fn decode(command: Bytes) -> Result<Decoded, StateError> {
+fn decode(mut command: Bytes) -> Result<Decoded, StateError> {
+    if command.starts_with(auth::MARK) {
+        command.advance(auth::MARK.len());
+    }
     if !Command::is_encoded_in(&command) {
         return Proposal::from_bytes(command).map(Decoded::Proposal);
     }
@@ -125,7 +129,18 @@ pub(crate) fn apply(
         header,
         changes: Vec::new(),
     };
+    let is_anonymous = header.is_auth_enabled && !command.starts_with(auth::MARK);
     let response = match decode(command)? {
+        Decoded::Batch(_) if is_anonymous => CommandResponse::new(
+            header.revision,
+            Verdict::Refused(EtcdError::UserEmpty as u32),
+        )
+        .to_bytes(),
+        Decoded::Proposal(Proposal { op: Some(op) }) if is_anonymous && !op.is_internal() => {
+            OpResponse::new(header.revision, Err(EtcdError::UserEmpty))
+                .encode_to_vec()
+                .into()
+        }
         Decoded::Batch(command) => {
             let result = split(batch::apply(&mut store, command))?;
             let verdict = result.unwrap_or_else(|error| Verdict::Refused(error as u32));
@@ -203,6 +218,7 @@ fn execute(store: &mut Store<'_>, proposal: Proposal) -> Result<Output, KvError>
             store.header.revision = store.header.revision.max(1);
             store.header.is_initialized = true;
         }
+        Op::Auth(command) => auth::apply(store, command)?,
         Op::Import(step) => import::apply(store, step)?,
         Op::Tick(_) | Op::StartHashCheck(_) if store.header.is_importing => {}
         Op::Tick(tick) => {

@@ -12,13 +12,17 @@ use quorate_etcd_proto::{
 use quorate_multi_raft_core::undecodable;
 use quorate_store::StateError;
 
+use crate::auth::AuthCommand;
 use crate::validate::has_any;
 
-/// A command in the log. Tag 1 belongs to [`crate::Command`].
+/// A command in the log. Tag 1 belongs to [`crate::Command`], and 15 to [`crate::auth::mark`].
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Proposal {
     /// The operation.
-    #[prost(oneof = "Op", tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 16, 17")]
+    #[prost(
+        oneof = "Op",
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 16, 17"
+    )]
     pub op: Option<Op>,
 }
 
@@ -61,6 +65,9 @@ pub enum Op {
     /// Sets or clears a member's NOSPACE alarm.
     #[prost(message, tag = "13")]
     ReportDisk(DiskReport),
+    /// Changes users or roles.
+    #[prost(message, tag = "14")]
+    Auth(AuthCommand),
     /// Starts a hash check.
     #[prost(message, tag = "16")]
     StartHashCheck(Voters),
@@ -163,6 +170,19 @@ impl Proposal {
 }
 
 impl Op {
+    /// Whether members propose it on their own, without a client's credentials.
+    pub(crate) fn is_internal(&self) -> bool {
+        matches!(
+            self,
+            Self::LeaseRenew(_)
+                | Self::Initialize(_)
+                | Self::Tick(_)
+                | Self::ReportDisk(_)
+                | Self::StartHashCheck(_)
+                | Self::ReportHash(_)
+        )
+    }
+
     /// Whether it can add keys or leases.
     pub(crate) fn needs_space(&self) -> bool {
         match self {

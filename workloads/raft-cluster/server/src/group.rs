@@ -9,15 +9,16 @@ use quorate_multi_raft::data::{self, Data};
 use quorate_multi_raft::{Handle, Options, Running, TransportLimits};
 use quorate_multi_raft_core::Config;
 use quorate_raft::MemberAddress;
-use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
+use quorate_rocks::{CachedStore, RocksOptions, RocksStore, StoreSpace};
 use quorate_server_base::fd_limit::{FdLimit, FdLimitTooLow};
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
+use quorate_store::Disk;
 use tokio::net::TcpListener;
 
 use crate::GROUP;
 use crate::build_variant::Build;
+use crate::replica::Replica;
 use crate::settings::MemberSettings;
-use crate::watches::Watches;
 
 /// A write reads the record that it replaces. This cache saves that lookup for frequently written keys.
 const ROW_CACHE_BYTES: usize = 8 << 20;
@@ -25,12 +26,19 @@ const ROW_CACHE_BYTES: usize = 8 << 20;
 /// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
 
+/// The store's files and their disk. A member that starts damaged has none.
+#[derive(Clone)]
+pub struct Storage {
+    pub space: StoreSpace,
+    pub disk: Disk,
+}
+
 /// The division of the process's file descriptors.
 #[derive(Clone, Copy)]
 pub struct FdBudget {
     tables: usize,
     peers: usize,
-    /// The limit on client connections.
+    /// The limit on the connections of each client port.
     pub clients: usize,
 }
 
@@ -43,10 +51,11 @@ impl FdBudget {
         let peers = descriptors.share(TransportLimits::default().incoming_connections, 8);
         // The admin and health listeners.
         let reserved = tables + peers + 2 * ADMIN_MAX_FDS;
+        let ports = 1 + usize::from(settings.etcd_port.is_some());
         Ok(Self {
             tables,
             peers,
-            clients: descriptors.max_clients(reserved, settings.max_connections)?,
+            clients: descriptors.max_clients(reserved, ports * settings.max_connections)? / ports,
         })
     }
 }
@@ -57,23 +66,29 @@ pub async fn start(
     settings: &MemberSettings,
     build: Build,
     fd_budget: FdBudget,
-    watches: Arc<Watches>,
+    replica: Arc<Replica>,
     listener: TcpListener,
-) -> anyhow::Result<(Handle, Running, Data)> {
-    let opened = settings.clone();
-    let data = tokio::task::spawn_blocking(move || open_data(&opened, build, fd_budget)).await??;
+) -> anyhow::Result<(Handle, Running, Data, Option<Storage>)> {
+    let (opened, observer) = (settings.clone(), replica.clone());
+    let (data, space) =
+        tokio::task::spawn_blocking(move || open_data(&opened, build, fd_budget, observer))
+            .await??;
     let info = &member.info;
     tracing::info!(version = info.version, name = info.name, cluster = info.cluster, incarnation = %data.disks.identity.id, "starting");
     let (options, disks) = (
         options(member, settings, build, fd_budget),
         data.disks.clone(),
     );
-    let started = quorate_multi_raft::start(options, disks, watches, listener, &member.registry);
+    let started = quorate_multi_raft::start(options, disks, replica, listener, &member.registry);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();
         format!("data-dir: the member cannot start on {dir}; check the disk and its free space")
     })?;
-    Ok((handle, running, data))
+    let storage = space.map(|space| Storage {
+        space,
+        disk: data.disks.disk.clone(),
+    });
+    Ok((handle, running, data, storage))
 }
 
 /// Rebuilds the group, if the settings name this disk's earlier member as the survivor.
@@ -93,7 +108,12 @@ pub async fn rebuild(handle: Handle, settings: &MemberSettings) -> anyhow::Resul
 }
 
 /// Opens the data directory. Blocks.
-fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> anyhow::Result<Data> {
+fn open_data(
+    settings: &MemberSettings,
+    build: Build,
+    fd_budget: FdBudget,
+    replica: Arc<Replica>,
+) -> anyhow::Result<(Data, Option<StoreSpace>)> {
     let options = RocksOptions {
         max_open_files: i32::try_from(fd_budget.tables)?,
         ..RocksOptions::default()
@@ -102,10 +122,13 @@ fn open_data(settings: &MemberSettings, build: Build, fd_budget: FdBudget) -> an
     if let Some(survivor) = settings.survivor() {
         quorate_multi_raft::retire_survivor(&settings.data_dir, cluster, survivor)?;
     }
-    data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
+    let mut space = None;
+    let data = data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
         let store = RocksStore::open(dir, &options)?;
-        Ok(Arc::new(CachedStore::new(store, ROW_CACHE_BYTES)))
-    })
+        space = Some(store.space());
+        replica.observe(Box::new(CachedStore::new(store, ROW_CACHE_BYTES)))
+    })?;
+    Ok((data, space))
 }
 
 fn options(

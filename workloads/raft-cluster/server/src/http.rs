@@ -1,7 +1,9 @@
 //! RaftCluster's HTTP key-value API: the routes, and the state that their handlers share.
 
+mod auth;
 mod batch;
 mod conditions;
+mod import;
 mod keys;
 mod outcome;
 mod pages;
@@ -14,7 +16,6 @@ mod sessions;
 mod tests;
 mod watch;
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,13 +29,14 @@ use quorate_server_base::http::body;
 use quorate_server_base::http::openapi::{self, Security};
 use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
 use quorate_server_base::http::route_table::RouteTable;
-use quorate_server_base::resolve::{Resolver, split};
+use quorate_server_base::resolve::Resolver;
 use tokio::sync::Semaphore;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+pub use self::auth::authenticated;
+use crate::replica::Replica;
 use crate::settings::MemberSettings;
-use crate::watches::Watches;
 
 /// The header with the store's revision, on every successful response.
 pub const REVISION: HeaderName = HeaderName::from_static("quorate-revision");
@@ -52,12 +54,12 @@ pub struct Api<G> {
     /// Limits concurrent range scans.
     scan_permits: Arc<Semaphore>,
     resolver: Resolver,
-    watches: Arc<Watches>,
+    replica: Arc<Replica>,
 }
 
 impl<G: GroupAccess> Api<G> {
     /// The API of a group.
-    pub fn new(group: G, settings: MemberSettings, watches: Arc<Watches>) -> Self {
+    pub fn new(group: G, settings: MemberSettings, replica: Arc<Replica>) -> Self {
         let admission = Admission::new(settings.max_pending_requests, settings.max_pending_bytes);
         let resolver = Resolver::new(settings.common.hosts_file.clone());
         Self {
@@ -66,7 +68,7 @@ impl<G: GroupAccess> Api<G> {
             admission,
             scan_permits: Arc::new(Semaphore::new(max_concurrent_scans())),
             resolver,
-            watches,
+            replica,
         }
     }
 
@@ -82,9 +84,12 @@ impl<G: GroupAccess> Api<G> {
     /// Sends a request to the group. A timeout yields `Reply::Unknown`. After a failure, also returns the leader's URL if known.
     async fn request(&self, request: Request) -> (Reply, Option<String>) {
         let timeout = self.settings.request_timeout() + TIMEOUT_GRACE;
-        let reply = tokio::time::timeout(timeout, self.group.request(request))
-            .await
-            .unwrap_or(Reply::Unknown);
+        let reply = tokio::time::timeout(
+            timeout,
+            self.group.request(self.replica.authorized(request)),
+        )
+        .await
+        .unwrap_or(Reply::Unknown);
         let leader = match &reply {
             Reply::Refused(why) => self.leader_url(why),
             Reply::Unknown => self.leader_url(&Refused::NoLeader { hint: None }),
@@ -93,18 +98,10 @@ impl<G: GroupAccess> Api<G> {
         (reply, leader)
     }
 
-    /// The leader's client URL: the host of its peer address and our own client port, since all members are configured alike.
-    /// Clients cannot resolve names from the hosts file, so those are replaced by their address.
     fn leader_url(&self, why: &Refused) -> Option<String> {
-        let member = self.group.leader(why)?;
-        let port = self.settings.client_port;
-        let (name, _) = split(&member.address).ok()?;
-        let host = match self.resolver.in_hosts_file(name) {
-            Some(address) => SocketAddr::new(address, port).to_string(),
-            None => format!("{name}:{port}"),
-        };
-        let scheme = self.settings.common.scheme();
-        Some(format!("{scheme}://{host}"))
+        let leader = self.group.leader(why)?;
+        self.settings
+            .member_url(&self.resolver, &leader.address, self.settings.client_port)
     }
 
     /// Reads a body of at most `limit` bytes within the request timeout.
@@ -134,6 +131,7 @@ pub fn table<G: GroupAccess>() -> RouteTable<Arc<Api<G>>> {
         .routes(routes!(pages::page))
         .routes(routes!(keys::get, keys::put, keys::delete))
         .routes(routes!(batch::batch))
+        .routes(routes!(import::import))
         .routes(routes!(sessions::open))
         .routes(routes!(sessions::close));
     openapi::publish("RaftCluster", Security::OptionalBearer, api)

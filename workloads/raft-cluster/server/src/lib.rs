@@ -1,12 +1,17 @@
-//! The RaftCluster member: an HTTP key-value API over one Raft group. Any member serves any request. It reads its own state
-//! after a ReadIndex, and forwards writes to the leader.
+//! The RaftCluster member: an HTTP key-value API and etcd's API over one Raft group. Any member serves
+//! any request. It reads its own state after a ReadIndex, and forwards writes to the leader.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod access;
+mod background;
 mod build_variant;
+mod etcd;
 mod group;
 mod http;
+mod keep_alive;
 mod member;
 mod program;
+mod replica;
 mod settings;
 mod status;
 mod surface;

@@ -1,49 +1,75 @@
-//! Starts the parts of a RaftCluster member (the Raft group and the HTTP listeners), and runs them until shutdown.
+//! Starts the parts of a RaftCluster member (the Raft group and the listeners), and runs them until shutdown.
 
 use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
 
 use quorate_member_runtime::backup::{Backups, group_routes};
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupStatusSource;
 use quorate_multi_raft::admin::Admin;
 use quorate_multi_raft::lifecycle::{probe_liveness, run_until};
-use quorate_server_base::auth::Authenticator;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::http_listeners::{ADMIN_MAX_CONNECTIONS, HttpListener};
 
-use crate::GROUP;
+use crate::access::Access;
 use crate::build_variant::Build;
 use crate::group::{self, FdBudget};
-use crate::http::Api;
+use crate::http::{Api, authenticated};
+use crate::replica::Replica;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
-use crate::watches::Watches;
+use crate::{GROUP, background, etcd};
+
+/// How long the group keeps running after SIGTERM for the etcd calls that are on their way.
+const ETCD_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let member = Member::start(build.kind(), &settings.common)?;
-    let authenticator = Authenticator::password(settings.password_file.as_deref())?;
+    let replica = Replica::new(member.stop.clone());
+    let access = Arc::new(Access::new(&settings, replica.clone())?);
     // Bind first, so that a port conflict does not cause an election.
     let client = member.bind_public("client", settings.client_port).await?;
+    let etcd_port = match settings.etcd_port {
+        Some(port) => Some(member.bind_public("etcd", port).await?),
+        None => None,
+    };
     let peer = member.bind("peer", settings.raft.peer_port).await?;
     let admin = member.bind("admin", settings.raft.admin_port).await?;
     let health = member.bind_health().await?;
     let fds = FdBudget::new(&settings)?;
-    let (watches, backups) = (
-        Watches::new(member.stop.clone()),
-        Backups::new(&member, &settings.backup)?,
-    );
-    let (handle, running, _data) =
-        group::start(&member, &settings, build, fds, watches.clone(), peer).await?;
+    let backups = Backups::new(&member, &settings.backup)?;
+    let (handle, running, _data, storage) =
+        group::start(&member, &settings, build, fds, replica.clone(), peer).await?;
+    if let Some(storage) = storage.clone() {
+        background::spawn(
+            &member,
+            &settings,
+            handle.clone(),
+            storage.space,
+            storage.disk,
+        )?;
+    }
+    let group_status = || GroupStatusSource {
+        info: member.info.clone(),
+        group: GROUP,
+        groups: handle.status(),
+        stop: member.stop.clone(),
+    };
 
-    let api = Api::new(handle.group(GROUP), settings.clone(), watches);
-    let routes = (build.wrap_routes)(api.routes());
-    member.serve_clients(ClientListener::new(
-        client,
-        fds.clients,
-        routes,
-        authenticator,
-    ));
+    let api = Api::new(handle.group(GROUP), settings.clone(), replica.clone());
+    let routes = authenticated(
+        (build.wrap_routes)(api.routes()),
+        access.clone(),
+        handle.group(GROUP),
+    );
+    member.serve_clients(ClientListener::new(client, fds.clients, routes, None));
+    let etcd = etcd_port.zip(storage).map(|(port, storage)| {
+        let server = etcd::Server::start(&member, &settings, &handle, replica, access, storage)?;
+        etcd::serve(&member, server, port, fds.clients, group_status())
+    });
+    let etcd = etcd.transpose()?;
     member.http.serve(HttpListener {
         name: "admin",
         listener: admin,
@@ -54,22 +80,26 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
             .routes()
             .merge(group_routes(&backups, &handle, GROUP)),
     });
-    let group = GroupStatusSource {
-        info: member.info.clone(),
-        group: GROUP,
-        groups: handle.status(),
-        stop: member.stop.clone(),
-    };
+    let group = group_status();
     member.serve_health(health, backups.report_in(StatusReporter { group, build }));
     let heartbeat = member.heartbeat.clone();
     tokio::spawn(probe_liveness(handle.clone(), GROUP, heartbeat));
 
     // The group is the data path, so it transfers leadership while requests drain.
-    let signal = async || {
+    let drained = async |timeout| {
         member.stop.cancelled().await;
+        if let Some(drained) = &etcd {
+            _ = tokio::time::timeout(timeout, drained.cancelled()).await;
+        }
         Ok(())
     };
-    let group = run_until(&handle, running, signal(), settings.common.drain_timeout());
+    let timeout = settings.common.drain_timeout();
+    let group = run_until(
+        &handle,
+        running,
+        drained(ETCD_DRAIN_TIMEOUT.min(timeout / 2)),
+        timeout,
+    );
     let rebuild = group::rebuild(handle.clone(), &settings);
-    tokio::try_join!(group, rebuild, member.serve(signal(), pending())).map(drop)
+    tokio::try_join!(group, rebuild, member.serve(drained(timeout), pending())).map(drop)
 }

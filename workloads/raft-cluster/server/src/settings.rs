@@ -1,11 +1,13 @@
 //! The command-line settings of a RaftCluster member, and their validation.
 
+use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
+use quorate_server_base::resolve::{Resolver, split};
 use quorate_wire::raft_cluster as limits;
 use serde::Serialize;
 
@@ -38,6 +40,18 @@ pub struct MemberSettings {
     /// File with the password that clients must send; reloaded when it changes
     #[arg(long)]
     pub password_file: Option<PathBuf>,
+    /// Port of the etcd v3 API; without it, that API is off
+    #[arg(long)]
+    pub etcd_port: Option<u16>,
+    /// File with the CAs of etcd clients' certificates; requires credentials on both APIs
+    #[arg(long)]
+    pub etcd_client_ca_file: Option<PathBuf>,
+    /// Time in milliseconds between progress notifications on an idle etcd watch
+    #[arg(long, default_value_t = limits::PROGRESS_NOTIFY_INTERVAL_MS.default as u64)]
+    pub etcd_progress_notify_interval_ms: u64,
+    /// Time in milliseconds after which an unused etcd token expires
+    #[arg(long, default_value_t = limits::AUTH_TOKEN_TTL_MS.default as u64)]
+    pub etcd_auth_token_ttl_ms: u64,
 
     /// Time in milliseconds without a leader before a member starts an election; randomized up to twice this value
     #[arg(long, default_value_t = limits::ELECTION_TIMEOUT_MS.default as u64)]
@@ -60,6 +74,15 @@ pub struct MemberSettings {
     /// Free disk space in bytes below which client writes are refused
     #[arg(long, default_value_t = limits::FREE_SPACE_RESERVE_BYTES.default as u64)]
     pub free_space_reserve_bytes: u64,
+    /// Time in milliseconds for which past revisions are kept; 0 means no limit
+    #[arg(long, default_value_t = limits::HISTORY_RETENTION_MS.default as u64)]
+    pub history_retention_ms: u64,
+    /// Maximum size of past revisions in bytes, at most a quarter of the free space; 0 means no limit
+    #[arg(long, default_value_t = limits::HISTORY_MAX_BYTES.default as u64)]
+    pub history_max_bytes: u64,
+    /// Time in milliseconds between comparisons of the members' data
+    #[arg(long, default_value_t = limits::HASH_CHECK_INTERVAL_MS.default as u64)]
+    pub hash_check_interval_ms: u64,
 
     /// Maximum size of a key in bytes
     #[arg(long, default_value_t = limits::MAX_KEY_BYTES.default as usize)]
@@ -108,6 +131,17 @@ impl MemberSettings {
             .saturating_add(self.max_key_bytes + COMMAND_OVERHEAD_BYTES)
     }
 
+    /// The URL of a member's port, from its peer address. All members are configured alike. Clients
+    /// cannot resolve names from the hosts file, so those are replaced by their address.
+    pub fn member_url(&self, resolver: &Resolver, peer_address: &str, port: u16) -> Option<String> {
+        let (name, _) = split(peer_address).ok()?;
+        let host = match resolver.in_hosts_file(name) {
+            Some(address) => SocketAddr::new(address, port).to_string(),
+            None => format!("{name}:{port}"),
+        };
+        Some(format!("{}://{host}", self.common.scheme()))
+    }
+
     /// The request timeout.
     pub fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.request_timeout_ms)
@@ -116,11 +150,48 @@ impl MemberSettings {
 
 impl Settings for MemberSettings {
     fn check(&self, errors: &mut ConfigErrors) {
-        let ports = [
+        let mut ports = vec![
             ("client_port", self.client_port),
             ("peer_port", self.raft.peer_port),
             ("admin_port", self.raft.admin_port),
         ];
+        ports.extend(self.etcd_port.map(|port| ("etcd_port", port)));
+        if self.etcd_client_ca_file.is_some()
+            && (self.etcd_port.is_none() || self.common.tls_dir.is_none())
+        {
+            errors.add("etcd_client_ca_file", "needs etcd-port and tls-dir");
+        }
+        for (id, value, limit) in [
+            (
+                "etcd_progress_notify_interval_ms",
+                self.etcd_progress_notify_interval_ms,
+                limits::PROGRESS_NOTIFY_INTERVAL_MS,
+            ),
+            (
+                "etcd_auth_token_ttl_ms",
+                self.etcd_auth_token_ttl_ms,
+                limits::AUTH_TOKEN_TTL_MS,
+            ),
+            (
+                "history_retention_ms",
+                self.history_retention_ms,
+                limits::HISTORY_RETENTION_MS,
+            ),
+            (
+                "history_max_bytes",
+                self.history_max_bytes,
+                limits::HISTORY_MAX_BYTES,
+            ),
+            (
+                "hash_check_interval_ms",
+                self.hash_check_interval_ms,
+                limits::HASH_CHECK_INTERVAL_MS,
+            ),
+        ] {
+            if !limit.range().contains(&value) {
+                errors.add(id, limit.requirement());
+            }
+        }
         self.common.check(&ports, errors);
         self.common.check_peer_address(errors);
         if self.rebuild_from.is_some() && self.survivor().is_none() {
@@ -189,7 +260,16 @@ mod tests {
 
     #[test]
     fn invalid_settings_are_named() {
-        let table: [(&[&str], &str); 11] = [
+        let table: [(&[&str], &str); 14] = [
+            (&["--etcd-port=7070"], "--etcd-port"),
+            (
+                &["--etcd-client-ca-file=ca.crt"],
+                "needs etcd-port and tls-dir",
+            ),
+            (
+                &["--etcd-progress-notify-interval-ms=0"],
+                "--etcd-progress-notify-interval-ms",
+            ),
             (&["--admin-port=7070"], "--admin-port"),
             (&["--client-port=0"], "must not be 0"),
             (

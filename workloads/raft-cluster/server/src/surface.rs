@@ -9,5 +9,6 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     quorate_multi_raft::surface::describe(surface)?;
     quorate_member_runtime::backup::surface::describe_group(surface)?;
     surface.routes(http::table::<quorate_multi_raft::GroupHandle>());
-    Ok(())
+    crate::background::StoreMetrics::new(&surface.registry)?;
+    crate::etcd::describe(surface)
 }

@@ -1,59 +1,162 @@
-//! The state machine with its change feed, and what watches wait on.
+//! Connects the core's watch hub to the tasks that serve watches on both APIs.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
-use bytes::Bytes;
-use quorate_multi_raft_core::{StateMachine, Txn};
-use quorate_raft_cluster_core::{ChangeFeed, KeyValue};
+use quorate_multi_raft::GroupAccess;
+use quorate_raft_cluster_core::watch::{Delivery, StreamId, WatchHub, WatchId};
+use quorate_raft_cluster_core::{Change, Compacted, Header, Interval, View};
 use quorate_store::StateError;
 use tokio::sync::{Notify, Semaphore};
-use tokio_util::sync::CancellationToken;
+use tokio::task::spawn_blocking;
 
-const HISTORY_BYTES: usize = 16 << 20;
-/// The limit on open watches.
-pub const MAX_WATCHES: usize = 1024;
+use crate::GROUP;
+use crate::replica::lock;
 
-/// What all watches of a member share.
-#[derive(Debug)]
-pub struct Watches {
-    /// The recent changes.
-    pub feed: ChangeFeed,
-    /// Notified after each command.
-    pub changed: Notify,
-    /// One permit for each open watch.
-    pub permits: Arc<Semaphore>,
-    /// Ends the watches, so that they do not delay the drain.
-    pub stop: CancellationToken,
+/// The limit on a member's watchers.
+pub const MAX_WATCHERS: usize = 500_000;
+/// The memory for recent changes.
+const FEED_BYTES: usize = 4 << 20;
+/// The same, while the store keeps no history.
+const SOLE_FEED_BYTES: usize = 16 << 20;
+/// How often a watcher checks whether a snapshot install has ended.
+const INSTALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Limits concurrent reads of the stored history.
+static BACKFILL_PERMITS: Semaphore = Semaphore::const_new(2);
+
+/// The watchers of a member.
+#[derive(Default)]
+pub struct Watches(Mutex<State>);
+
+#[derive(Default)]
+struct State {
+    hub: WatchHub,
+    wakers: BTreeMap<StreamId, Arc<Notify>>,
+    last_stream: StreamId,
+}
+
+/// A stream of watchers. Dropping it removes them.
+pub struct Subscription {
+    watches: Arc<Watches>,
+    id: StreamId,
+    waker: Arc<Notify>,
+}
+
+/// What a subscription has to report.
+pub enum Update {
+    /// A watcher's next changes, possibly none.
+    Changes(WatchId, Vec<Change>),
+    /// A watcher needs history that is gone, and was removed.
+    Compacted(WatchId, Compacted),
+    /// All watchers have everything up to this revision.
+    Synced(u64),
 }
 
 impl Watches {
-    /// Creates the empty feed.
-    pub fn new(stop: CancellationToken) -> Arc<Self> {
-        Arc::new(Self {
-            feed: ChangeFeed::new(HISTORY_BYTES),
-            changed: Notify::new(),
-            permits: Arc::new(Semaphore::new(MAX_WATCHES)),
-            stop,
-        })
+    /// Publishes the changes of a written batch.
+    pub fn publish(&self, changes: Vec<Change>, header: &Header) {
+        let feed_bytes = if header.history_bytes > 0 {
+            FEED_BYTES
+        } else {
+            SOLE_FEED_BYTES
+        };
+        let mut state = lock(&self.0);
+        let woken = state.hub.publish(changes, header.revision, feed_bytes);
+        let wakers: Vec<_> = woken.iter().map(|id| state.wakers[id].clone()).collect();
+        drop(state);
+        wakers.iter().for_each(|waker| waker.notify_one());
+    }
+
+    /// Opens a stream without watchers.
+    pub fn subscribe(self: &Arc<Self>) -> Subscription {
+        let mut state = lock(&self.0);
+        state.last_stream += 1;
+        let id = state.last_stream;
+        Subscription {
+            watches: self.clone(),
+            id,
+            waker: state.wakers.entry(id).or_default().clone(),
+        }
+    }
+
+    /// The number of watchers.
+    pub fn count(&self) -> usize {
+        lock(&self.0).hub.watchers()
+    }
+
+    /// The revision after which a new watcher can get every change. The feed also serves those
+    /// from before the stored history, unless an etcd client may have compacted them on purpose.
+    pub fn compacted(&self, header: &Header) -> u64 {
+        if header.is_initialized() {
+            header.history_start - 1
+        } else {
+            lock(&self.0).hub.feed_start().min(header.history_start - 1)
+        }
     }
 }
 
-impl StateMachine for Watches {
-    fn apply(&self, txn: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
-        let response = KeyValue.apply_and_publish(txn, command, &self.feed)?;
-        self.changed.notify_waiters();
-        Ok(response)
+impl Subscription {
+    /// Adds a watcher of the changes after a revision. False at [`MAX_WATCHERS`].
+    #[must_use]
+    pub fn add(&self, id: WatchId, range: Interval, after: u64) -> bool {
+        let hub = &mut lock(&self.watches.0).hub;
+        let has_room = hub.watchers() < MAX_WATCHERS;
+        if has_room {
+            hub.add(self.id, id, range, after);
+        }
+        has_room
     }
 
-    fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        KeyValue.required_level(command)
+    pub fn remove(&self, id: WatchId) {
+        lock(&self.watches.0).hub.remove(self.id, id);
     }
 
-    fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
-        KeyValue.restore_value(key, value, index)
+    /// Waits for a change after [`Update::Synced`]. It may return early.
+    pub async fn changed(&self) {
+        self.waker.notified().await;
     }
 
-    fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
-        KeyValue.finish_restore(txn, index)
+    /// The next update. It waits only for the disk.
+    pub async fn next(&self, group: &impl GroupAccess) -> Result<Update, StateError> {
+        let (id, range, after) = {
+            let hub = &mut lock(&self.watches.0).hub;
+            match hub.next(self.id) {
+                None => return Ok(Update::Synced(hub.revision())),
+                Some((id, Delivery::Changes(changes))) => return Ok(Update::Changes(id, changes)),
+                Some((id, Delivery::Backfill { range, after })) => (id, range, after),
+            }
+        };
+        let permit = BACKFILL_PERMITS.acquire().await;
+        let Some(view) = group.view()? else {
+            drop(permit);
+            tokio::time::sleep(INSTALL_POLL_INTERVAL).await;
+            return Ok(Update::Changes(id, Vec::new()));
+        };
+        let read = spawn_blocking(move || {
+            let _permit = permit;
+            View::new(&*view, GROUP).changes(after, &|key| range.contains(key))
+        });
+        Ok(
+            match read.await.expect("reading the history does not panic")? {
+                Ok((changes, reached)) => {
+                    lock(&self.watches.0).hub.advance(self.id, id, reached);
+                    Update::Changes(id, changes)
+                }
+                Err(compacted) => {
+                    self.remove(id);
+                    Update::Compacted(id, compacted)
+                }
+            },
+        )
+    }
+}
+
+impl Drop for Subscription {
+    fn drop(&mut self) {
+        let mut state = lock(&self.watches.0);
+        state.hub.close(self.id);
+        state.wakers.remove(&self.id);
     }
 }

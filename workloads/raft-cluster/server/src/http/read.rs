@@ -137,7 +137,7 @@ impl<G: GroupAccess> Api<G> {
         view.ok_or_else(installing)
     }
 
-    fn failed(&self, error: StateError) -> ApiError {
+    pub(super) fn failed(&self, error: StateError) -> ApiError {
         tracing::error!(%error, "the state cannot be read");
         if matches!(error, StateError::Corrupt(_)) {
             self.group.damaged(error.to_string());

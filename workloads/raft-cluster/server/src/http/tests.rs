@@ -99,7 +99,7 @@ async fn send(
     let routes = Api::new(
         script.clone(),
         settings(),
-        crate::watches::Watches::new(Default::default()),
+        crate::replica::Replica::new(Default::default()),
     )
     .routes();
     let (head, body) = routes.oneshot(request).await.unwrap().into_parts();
@@ -178,6 +178,7 @@ async fn a_put_is_a_command() {
             expect: Expect::Revision(3),
         }],
         Operation::Put {
+            ttl: None,
             key,
             value: Bytes::from_static(b"value"),
         },
@@ -241,6 +242,7 @@ async fn a_batch_is_a_command() {
         ],
         operations: vec![
             Operation::Put {
+                ttl: None,
                 key: a,
                 value: Bytes::from_static(b"\xff"),
             },

@@ -5,25 +5,23 @@ use std::time::Duration;
 
 use axum::body::Body;
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use http::{StatusCode, Uri};
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft::problems::refused;
 use quorate_multi_raft_core::Refused;
-use quorate_raft_cluster_core::{Change, Compacted};
+use quorate_raft_cluster_core::{Change, Compacted, Header, Interval};
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::base64::Base64;
 use quorate_server_base::http::keys::{check_key, key_parameter};
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, busy, internal};
 use serde_json::{Value, json};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::read::Consistency;
 use super::{Api, REVISION};
-use crate::watches::MAX_WATCHES;
+use crate::watches::{MAX_WATCHERS, Subscription, Update};
 
 const WATCH: &str = "watch";
 /// An idle watch confirms the leader and reports its revision this often.
@@ -61,10 +59,9 @@ pub async fn watch<G: GroupAccess>(
     }
     let prefix = key_parameter(&parameters, "prefix", api.settings.max_key_bytes)?;
     let from = parameters.number("from")?;
-    let permit = Arc::clone(&api.watches.permits).try_acquire_owned();
-    let permit = permit.map_err(|_| busy(&format!("{MAX_WATCHES} watches are open")))?;
 
-    let current = current_revision(&api).await?;
+    let header = current_header(&api).await?;
+    let current = header.revision;
     let after = from.map_or(current, |from| (from as u64).saturating_sub(1));
     if after > current {
         return Err(bad_request(
@@ -75,14 +72,24 @@ pub async fn watch<G: GroupAccess>(
             ),
         ));
     }
-    api.watches.feed.read(after, |_| false).map_err(compacted)?;
+    let unavailable = api.replica.watches.compacted(&header);
+    if after < unavailable {
+        return Err(compacted(Compacted(unavailable)));
+    }
+    let subscription = api.replica.watches.subscribe();
+    if !subscription.add(
+        0,
+        key.map_or_else(|| Interval::prefix(prefix), |key| Interval::key(&key)),
+        after,
+    ) {
+        return Err(busy(&format!("{MAX_WATCHERS} watches are open")));
+    }
     let watch = Watch {
+        auth_revision: api.replica.auth().revision,
         api,
         usage,
-        key,
-        prefix,
+        subscription,
         after,
-        _permit: permit,
     };
     let chunks = futures::stream::unfold(Some(watch), async |watch| {
         let mut watch = watch?;
@@ -104,62 +111,62 @@ pub async fn watch<G: GroupAccess>(
 }
 
 /// A linearizable read of the revision. It fails on a member that is cut off, whose watches would otherwise stay silent.
-async fn current_revision<G: GroupAccess>(api: &Api<G>) -> Result<u64, ApiError> {
+async fn current_header<G: GroupAccess>(api: &Api<G>) -> Result<Header, ApiError> {
     api.read_barrier(Consistency::Linearizable).await?;
-    let revision = api.read_local(|view| view.revision())?;
-    api.watches.feed.observe(revision);
-    Ok(revision)
+    api.read_local(|view| view.header())
 }
 
 struct Watch<G> {
     api: Arc<Api<G>>,
     usage: ConnectionUsage,
-    key: Option<Bytes>,
-    prefix: Bytes,
+    subscription: Subscription,
     /// Every matching change up to this revision was sent.
     after: u64,
-    _permit: OwnedSemaphorePermit,
+    /// The revision of the users and roles by which the client was authorized.
+    auth_revision: u64,
 }
 
 impl<G: GroupAccess> Watch<G> {
     /// The next lines. An error ends the watch.
     async fn next(&mut self) -> Result<Body, ApiError> {
-        let (watches, deadline) = (&self.api.watches, Instant::now() + PROGRESS_INTERVAL);
-        let matches = |key: &[u8]| {
-            self.key
-                .as_ref()
-                .map_or(key.starts_with(&self.prefix), |wanted| wanted == key)
-        };
-        while Instant::now() < deadline {
-            if watches.stop.is_cancelled() {
-                return Err(refused(
-                    Refused::OutOfService(
-                        "This member is stopping. Resume the watch on another.".into(),
-                    ),
-                    None,
-                ));
+        let (api, deadline) = (&self.api, Instant::now() + PROGRESS_INTERVAL);
+        let end = |why: &str| Err(refused(Refused::OutOfService(why.into()), None));
+        loop {
+            let update = self.subscription.next(&api.group).await;
+            if api.replica.stop.is_cancelled() {
+                return end("This member is stopping. Resume the watch on another.");
             }
-            let changed = watches.changed.notified();
-            let (changes, reached) = watches.feed.read(self.after, matches).map_err(compacted)?;
-            let has_advanced = std::mem::replace(&mut self.after, reached) < reached;
-            if !changes.is_empty() {
-                return self
-                    .api
-                    .admission
-                    .response_body(&self.usage, lines(&changes)?.into());
+            if api.replica.auth().revision != self.auth_revision {
+                return end("Users or roles have changed. Resume the watch.");
             }
-            if has_advanced {
-                tokio::task::yield_now().await;
-                continue;
+            match update.map_err(|error| api.failed(error))? {
+                Update::Compacted(_, last) => return Err(compacted(last)),
+                Update::Changes(_, changes) => {
+                    if let Some(last) = changes.last() {
+                        self.after = last.revision;
+                        return api
+                            .admission
+                            .response_body(&self.usage, lines(&changes)?.into());
+                    }
+                    tokio::task::yield_now().await;
+                }
+                Update::Synced(revision) if Instant::now() >= deadline => {
+                    self.after = self.after.max(revision)
+                }
+                Update::Synced(_) => {
+                    tokio::select! {
+                        () = self.subscription.changed() => sleep(BATCH_DELAY).await,
+                        () = sleep_until(deadline) => {}
+                        () = api.replica.stop.cancelled() => {}
+                    }
+                    continue;
+                }
             }
-            tokio::select! {
-                () = changed => sleep(BATCH_DELAY).await,
-                () = sleep_until(deadline) => {}
-                () = watches.stop.cancelled() => {}
+            if Instant::now() >= deadline {
+                current_header(api).await?;
+                return Ok(line(self.after, &[]).into());
             }
         }
-        current_revision(&self.api).await?;
-        Ok(line(self.after, &[]).into())
     }
 }
 

@@ -1,0 +1,296 @@
+//! One call from either transport: admission, authentication and its requests to the Raft group.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use futures::stream::BoxStream;
+use futures::{FutureExt, StreamExt};
+use http::header::AUTHORIZATION;
+use http::{HeaderMap, HeaderValue, StatusCode};
+use quorate_etcd_proto::{Empty, EtcdError, ResponseHeader};
+use quorate_multi_raft::GroupAccess;
+use quorate_multi_raft_core::{Outcome, Refused, Reply, Request};
+use quorate_raft_cluster_core::{Op, OpResponse, Output};
+use quorate_server_base::trace::{Span, SpanKind, TraceContext};
+use tonic::Code;
+
+use super::error::{Error, Result};
+use super::methods::{Handler, Kind, Method, Needs};
+use super::server::{Availability, Server};
+use crate::access::{Identity, Rights};
+
+/// The delay before a request that found no leader is repeated.
+const RETRY_INTERVAL: Duration = Duration::from_millis(25);
+
+pub type Chunks = BoxStream<'static, Result<Bytes>>;
+
+/// A client's messages, without their gRPC prefix.
+pub enum Input {
+    Message(Bytes),
+    Stream(Chunks),
+}
+
+/// The response to a call. Messages have their gRPC prefix.
+pub enum Response {
+    Message(Bytes),
+    /// One `RangeResponse` in parts: its beginning, and then encoded entries of `kvs`.
+    Range(Bytes, Chunks),
+    /// Each chunk holds whole messages.
+    Stream(Chunks),
+}
+
+/// The Common Name of a connection's client certificate.
+#[derive(Clone)]
+pub struct CommonName(pub Option<Arc<str>>);
+
+#[derive(Clone)]
+pub struct Call {
+    pub server: Arc<Server>,
+    identity: Result<Identity, EtcdError>,
+    token: Option<HeaderValue>,
+    trace: Option<TraceContext>,
+    /// Whether the client prefers an error to waiting on a member without a leader.
+    requires_leader: bool,
+}
+
+impl Call {
+    pub fn new(server: Arc<Server>, headers: &HeaderMap, name: CommonName) -> Self {
+        let mut call = Self {
+            server,
+            identity: Ok(name.0.map_or(Identity::Anonymous, Identity::Certificate)),
+            token: None,
+            trace: TraceContext::from_headers(headers),
+            requires_leader: false,
+        };
+        for (name, value) in headers {
+            if (name == AUTHORIZATION || name.as_str() == "token") && !value.is_empty() {
+                call.token = Some(value.clone());
+            }
+            call.requires_leader |=
+                matches!(name.as_str(), "hasleader" | "grpc-metadata-hasleader") && value == "true";
+        }
+        call
+    }
+
+    /// Runs a method, and records its metrics and its span.
+    pub async fn run(
+        self,
+        method: &'static Method,
+        input: impl Future<Output = Result<Input>>,
+    ) -> Result<Response> {
+        let (server, started) = (self.server.clone(), Instant::now());
+        let mut span = Span::start(self.trace, &method.path[1..], SpanKind::Server);
+        let result = span.scope(Box::pin(self.admit(method, input))).await;
+        let error = result.as_ref().err();
+        let (code, status) = (
+            error.map(|it| it.0.code()),
+            error.map_or(StatusCode::OK, Error::http_status),
+        );
+        span.set("rpc.system", "grpc");
+        span.set("rpc.grpc.status_code", code.unwrap_or(Code::Ok) as i64);
+        if status.is_server_error() {
+            span.fail(status);
+        }
+        server.metrics.count(method, code);
+        if method.kind == Kind::Unary {
+            // As on the HTTP API, overload and a full disk count against the availability objective.
+            let status = if code == Some(Code::ResourceExhausted) {
+                StatusCode::SERVICE_UNAVAILABLE
+            } else {
+                status
+            };
+            server.requests.observe(
+                "etcd",
+                &http::Method::POST,
+                method.path,
+                status,
+                started.elapsed(),
+            );
+        }
+        result
+    }
+
+    async fn admit(
+        mut self,
+        method: &'static Method,
+        input: impl Future<Output = Result<Input>>,
+    ) -> Result<Response> {
+        let is_short = method.kind == Kind::Unary;
+        let permits = if is_short {
+            &self.server.call_permits
+        } else {
+            &self.server.stream_permits
+        };
+        let permit = permits
+            .clone()
+            .try_acquire_owned()
+            .or(Err(EtcdError::TooManyRequests))?;
+        let input = input.await?;
+        if self.token.is_some()
+            || method.needs == Needs::Root
+            || !self.server.is_initialized.load(Relaxed)
+        {
+            Box::pin(self.prepare(method.needs)).await?;
+        }
+        let interrupted = (!is_short).then(|| self.interrupted().boxed());
+        let handled = match (&method.handler, input) {
+            (Handler::Message(handle), Input::Message(message)) => handle(self, message),
+            (Handler::Stream(handle), Input::Stream(requests)) => handle(self, requests),
+            _ => unreachable!("a transport reads the input that the handler takes"),
+        };
+        let Some(mut interrupted) = interrupted else {
+            return handled.await;
+        };
+        let response = tokio::select! {
+            biased;
+            error = &mut interrupted => return Err(error),
+            response = handled => response?,
+        };
+        let Response::Stream(mut chunks) = response else {
+            return Ok(response);
+        };
+        // Both transports stop at the first error.
+        Ok(Response::Stream(Box::pin(futures::stream::poll_fn(
+            move |cx| {
+                let _held = &permit;
+                match interrupted.poll_unpin(cx) {
+                    std::task::Poll::Ready(error) => Some(Err(error)).into(),
+                    std::task::Poll::Pending => chunks.poll_next_unpin(cx),
+                }
+            },
+        ))))
+    }
+
+    /// Initializes the store on its first use, and authenticates the client.
+    async fn prepare(&mut self, needs: Needs) -> Result<()> {
+        let server = self.server.clone();
+        if !server.is_initialized.load(Relaxed) {
+            if !server.snapshot()?.header.is_initialized() {
+                self.propose(Op::Initialize(Empty {})).await?;
+                self.read_index().await?;
+            }
+            server.is_initialized.store(true, Relaxed);
+        }
+        if let Some(token) = self.token.take() {
+            let token = token
+                .as_bytes()
+                .strip_prefix(b"Bearer ")
+                .unwrap_or(token.as_bytes());
+            let mut holder = server.access.holder(token);
+            // Another member may have issued the token for a password that is not applied here yet.
+            if holder.is_none() {
+                self.read_index().await?;
+                holder = server.access.holder(token);
+            }
+            self.identity = holder.ok_or(EtcdError::InvalidAuthToken);
+        }
+        if needs == Needs::Root {
+            self.current_rights().await?.check_root()?;
+        }
+        Ok(())
+    }
+
+    /// Completes when a stream or a waiting call should move to another member.
+    fn interrupted(&self) -> impl Future<Output = Error> + use<> {
+        let (mut changes, requires_leader) =
+            (self.server.availability.subscribe(), self.requires_leader);
+        async move {
+            let ends = |it: &Availability| {
+                *it == Availability::Stopped || (requires_leader && *it == Availability::NoLeader)
+            };
+            match changes.wait_for(ends).await.as_deref() {
+                Ok(Availability::NoLeader) => EtcdError::NoLeader.into(),
+                _ => EtcdError::Stopped.into(),
+            }
+        }
+    }
+
+    /// The client's rights according to this member's state.
+    pub fn rights(&self) -> Result<Rights, EtcdError> {
+        match &self.identity {
+            Ok(identity) => self.server.access.rights(identity),
+            Err(error) if self.server.access.is_required() => Err(*error),
+            Err(_) => Ok(Rights::All),
+        }
+    }
+
+    /// The rights for a write.
+    pub async fn current_rights(&self) -> Result<Rights> {
+        if !matches!(self.identity, Ok(Identity::Admin)) && self.server.access.has_users() {
+            self.read_index().await?;
+        }
+        Ok(self.rights()?)
+    }
+
+    /// The rights for a read, once this member's state is recent enough for it.
+    pub async fn begin_read(&self, is_serializable: bool) -> Result<Rights> {
+        if !is_serializable {
+            self.read_index().await?;
+        }
+        Ok(self.rights()?)
+    }
+
+    /// Waits until this member has every write that was acknowledged before the call.
+    pub async fn read_index(&self) -> Result<()> {
+        let started = Instant::now();
+        loop {
+            match self.server.group.request(Request::Read).await {
+                Reply::Ready => return Ok(()),
+                reply => self.await_retry(reply, started).await?,
+            }
+        }
+    }
+
+    /// Commits an authorized operation.
+    pub async fn propose(&self, op: Op) -> Result<(Option<ResponseHeader>, Output)> {
+        let (request, started) = (self.server.replica.authorized(op.into()), Instant::now());
+        loop {
+            match self.server.group.request(request.clone()).await {
+                Reply::Outcome {
+                    outcome: Outcome::Response(bytes),
+                    ..
+                } => {
+                    let response = OpResponse::from_bytes(bytes)
+                        .map_err(|error| Error::other(Code::Internal, error))?;
+                    return Ok((
+                        self.server.header(response.revision),
+                        response.into_result()?,
+                    ));
+                }
+                // Only a refused write is known to have no effect.
+                reply @ Reply::Refused(_) => self.await_retry(reply, started).await?,
+                reply => return Err(reply.into()),
+            }
+        }
+    }
+
+    /// Waits before a request is repeated, or fails with its reply. etcd's clients do not repeat
+    /// writes, and expect a call to wait through an election.
+    pub async fn await_retry(&self, reply: Reply, started: Instant) -> Result<()> {
+        let is_transient = matches!(
+            reply,
+            Reply::Unknown
+                | Reply::Refused(
+                    Refused::NoLeader { .. } | Refused::Raft(_) | Refused::TooNew { .. }
+                )
+        );
+        if self.requires_leader && *self.server.availability.borrow() == Availability::NoLeader {
+            return Err(EtcdError::NoLeader.into());
+        }
+        if !is_transient || started.elapsed() >= self.server.settings.request_timeout() {
+            return Err(reply.into());
+        }
+        Box::pin(tokio::time::sleep(RETRY_INTERVAL)).await;
+        Ok(())
+    }
+}
+
+/// The error for an output that does not belong to its operation.
+pub fn unexpected_output() -> Error {
+    Error::other(
+        Code::Internal,
+        "the leader's response does not match the request",
+    )
+}

@@ -1,0 +1,230 @@
+//! The HTTP routes of the etcd port: the JSON gateway, `/version`, `/health` and `/metrics`.
+
+use std::sync::Arc;
+
+use anyhow::Context;
+use axum::body::Body;
+use axum::extract::{Request, State};
+use axum::response::{IntoResponse, Response as HttpResponse};
+use axum::{Extension, Json};
+use bytes::{Buf, Bytes};
+use futures::{StreamExt, TryStreamExt, stream};
+use http::header::CONTENT_TYPE;
+use http::{HeaderMap, StatusCode, Uri};
+use prost::Message;
+use prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor};
+use quorate_etcd_proto::{DESCRIPTORS, EtcdError};
+use quorate_grpc::unary::PREFIX;
+use quorate_server_base::http::admission::ConnectionUsage;
+use quorate_server_base::http::problem::ApiError;
+use quorate_server_base::http::route_table::RouteTable;
+use quorate_server_base::http::{body, grpc};
+use serde_json::{Value, json};
+use tonic::Code;
+
+use super::call::{Call, Chunks, CommonName, Input, Response};
+use super::error::{Error, Result};
+use super::methods::{Kind, METHODS, Method};
+use super::server::Server;
+use super::{VERSION, json};
+
+pub fn table() -> anyhow::Result<RouteTable<Arc<Server>>> {
+    let pool = DescriptorPool::decode(DESCRIPTORS)?;
+    let mut table = RouteTable::default()
+        .get("/version", async || {
+            Json(json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION }))
+        })
+        .get("/health", health)
+        .get("/metrics", metrics);
+    for method in METHODS {
+        let (service, name) = method.names();
+        let service = pool.get_service_by_name(service).context(method.path)?;
+        let types = service
+            .methods()
+            .find(|it| it.name() == name)
+            .context(method.path)?;
+        let handler = move |State(server), Extension(name), request: Request| {
+            serve(
+                Call::new(server, request.headers(), name),
+                method,
+                types,
+                request,
+            )
+        };
+        for path in method.json_paths {
+            table = table.post(&format!("/v3/{path}"), handler.clone());
+        }
+    }
+    Ok(table)
+}
+
+pub async fn not_found(request: Request) -> HttpResponse {
+    let message = format!(
+        "{} is not part of etcd {VERSION}'s v3 API",
+        request.uri().path()
+    );
+    if grpc::is_call(&request) {
+        return Error::other(Code::Unimplemented, message).0.into_http();
+    }
+    failure(&Error::other(Code::NotFound, message))
+}
+
+async fn serve(
+    call: Call,
+    method: &'static Method,
+    types: MethodDescriptor,
+    request: Request,
+) -> HttpResponse {
+    let (input, output) = (
+        read(call.server.clone(), method, types.input(), request),
+        types.output(),
+    );
+    let body = match call.run(method, input).await {
+        Err(error) => return failure(&error),
+        Ok(Response::Message(message)) => {
+            json::print(&output, &message[PREFIX..]).to_string().into()
+        }
+        Ok(Response::Range(head, entries)) => range_body(output, &head, entries),
+        Ok(Response::Stream(chunks)) => stream_body(output, chunks),
+    };
+    ([(CONTENT_TYPE, "application/json")], body).into_response()
+}
+
+/// Reads the whole body. That of a stream is a sequence of JSON objects.
+async fn read(
+    server: Arc<Server>,
+    method: &Method,
+    descriptor: MessageDescriptor,
+    request: Request,
+) -> Result<Input> {
+    let invalid = |why: String| Error::other(Code::InvalidArgument, why);
+    let refused = |error: ApiError| match StatusCode::from_u16(error.problem.status) {
+        Ok(StatusCode::PAYLOAD_TOO_LARGE) => EtcdError::RequestTooLarge.into(),
+        Ok(StatusCode::SERVICE_UNAVAILABLE | StatusCode::TOO_MANY_REQUESTS) => {
+            EtcdError::TooManyRequests.into()
+        }
+        _ => invalid(error.problem.detail),
+    };
+    let (limit, name) = (server.settings.max_batch_bytes, "max-batch-bytes");
+    let _admitted = server
+        .reader
+        .admission
+        .admit(
+            &ConnectionUsage::default(),
+            request.headers(),
+            limit,
+            "body",
+            name,
+        )
+        .map_err(refused)?;
+    let body = body::read(
+        request.into_body(),
+        server.settings.request_timeout(),
+        limit,
+        name,
+    )
+    .await
+    .map_err(refused)?;
+    let mut messages: Vec<Bytes> = Vec::new();
+    for value in serde_json::Deserializer::from_slice(&body).into_iter::<Value>() {
+        let value = value.map_err(|error| invalid(format!("invalid JSON: {error}")))?;
+        messages.push(
+            json::parse(&descriptor, &value)
+                .map_err(invalid)?
+                .encode_to_vec()
+                .into(),
+        );
+    }
+    if method.kind == Kind::Bidirectional {
+        return Ok(Input::Stream(stream::iter(messages).map(Ok).boxed()));
+    }
+    if messages.len() > 1 {
+        return Err(invalid("this method takes one JSON object".into()));
+    }
+    Ok(Input::Message(messages.pop().unwrap_or_default()))
+}
+
+fn range_body(descriptor: MessageDescriptor, head: &[u8], entries: Chunks) -> Body {
+    let head = json::print(&descriptor, &head[PREFIX..]).to_string();
+    let head = format!("{},\"kvs\":[", &head[..head.len() - 1]);
+    let mut separator = "";
+    let entries = entries.map_err(|error| error.0).map_ok(move |entries| {
+        let array = json::print(&descriptor, &entries)["kvs"].to_string();
+        [
+            std::mem::replace(&mut separator, ","),
+            &array[1..array.len() - 1],
+        ]
+        .concat()
+    });
+    Body::from_stream(
+        stream::iter([Ok(head)])
+            .chain(entries)
+            .chain(stream::iter([Ok("]}".into())])),
+    )
+}
+
+/// One line per message. Each is an HTTP chunk of its own, because some clients parse by chunk.
+fn stream_body(descriptor: MessageDescriptor, chunks: Chunks) -> Body {
+    let lines = stream::unfold(Some((descriptor, chunks, Bytes::new())), async |state| {
+        let (descriptor, mut chunks, mut rest) = state?;
+        if rest.is_empty() {
+            rest = match chunks.next().await? {
+                Ok(chunk) => chunk,
+                Err(error) => return Some((json!({ "error": describe(&error) }), None)),
+            };
+        }
+        let length = rest.get_uint(PREFIX) as usize;
+        let result = json::print(&descriptor, &rest.split_to(length));
+        Some((
+            json!({ "result": result }),
+            Some((descriptor, chunks, rest)),
+        ))
+    });
+    Body::from_stream(lines.map(|line| Ok::<_, std::convert::Infallible>(format!("{line}\n"))))
+}
+
+fn failure(error: &Error) -> HttpResponse {
+    (error.http_status(), Json(describe(error))).into_response()
+}
+
+/// Clients of etcd 3.5 and earlier read `error` in place of `message`.
+fn describe(Error(status): &Error) -> Value {
+    json!({ "code": status.code() as i32, "message": status.message(), "error": status.message() })
+}
+
+/// `GET /health?serializable=true&exclude=ALARM`
+async fn health(State(server): State<Arc<Server>>, uri: Uri) -> HttpResponse {
+    let has = |parameter: &str| {
+        uri.query()
+            .unwrap_or("")
+            .split('&')
+            .any(|it| it == parameter)
+    };
+    let check = async {
+        if !has("serializable=true") {
+            Call::new(server.clone(), &HeaderMap::new(), CommonName(None))
+                .read_index()
+                .await?;
+        }
+        let (_, alarms) = server.read(|view| Ok(view.alarms()?))?;
+        let mut names = alarms.iter().map(|it| it.alarm().as_str_name());
+        match names.find(|name| !has(&format!("exclude={name}"))) {
+            Some(name) => Err(Error::new(Code::Unavailable, format!("ALARM {name}"))),
+            None => Ok(()),
+        }
+    };
+    match check.await {
+        Ok(()) => Json(json!({ "health": "true", "reason": "" })).into_response(),
+        Err(Error(status)) => {
+            let body = json!({ "health": "false", "reason": status.message() });
+            (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
+        }
+    }
+}
+
+async fn metrics(State(server): State<Arc<Server>>) -> HttpResponse {
+    match quorate_server_base::metrics::text(&server.registry) {
+        Ok(text) => text.into_response(),
+        Err(error) => failure(&Error::other(Code::Internal, error)),
+    }
+}

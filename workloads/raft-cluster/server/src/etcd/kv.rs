@@ -1,0 +1,125 @@
+//! The KV service's writes and transactions.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+use quorate_etcd_proto::permission::Type;
+use quorate_etcd_proto::request_op::Request;
+use quorate_etcd_proto::{
+    CompactionRequest, DeleteRangeRequest, DeleteRangeResponse, HeaderResponse, PutRequest,
+    PutResponse, TxnRequest, TxnResponse,
+};
+use quorate_grpc::unary::prefixed;
+use quorate_raft_cluster_core::{Op, Output, validate};
+use tonic::Code;
+
+use super::call::{Call, Response, unexpected_output};
+use super::error::{Error, Result};
+use super::{lease, range};
+use crate::access::Rights;
+
+const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub async fn put(call: &Call, request: PutRequest) -> Result<PutResponse> {
+    validate::put(&request)?;
+    check_put(call, &call.current_rights().await?, &request)?;
+    match call.propose(Op::Put(request)).await? {
+        (header, Output::Put(response)) => Ok(PutResponse { header, ..response }),
+        _ => Err(unexpected_output()),
+    }
+}
+
+pub async fn delete_range(call: &Call, request: DeleteRangeRequest) -> Result<DeleteRangeResponse> {
+    validate::delete_range(&request)?;
+    check_write(
+        &call.current_rights().await?,
+        &request.key,
+        &request.range_end,
+        request.prev_kv,
+    )?;
+    match call.propose(Op::DeleteRange(request)).await? {
+        (header, Output::DeleteRange(response)) => Ok(DeleteRangeResponse { header, ..response }),
+        _ => Err(unexpected_output()),
+    }
+}
+
+pub async fn txn(call: &Call, request: TxnRequest) -> Result<Response> {
+    if validate::is_read_only(&request) {
+        return Box::pin(read_txn(call, request)).await;
+    }
+    Ok(Response::Message(prefixed(
+        &write_txn(call, request).await?,
+    )))
+}
+
+pub async fn write_txn(call: &Call, request: TxnRequest) -> Result<TxnResponse> {
+    validate::txn(&request, call.server.settings.max_batch_operations)?;
+    check_txn(call, &call.current_rights().await?, &request)?;
+    match call.propose(Op::Txn(request)).await? {
+        (header, Output::Txn(response)) => Ok(TxnResponse { header, ..response }),
+        _ => Err(unexpected_output()),
+    }
+}
+
+async fn read_txn(call: &Call, request: TxnRequest) -> Result<Response> {
+    validate::txn(&request, call.server.settings.max_batch_operations)?;
+    // A transaction that only compares has not asked for a stale answer.
+    let is_serializable = operations(&request).next().is_some()
+        && operations(&request)
+            .all(|op| matches!(op, Request::RequestRange(range) if range.serializable));
+    check_txn(call, &call.begin_read(is_serializable).await?, &request)?;
+    range::buffered(&call.server, move |server, view, max_bytes| {
+        let header = server.header(view.revision()?);
+        Ok(prefixed(&TxnResponse {
+            header,
+            ..view.txn(&request, max_bytes)?
+        }))
+    })
+    .await
+}
+
+pub async fn compact(call: &Call, request: CompactionRequest) -> Result<HeaderResponse> {
+    let (header, _) = call.propose(Op::Compact(request.revision)).await?;
+    // The client's next watch is checked against this member's state.
+    call.read_index().await?;
+    while request.physical && call.server.snapshot()?.header.is_purging {
+        tokio::time::sleep(PURGE_POLL_INTERVAL).await;
+    }
+    Ok(HeaderResponse { header })
+}
+
+fn operations(txn: &TxnRequest) -> impl Iterator<Item = &Request> {
+    txn.success
+        .iter()
+        .chain(&txn.failure)
+        .filter_map(|op| op.request.as_ref())
+}
+
+fn check_txn(call: &Call, rights: &Rights, txn: &TxnRequest) -> Result<()> {
+    for compare in &txn.compare {
+        rights.check(Type::Read, &compare.key, &compare.range_end)?;
+    }
+    operations(txn).try_for_each(|op| match op {
+        Request::RequestRange(op) => Ok(rights.check(Type::Read, &op.key, &op.range_end)?),
+        Request::RequestPut(op) => check_put(call, rights, op),
+        Request::RequestDeleteRange(op) => check_write(rights, &op.key, &op.range_end, op.prev_kv),
+        Request::RequestTxn(op) => check_txn(call, rights, op),
+    })
+}
+
+fn check_put(call: &Call, rights: &Rights, put: &PutRequest) -> Result<()> {
+    let limit = call.server.settings.max_key_bytes;
+    if put.key.len() > limit {
+        let why = format!("the key is longer than {limit} bytes; raise spec.limits.maxKeyBytes");
+        return Err(Error::other(Code::InvalidArgument, why));
+    }
+    check_write(rights, &put.key, &Bytes::new(), put.prev_kv)?;
+    lease::check_keys(call, rights, put.lease)
+}
+
+fn check_write(rights: &Rights, key: &Bytes, range_end: &Bytes, prev_kv: bool) -> Result<()> {
+    if prev_kv {
+        rights.check(Type::Read, key, range_end)?;
+    }
+    Ok(rights.check(Type::Write, key, range_end)?)
+}

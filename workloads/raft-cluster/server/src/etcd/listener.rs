@@ -1,0 +1,243 @@
+//! The etcd port. Unlike the shared HTTP server, it runs the calls of a connection in that
+//! connection's task, and passes gRPC calls to their method without a router.
+
+use std::convert::Infallible;
+use std::future::poll_fn;
+use std::io;
+use std::pin::{Pin, pin};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use axum::Router;
+use axum::body::Body;
+use axum::extract::Request;
+use axum::response::Response;
+use futures::StreamExt;
+use futures::future::BoxFuture;
+use futures::stream::FuturesUnordered;
+use hyper::service::service_fn;
+use hyper_util::rt::TokioIo;
+use hyper_util::server::graceful::{GracefulShutdown, Watcher};
+use prometheus::{IntCounter, IntGauge};
+use quorate_etcd_proto::DESCRIPTORS;
+use quorate_grpc::tools::{self, HealthReporter};
+use quorate_member_runtime::Member;
+use quorate_multi_raft::GroupStatusSource;
+use quorate_server_base::accept::{Acceptor, Incoming};
+use quorate_server_base::client_tls::{ClientTls, common_name, watch_client_ca};
+use quorate_server_base::conn::Conn;
+use quorate_server_base::h2_stall::{StallDetector, TrackedBody};
+use quorate_server_base::http::grpc::is_call;
+use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::serve::{FIRST_HEADER_TIMEOUT, WRITE_TIMEOUT, protocols};
+use quorate_server_base::write_timeout::WriteTimeout;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
+use tower_service::Service;
+
+use super::call::{Call, CommonName};
+use super::encoding::CHUNK_BYTES;
+use super::methods::METHODS;
+use super::server::{MAX_STREAMS, Server};
+use super::{gateway, grpc};
+use crate::replica::lock;
+
+/// An HTTP/1 watch has no other way to find out that its client is gone.
+const TCP_KEEPALIVE: Duration = Duration::from_secs(60);
+/// Well above a stream's window, so that the unread requests of a slow watch block no other call.
+const CONNECTION_WINDOW: u32 = 4 << 20;
+
+struct Listener {
+    server: Arc<Server>,
+    routes: Router,
+    origin_policy: OriginPolicy,
+    client_tls: Option<ClientTls>,
+    open: IntGauge,
+    failed_handshakes: IntCounter,
+}
+
+struct Connection {
+    listener: Arc<Listener>,
+    name: CommonName,
+    stalls: StallDetector,
+}
+
+/// Serves until shutdown. The returned token is cancelled when all connections have drained.
+pub fn serve(
+    member: &Member,
+    server: Arc<Server>,
+    port: TcpListener,
+    max_connections: usize,
+    readiness: GroupStatusSource,
+) -> anyhow::Result<CancellationToken> {
+    let mut tls = member.info.tls.clone();
+    let client_tls = match &server.settings.etcd_client_ca_file {
+        Some(file) => Some(ClientTls {
+            tls: tls
+                .take()
+                .expect("the settings require TLS with a client CA"),
+            verifier: watch_client_ca("etcd-client-ca-file", file.clone())?,
+            is_http: true,
+        }),
+        None => None,
+    };
+    let (health, stop, metrics) = (
+        HealthReporter::new(),
+        member.stop.clone(),
+        &member.http.connections,
+    );
+    let routes = gateway::table()?
+        .into_router()
+        .fallback(gateway::not_found)
+        .with_state(server.clone());
+    let listener = Arc::new(Listener {
+        server,
+        routes: routes.merge(tools::routes(&health, DESCRIPTORS)?),
+        origin_policy: member.settings.origin_policy(),
+        client_tls,
+        open: metrics.open.with_label_values(&["etcd"]),
+        failed_handshakes: metrics.refused.with_label_values(&["etcd", "tls"]),
+    });
+    let over_limit = metrics.refused.with_label_values(&["etcd", "limit"]);
+    let acceptor = Acceptor {
+        keepalive: Some(TCP_KEEPALIVE),
+        on_over_limit: Some(Box::new(move || over_limit.inc())),
+        ..Acceptor::new("etcd", port, tls, max_connections)
+    };
+    tokio::spawn(tools::report_health(health, &[], readiness, stop.clone()));
+    let drained = CancellationToken::new();
+    let guard = drained.clone().drop_guard();
+    tokio::spawn(async move {
+        let graceful = GracefulShutdown::new();
+        acceptor
+            .run(stop.cancelled(), |incoming| {
+                listener.clone().serve(incoming, graceful.watcher())
+            })
+            .await;
+        graceful.shutdown().await;
+        drop(guard);
+    });
+    Ok(drained)
+}
+
+impl Listener {
+    async fn handshake(&self, incoming: Incoming) -> io::Result<(Conn, CommonName)> {
+        let from = incoming.from;
+        match (incoming.handshake().await?, &self.client_tls) {
+            (Conn::Left(tcp), Some(tls)) => {
+                let (conn, subject) = tls.accept(tcp).await.inspect_err(|error| {
+                    tracing::info!(listener = "etcd", %from, %error, "a TLS handshake failed");
+                })?;
+                Ok((
+                    conn,
+                    CommonName(subject.map(|it| common_name(&it).unwrap_or("").into())),
+                ))
+            }
+            (conn, _) => Ok((conn, CommonName(None))),
+        }
+    }
+
+    async fn serve(self: Arc<Self>, incoming: Incoming, watcher: Watcher) -> io::Result<()> {
+        let (conn, name) = Box::pin(self.handshake(incoming))
+            .await
+            .inspect_err(|_| self.failed_handshakes.inc())?;
+        let connection = Arc::new(Connection {
+            listener: self.clone(),
+            name,
+            stalls: StallDetector::default(),
+        });
+        let (executor, has_request) = (InlineExecutor::default(), AtomicBool::new(false));
+        let mut builder = protocols(executor.clone(), false);
+        builder
+            .http2()
+            .auto_date_header(false)
+            .max_concurrent_streams(MAX_STREAMS)
+            .max_send_buf_size(2 * CHUNK_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW);
+        let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
+            has_request.store(true, Relaxed);
+            connection.clone().respond(request.map(Body::new))
+        });
+        let io = TokioIo::new(WriteTimeout::new(conn, WRITE_TIMEOUT));
+        let served = pin!(watcher.watch(builder.serve_connection(io, service)));
+        let timed_out = async {
+            tokio::time::sleep(FIRST_HEADER_TIMEOUT).await;
+            if has_request.load(Relaxed) {
+                connection.stalls.stalled(WRITE_TIMEOUT).await;
+            }
+        };
+        self.open.inc();
+        let ended = tokio::select! {
+            biased;
+            ended = executor.run(served) => ended.map_err(io::Error::other),
+            () = timed_out => Err(io::ErrorKind::TimedOut.into()),
+        };
+        self.open.dec();
+        ended
+    }
+}
+
+impl Connection {
+    fn respond(
+        self: Arc<Self>,
+        mut request: Request,
+    ) -> BoxFuture<'static, Result<Response, Infallible>> {
+        let path = request.uri().path();
+        // A request from a web page has an origin, and must pass the policy below.
+        if is_call(&request)
+            && !request.headers().contains_key(http::header::ORIGIN)
+            && let Some(method) = METHODS.iter().find(|method| method.path == path)
+        {
+            let call = Call::new(
+                self.listener.server.clone(),
+                request.headers(),
+                self.name.clone(),
+            );
+            let body = request.into_body();
+            return Box::pin(
+                async move { Ok(grpc::serve(call, method, body, &self.stalls).await) },
+            );
+        }
+        Box::pin(async move {
+            if let Some(rejection) = self.listener.origin_policy.rejection(&request) {
+                return Ok(rejection);
+            }
+            let is_h2 = request.version() == http::Version::HTTP_2;
+            request.extensions_mut().insert(self.name.clone());
+            let response = self.listener.routes.clone().call(request).await?;
+            Ok(response
+                .map(|body| Body::new(TrackedBody::new(body, is_h2.then(|| self.stalls.begin())))))
+        })
+    }
+}
+
+/// Collects the streams that hyper would spawn. In one task they do not contend for the connection's
+/// lock, and the responses of one batch share a write.
+#[derive(Clone, Default)]
+struct InlineExecutor(Arc<Mutex<Vec<BoxFuture<'static, ()>>>>);
+
+impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for InlineExecutor {
+    fn execute(&self, stream: F) {
+        lock(&self.0).push(Box::pin(stream));
+    }
+}
+
+impl InlineExecutor {
+    /// Runs a connection and its streams, until the connection ends.
+    async fn run<F: Future>(&self, mut connection: Pin<&mut F>) -> F::Output {
+        let mut streams = FuturesUnordered::new();
+        poll_fn(|cx| {
+            while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
+            let ended = connection.as_mut().poll(cx);
+            let known = streams.len();
+            streams.extend(lock(&self.0).drain(..));
+            if streams.len() > known {
+                while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
+            }
+            ended
+        })
+        .await
+    }
+}

@@ -1,0 +1,43 @@
+//! etcd's v3 API, over gRPC and as JSON.
+//!
+//! `listener` serves connections. `grpc` and `gateway` turn a request into a `Call` of one of the
+//! `methods`. Each service has a file of handlers, which reach the Raft group through `Server`.
+
+mod auth;
+mod call;
+mod cluster;
+mod election;
+mod encoding;
+mod error;
+mod gateway;
+mod grpc;
+mod json;
+mod kv;
+mod lease;
+mod listener;
+mod maintenance;
+mod methods;
+mod metrics;
+mod range;
+mod server;
+mod snapshot;
+mod watch;
+
+use quorate_server_base::surface::Surface;
+
+pub use self::listener::serve;
+pub use self::server::Server;
+
+/// The release of etcd whose API is served. Clients enable features by it.
+const VERSION: &str = "3.6.0";
+
+/// Adds the routes and metrics to `surface`.
+pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
+    metrics::Metrics::new(&surface.registry)?;
+    quorate_grpc::tools::describe(surface);
+    surface.routes(gateway::table()?);
+    for method in methods::METHODS {
+        surface.route("POST", method.path);
+    }
+    Ok(())
+}

@@ -1,0 +1,331 @@
+//! The Watch service. A stream produces output only when its client takes some, so a slow client
+//! holds one chunk, and falls back to the stored history.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures::{StreamExt, poll, stream};
+use prost::Message;
+use quorate_etcd_proto::permission::Type;
+use quorate_etcd_proto::watch_create_request::FilterType;
+use quorate_etcd_proto::watch_request::RequestUnion;
+use quorate_etcd_proto::{EtcdError, WatchCreateRequest, WatchRequest, WatchResponse};
+use quorate_raft_cluster_core::watch::WatchId;
+use quorate_raft_cluster_core::{Change, Compacted, Interval};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+use tonic::Code;
+
+use super::call::{Call, Chunks, Response};
+use super::encoding::{CHUNK_BYTES, put_watch_response};
+use super::error::Result;
+use crate::watches::{MAX_WATCHERS, Subscription, Update};
+
+/// The ID in a response that belongs to no watcher, or to all.
+const NO_WATCH: WatchId = -1;
+/// The size of a fragment, unless one event is larger.
+const FRAGMENT_BYTES: usize = 1 << 20;
+/// After this many requests or deliveries, the other side gets its turn.
+const MAX_STEPS: usize = 256;
+
+struct WatchStream {
+    call: Call,
+    requests: Chunks,
+    subscription: Subscription,
+    watchers: BTreeMap<WatchId, Watcher>,
+    next_id: WatchId,
+    ticks: tokio::time::Interval,
+    /// Progress is reported once all watchers are synced, so that it never overtakes an event.
+    is_progress_requested: bool,
+    is_progress_due: bool,
+    /// The revision of the users and roles by which the watchers are authorized.
+    auth_revision: u64,
+    out: Vec<u8>,
+}
+
+struct Watcher {
+    request: WatchCreateRequest,
+    /// The lowest revision that may be reported as its progress.
+    min_progress: u64,
+    /// Whether it got events since the last tick.
+    had_events: bool,
+}
+
+pub async fn watch(call: Call, requests: Chunks) -> Result<Response> {
+    let period = Duration::from_millis(call.server.settings.etcd_progress_notify_interval_ms);
+    let mut ticks = interval_at(Instant::now() + period, period);
+    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let watch = Box::new(WatchStream {
+        // The watchers outlive the client's half of the stream.
+        requests: requests.chain(stream::pending()).boxed(),
+        subscription: call.server.replica.watches.subscribe(),
+        watchers: BTreeMap::new(),
+        next_id: 0,
+        ticks,
+        is_progress_requested: false,
+        is_progress_due: false,
+        auth_revision: 0,
+        out: Vec::new(),
+        call,
+    });
+    let chunks = stream::try_unfold(watch, async |mut watch| {
+        Ok(Some((watch.next_chunk().await?, watch)))
+    });
+    Ok(Response::Stream(chunks.boxed()))
+}
+
+impl WatchStream {
+    async fn next_chunk(&mut self) -> Result<Bytes> {
+        loop {
+            for _ in 0..MAX_STEPS {
+                match poll!(self.requests.next()) {
+                    std::task::Poll::Ready(Some(request)) => self.handle(&request?)?,
+                    _ => break,
+                }
+            }
+            let is_synced = self.deliver().await?;
+            if !self.out.is_empty() {
+                return Ok(std::mem::take(&mut self.out).into());
+            }
+            if !is_synced {
+                tokio::task::yield_now().await;
+                continue;
+            }
+            tokio::select! {
+                biased;
+                _ = self.ticks.tick() => self.is_progress_due = true,
+                () = self.subscription.changed() => {}
+                Some(request) = self.requests.next() => self.handle(&request?)?,
+            }
+        }
+    }
+
+    fn handle(&mut self, request: &[u8]) -> Result<()> {
+        match WatchRequest::decode(request)?.request_union {
+            Some(RequestUnion::CreateRequest(request)) => self.create(request)?,
+            Some(RequestUnion::CancelRequest(request)) => {
+                self.cancel(request.watch_id, WatchResponse::default())?
+            }
+            Some(RequestUnion::ProgressRequest(_)) => self.is_progress_requested = true,
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn create(&mut self, request: WatchCreateRequest) -> Result<()> {
+        let header = self.call.server.snapshot()?.header;
+        let is_compacted = (1..header.history_start as i64).contains(&request.start_revision);
+        let mut response = WatchResponse {
+            created: true,
+            ..self.response(NO_WATCH, header.revision)
+        };
+        match self.add(request, header.revision) {
+            Ok(id) => response.watch_id = id,
+            Err(reason) => (response.canceled, response.cancel_reason) = (true, reason),
+        }
+        put_watch_response(&mut self.out, &response, &[]);
+        if is_compacted {
+            self.cancel(response.watch_id, compacted(header.history_start))?;
+        }
+        Ok(())
+    }
+
+    /// Adds a watcher, or returns the reason in etcd's words.
+    fn add(&mut self, mut request: WatchCreateRequest, revision: u64) -> Result<WatchId, String> {
+        if request.key.is_empty() {
+            request.key = Bytes::from_static(&[0]);
+        }
+        let (after, min_progress) = match u64::try_from(request.start_revision) {
+            Ok(0) => (revision, revision),
+            Ok(start) => (start - 1, start),
+            Err(_) => return Err(EtcdError::Compacted.text().into()),
+        };
+        self.authorize(&request)?;
+        let range = Interval::new(&request.key, &request.range_end);
+        if !range.contains(&request.key) {
+            return Err("mvcc: watcher range is empty".into());
+        }
+        let limit = self.call.server.settings.max_key_bytes;
+        if request.key.len() > limit || request.range_end.len() > limit + 1 {
+            return Err(format!(
+                "quorate: the key is longer than {limit} bytes; raise spec.limits.maxKeyBytes"
+            ));
+        }
+        let mut id = request.watch_id;
+        if id == 0 {
+            id = (self.next_id..)
+                .find(|id| !self.watchers.contains_key(id))
+                .expect("an ID is free");
+            self.next_id = id + 1;
+        } else if id == NO_WATCH || self.watchers.contains_key(&id) {
+            return Err("mvcc: duplicate watch ID provided on the WatchStream".into());
+        }
+        if !self.subscription.add(id, range, after) {
+            return Err(format!(
+                "quorate: this member has {MAX_WATCHERS} watchers; use another"
+            ));
+        }
+        self.watchers.insert(
+            id,
+            Watcher {
+                request,
+                min_progress,
+                had_events: false,
+            },
+        );
+        Ok(id)
+    }
+
+    /// The reason has the form by which clients recognize that they need a new token.
+    fn authorize(&self, request: &WatchCreateRequest) -> Result<(), String> {
+        let checked = self
+            .call
+            .rights()
+            .and_then(|it| it.check(Type::Read, &request.key, &request.range_end));
+        checked.map_err(|error| {
+            format!(
+                "rpc error: code = {:?} desc = {error}",
+                Code::from(error.code())
+            )
+        })
+    }
+
+    /// Cancels the watchers whose permission was revoked.
+    fn reauthorize(&mut self) -> Result<()> {
+        let revision = self.call.server.replica.auth().revision;
+        if std::mem::replace(&mut self.auth_revision, revision) != revision {
+            let refused = self
+                .watchers
+                .iter()
+                .filter_map(|(id, it)| Some((*id, self.authorize(&it.request).err()?)));
+            for (id, cancel_reason) in refused.collect::<Vec<_>>() {
+                self.cancel(
+                    id,
+                    WatchResponse {
+                        cancel_reason,
+                        ..WatchResponse::default()
+                    },
+                )?;
+            }
+        }
+        Ok(())
+    }
+
+    fn cancel(&mut self, watch_id: WatchId, cause: WatchResponse) -> Result<()> {
+        if self.watchers.remove(&watch_id).is_some() {
+            self.subscription.remove(watch_id);
+            let header = self.call.server.current_header()?;
+            put_watch_response(
+                &mut self.out,
+                &WatchResponse {
+                    header,
+                    watch_id,
+                    canceled: true,
+                    ..cause
+                },
+                &[],
+            );
+        }
+        Ok(())
+    }
+
+    /// Adds about one chunk to the output. True if nothing is left.
+    async fn deliver(&mut self) -> Result<bool> {
+        for _ in 0..MAX_STEPS {
+            let update = self.subscription.next(&self.call.server.group).await;
+            self.reauthorize()?;
+            match update.map_err(|error| self.call.server.failed(error))? {
+                Update::Changes(id, changes) => self.send_events(id, changes),
+                Update::Compacted(id, Compacted(last)) => self.cancel(id, compacted(last + 1))?,
+                Update::Synced(revision) => {
+                    self.report_progress(revision);
+                    return Ok(true);
+                }
+            }
+            if self.out.len() >= CHUNK_BYTES {
+                break;
+            }
+        }
+        Ok(false)
+    }
+
+    fn send_events(&mut self, id: WatchId, mut changes: Vec<Change>) {
+        let Some(Watcher {
+            request,
+            had_events,
+            ..
+        }) = self.watchers.get_mut(&id)
+        else {
+            return;
+        };
+        changes.retain_mut(|change| {
+            change.previous.take_if(|_| !request.prev_kv);
+            let filter = if change.stored.is_some() {
+                FilterType::Noput
+            } else {
+                FilterType::Nodelete
+            };
+            !request.filters.contains(&filter.into())
+        });
+        let Some(last) = changes.last() else { return };
+        *had_events = true;
+        let max_bytes = if request.fragment {
+            FRAGMENT_BYTES
+        } else {
+            usize::MAX
+        };
+        let (mut response, mut rest) = (self.response(id, last.revision), &changes[..]);
+        while !rest.is_empty() {
+            let mut bytes = 0;
+            let fitting = rest.iter().take_while(|change| {
+                bytes += change.size();
+                bytes <= max_bytes
+            });
+            let fragment;
+            (fragment, rest) = rest.split_at(fitting.count().max(1));
+            response.fragment = !rest.is_empty();
+            put_watch_response(&mut self.out, &response, fragment);
+        }
+    }
+
+    fn report_progress(&mut self, revision: u64) {
+        let mut ids = Vec::new();
+        if std::mem::take(&mut self.is_progress_requested)
+            && !self.watchers.is_empty()
+            && self.watchers.values().all(|it| it.min_progress <= revision)
+        {
+            ids.push(NO_WATCH);
+        }
+        if std::mem::take(&mut self.is_progress_due) {
+            for (id, watcher) in &mut self.watchers {
+                let is_idle = !std::mem::take(&mut watcher.had_events);
+                ids.extend(
+                    (is_idle
+                        && watcher.request.progress_notify
+                        && watcher.min_progress <= revision)
+                        .then_some(*id),
+                );
+            }
+        }
+        for id in ids {
+            let response = self.response(id, revision);
+            put_watch_response(&mut self.out, &response, &[]);
+        }
+    }
+
+    fn response(&self, watch_id: WatchId, revision: u64) -> WatchResponse {
+        WatchResponse {
+            header: self.call.server.header(revision),
+            watch_id,
+            ..WatchResponse::default()
+        }
+    }
+}
+
+/// The cause for a watcher that needs revisions before `first`.
+fn compacted(first: u64) -> WatchResponse {
+    WatchResponse {
+        compact_revision: first as i64,
+        ..WatchResponse::default()
+    }
+}
