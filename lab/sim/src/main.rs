@@ -6,7 +6,8 @@ mod cli;
 
 use clap::{Parser, Subcommand};
 use quorate_sim::{
-    Cache, CommitLog, GeoStore, JobQueue, KvStore, RateLimiter, StreamProcessor, operator, raft,
+    Cache, CommitLog, GeoStore, JobQueue, KvStore, Mvcc, RateLimiter, StreamProcessor, operator,
+    raft,
 };
 
 /// Simulate whole clusters deterministically, with faults drawn from a seed.
@@ -28,6 +29,11 @@ enum Command {
         after_help = "Examples:\n  quorate-sim raft --seeds 10000\n  quorate-sim raft --seed 4711 --trace"
     )]
     Raft(cli::Arguments),
+    /// Simulate RaftCluster's multi-version store: past reads, compaction, leases and watches.
+    #[command(
+        after_help = "Examples:\n  quorate-sim mvcc --seeds 10000\n  quorate-sim mvcc --seed 4711 --trace"
+    )]
+    Mvcc(cli::Arguments),
     /// Simulate the operator with a Raft group, including lost disks, partitions and external changes.
     #[command(
         after_help = "Examples:\n  quorate-sim operator --seeds 10000\n  quorate-sim operator --seed 4711 --trace"
@@ -78,6 +84,7 @@ enum Command {
 fn main() -> anyhow::Result<()> {
     match Arguments::parse().command {
         Command::Raft(arguments) => cli::run::<raft::Raft>(&arguments),
+        Command::Mvcc(arguments) => cli::run::<Mvcc>(&arguments),
         Command::Operator(arguments) => cli::run::<operator::Operator>(&arguments),
         Command::Pools(arguments) => cli::run::<operator::Pools>(&arguments),
         Command::Cache(arguments) => cli::run::<Cache>(&arguments),

@@ -11,7 +11,7 @@ pub static TARGETS: &[Target] = &[
     Target::whole("workloads/geo-store/core", &["geo"]),
     Target::whole("workloads/job-queue/core", &["jobs"]),
     Target::whole("workloads/kv-store/core", &["kv"]),
-    Target::whole("workloads/raft-cluster/core", &["raft"]),
+    Target::whole("workloads/raft-cluster/core", &["raft", "mvcc"]),
     Target::whole("workloads/rate-limiter/core", &["limits"]),
     Target::whole("workloads/stream-processor/core", &["streams"]),
     Target {

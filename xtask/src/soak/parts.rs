@@ -93,9 +93,10 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "simulations",
-        about: "10,000 seeds each of the Raft simulation and the two operator simulations",
+        about: "10,000 seeds each of the Raft and MVCC simulations and the two operator simulations",
         steps: &[
             Simulate(&["raft", "--seeds", "10000"]),
+            Simulate(&["mvcc", "--seeds", "10000"]),
             Simulate(&["operator", "--seeds", "10000"]),
             Simulate(&["pools", "--seeds", "10000"]),
         ],
@@ -109,6 +110,12 @@ pub const PARTS: &[Part] = &[
                 "--seeds=20000",
                 "--plant=recorded",
                 "--recorded=lab/sim/src/raft/planted.txt",
+            ]),
+            FindPlantedBugs(&[
+                "mvcc",
+                "--seeds=2000",
+                "--plant=recorded",
+                "--recorded=lab/sim/src/raft_cluster/planted.txt",
             ]),
             FindPlantedBugs(&[
                 "operator",
@@ -552,6 +559,27 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "shop",
+        about: "the tutorial; the shop's pipeline with Argo CD, Argo Rollouts and metrics-server; nginx; admission policies and Gatekeeper",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--include-ignored", "the_tutorial_runs_as_written"],
+            ),
+            Cargo(
+                KUBERNETES,
+                &[
+                    "--include-ignored",
+                    "--nocapture",
+                    "--test-threads=1",
+                    "policies::",
+                    "shop::",
+                ],
+            ),
+        ],
+    },
+    Part {
         name: "port-forwards",
         about: "kv, kafka and jobs with -k: TLS, refusals, large transfers and killed pods",
         steps: &[
@@ -660,7 +688,12 @@ pub const PARTS: &[Part] = &[
             BINARIES,
             Cargo(
                 PROCESSES,
-                &["--ignored", "--nocapture", "raft_cluster::etcd::"],
+                &[
+                    "--ignored",
+                    "--nocapture",
+                    "raft_cluster::etcd::",
+                    "raft_cluster::hash_check::",
+                ],
             ),
         ],
     },

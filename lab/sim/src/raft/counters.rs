@@ -62,9 +62,6 @@ reached! {
     Refused: "requests refused",
     Unknown: "requests with an unknown outcome",
     ReadOnly: "writes refused for lack of disk space",
-    WatchMoved: "watches resumed on a new leader",
-    WatchReset: "watches compacted by a snapshot or a restart",
-    WatchEvicted: "watches compacted by the size limit",
     // Counted by the harness.
     [
         "restarts",

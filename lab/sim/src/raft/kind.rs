@@ -3,10 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_multi_raft_core::StateMachine;
 
 use super::attempts::Attempts;
 use super::check_quorum::QuorumChecker;
@@ -85,7 +83,6 @@ impl Kind for Raft {
             partial_partition: None,
             safety: SafetyChecker::default(),
             model: KvModel::default(),
-            watches: Default::default(),
             attempts: Attempts::default(),
             pending_requests: BTreeMap::new(),
             last_id: 1,
@@ -152,12 +149,7 @@ impl Kind for Raft {
         self.parameters.configure(slot, config);
     }
 
-    fn member_machine(&self, slot: usize) -> Option<Arc<dyn StateMachine>> {
-        self.watches.machine(slot)
-    }
-
     fn on_group_event(world: &mut World, slot: usize, event: GroupEvent<'_>) {
-        world.drive_watches(slot, &event);
         world.observe(slot, event);
     }
 

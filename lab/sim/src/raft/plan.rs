@@ -113,6 +113,7 @@ impl World {
             expect: Expect::Revision(revision),
         });
         let put = Operation::Put {
+            ttl: None,
             key,
             value: value.into(),
         };

@@ -9,7 +9,6 @@ use super::oracle::SafetyChecker;
 use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters};
 use super::raft_cluster::model::KvModel;
 use super::raft_cluster::state::{Client, Op};
-use super::raft_cluster::watches::Watches;
 use super::wal_model::WalModel;
 use crate::harness::Call;
 use crate::queue::Time;
@@ -28,7 +27,6 @@ pub struct Raft {
     pub(super) partial_partition: Option<PartialPartition>,
     pub(super) safety: SafetyChecker,
     pub(super) model: KvModel,
-    pub(super) watches: Watches,
     pub(super) attempts: Attempts,
     pub(super) pending_requests: BTreeMap<CorrelationId, PendingRequest>,
     pub(super) last_id: u64,

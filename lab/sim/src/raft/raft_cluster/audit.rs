@@ -1,43 +1,15 @@
-//! Compares a member's keys and change feed with the reference model.
+//! Compares a member's keys with the reference model.
 
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
-use quorate_multi_raft_core::{TaskResult, read_state};
+use quorate_multi_raft_core::read_state;
 use quorate_raft_cluster_core::{PageQuery, View};
 
-use crate::harness::{GROUP, GroupEvent};
+use crate::harness::GROUP;
 use crate::raft::state::World;
 
 impl World {
-    /// Follows a member's restarts and snapshots, and polls its watches after it applies entries.
-    pub(in crate::raft) fn drive_watches(&mut self, slot: usize, event: &GroupEvent<'_>) {
-        if self.is_scripted() {
-            return;
-        }
-        let store = &self.nodes[slot].disk.raft.store;
-        let is_damaged = self.kind.volumes[slot].damaged;
-        let revision = || match View::new(store, GROUP).revision() {
-            Ok(revision) => revision,
-            // No watch advances on a store that cannot be read.
-            Err(_) if is_damaged => 0,
-            Err(error) => panic!("n-{slot} cannot be read: {error}"),
-        };
-        match event {
-            GroupEvent::Recovered { .. } => self.kind.watches.on_start(slot, revision()),
-            GroupEvent::TaskDone(TaskResult::Installed { .. }) => {
-                self.kind.watches.on_install(slot, revision())
-            }
-            GroupEvent::TaskDone(TaskResult::Applied { .. }) => {
-                let is_leader = self.group_leader() == Some(slot);
-                let kind = &mut self.kind;
-                kind.watches
-                    .poll(slot, is_leader, revision(), &kind.model, &mut self.counters);
-            }
-            _ => {}
-        }
-    }
-
     /// Checks that a member's final state equals the model.
     pub(in crate::raft) fn compare_with_model(&self, slot: usize) {
         assert!(

@@ -180,6 +180,7 @@ impl World {
             let command = Command::single(
                 Vec::new(),
                 Operation::Put {
+                    ttl: None,
                     value: key.clone(),
                     key,
                 },
@@ -471,6 +472,7 @@ fn command(client: &Client, unique_id: u64, even: bool, shape: DataShape, rng: &
     let mut command = Command::single(
         Vec::new(),
         Operation::Put {
+            ttl: None,
             key: put.clone(),
             value,
         },

@@ -4,4 +4,3 @@ mod audit;
 mod client;
 pub(super) mod model;
 pub(super) mod state;
-pub(super) mod watches;

@@ -11,9 +11,6 @@ use quorate_raft_cluster_core::{Command, CommandResponse, Expect, Operation, Ver
 use crate::harness::Applied;
 use crate::queue::Time;
 
-/// A revision, a key and its new value.
-pub type KeyChange = (u64, Bytes, Option<Bytes>);
-
 /// Everything that was applied, and a model of the state at every revision.
 #[derive(Debug, Default)]
 pub struct KvModel {
@@ -26,8 +23,6 @@ pub struct KvModel {
     keys: BTreeMap<Bytes, Vec<(u64, Option<Bytes>)>>,
     /// The log index at which each revision was created.
     revisions: Vec<(Index, u64)>,
-    /// Every change, in order.
-    changes: Vec<KeyChange>,
     /// The highest index whose effect any client has observed, over time.
     observed: Vec<(Time, Index)>,
 }
@@ -101,13 +96,11 @@ impl KvModel {
             let previous = self.changed_at(operation.key());
             results.push(quorate_raft_cluster_core::OperationResult { previous });
             let (key, value) = match operation {
-                Operation::Put { key, value } => (key, Some(value)),
+                Operation::Put { key, value, .. } => (key, Some(value)),
                 Operation::Delete { key } => (key, None),
             };
             if value.is_some() || previous > 0 {
                 changed = true;
-                self.changes
-                    .push((revision + 1, key.clone(), value.clone()));
                 self.keys
                     .entry(key)
                     .or_default()
@@ -129,12 +122,6 @@ impl KvModel {
         latest
             .filter(|(_, value)| value.is_some())
             .map_or(0, |(revision, _)| *revision)
-    }
-
-    /// The changes after one revision, up to and including another.
-    pub fn changes(&self, after: u64, until: u64) -> &[KeyChange] {
-        let end = |revision| self.changes.partition_point(|it| it.0 <= revision);
-        &self.changes[end(after)..end(until)]
     }
 
     /// The latest revision.

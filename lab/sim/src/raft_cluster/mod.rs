@@ -1,0 +1,11 @@
+//! Simulates RaftCluster's multi-version store: the upgrade to it, transactions, past reads,
+//! compaction, leases, watches and hash checks. The `raft` simulation covers consensus itself.
+
+mod client;
+mod kind;
+mod model;
+mod process;
+mod state;
+mod watchers;
+
+pub use state::Mvcc;
