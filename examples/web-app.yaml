@@ -3,7 +3,7 @@
 apiVersion: quorate.dev/v1alpha1
 kind: WebApp
 metadata:
-  name: hello
+  name: demo
 spec:
   image: python:3.13-alpine
   security: {runAsUser: 65532}

@@ -559,6 +559,14 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "web-app",
+        about: "a WebApp's objects, failing pods, error budget, and rollouts by Argo Rollouts",
+        steps: &[
+            BINARIES,
+            Cargo(KUBERNETES, &["--ignored", "--nocapture", "web_app::"]),
+        ],
+    },
+    Part {
         name: "shop",
         about: "the tutorial; the shop's pipeline with Argo CD, Argo Rollouts and metrics-server; nginx; admission policies and Gatekeeper",
         steps: &[
