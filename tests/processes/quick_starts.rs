@@ -11,7 +11,7 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use quorate_plan::stateful_kinds;
+use quorate_plan::kinds;
 use rustix::process::{Pid, Signal, kill_process_group};
 
 use crate::test_lock::{lock_machine, quorate};
@@ -27,7 +27,7 @@ fn every_quick_start_runs_as_written() -> Result<()> {
 
 /// Runs every kind's quick start with the binaries in `bin`.
 pub fn run_all(bin: &Path) -> Result<()> {
-    let pages = stateful_kinds().iter().map(|kind| kind.kind_names().app);
+    let pages = kinds().iter().map(|kind| kind.kind_names().app);
     for page in pages.chain(["job-queue-files", "job-queue-workflows"]) {
         // Tests run in the package's folder.
         let page = format!("../docs/kinds/{page}.md");
@@ -45,7 +45,8 @@ pub fn user_path(bin: &Path) -> OsString {
     path
 }
 
-fn run(page: &str, path: &OsStr) -> Result<()> {
+/// Runs the shell blocks of a page with this PATH.
+pub fn run(page: &str, path: &OsStr) -> Result<()> {
     let blocks = shell_blocks(page);
     let (up, clients) = blocks.split_first().context("no shell block")?;
     let clients = clients.concat();

@@ -117,7 +117,7 @@ impl Binding {
             ..Self::default()
         };
         if let Some(secret) = pool.tls_secret_name() {
-            let authority = reader.secret_text(&secret, CA_ENTRY)?;
+            let authority = authority(pool, &secret, reader)?;
             binding.entries.insert(CA_ENTRY.into(), authority + "\n");
         }
         for (name, protocol) in kind.ports {
@@ -146,6 +146,28 @@ impl Binding {
 /// The name of the Secret that a resource publishes.
 pub(crate) fn published_name(owner: &Owner) -> String {
     owner.base_name() + "-binding"
+}
+
+fn authority(
+    pool: &Pool,
+    secret: &str,
+    reader: &mut DependencyReader<'_>,
+) -> Result<String, String> {
+    if pool
+        .tls
+        .as_ref()
+        .is_some_and(|tls| tls.cert_manager.is_none())
+    {
+        return reader.secret_text(secret, CA_ENTRY);
+    }
+    // Only the ConfigMap keeps a CA that cert-manager replaced, while members still serve under it.
+    let name = pool.owner.base_name() + "-ca";
+    let bundle = reader
+        .get("configmaps", &name)
+        .and_then(|map| map["data"][CA_ENTRY].as_str());
+    bundle
+        .map(Into::into)
+        .ok_or_else(|| "cert-manager has not issued its certificate".into())
 }
 
 /// The client Service. `quorate up` has neither DNS nor a Service proxy, so there it is the first pod.
