@@ -4,7 +4,6 @@
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::task::Poll;
@@ -14,9 +13,9 @@ use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
 use axum::response::Response;
-use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
+use futures::{StreamExt, TryFutureExt};
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
 use hyper_util::server::graceful::{GracefulShutdown, Watcher};
@@ -62,6 +61,7 @@ struct Connection {
     listener: Arc<Listener>,
     name: CommonName,
     stalls: StallDetector,
+    has_request: AtomicBool,
 }
 
 /// Serves until shutdown. The returned token is cancelled when all connections have drained.
@@ -147,31 +147,20 @@ impl Listener {
             listener: self.clone(),
             name,
             stalls: StallDetector::default(),
+            has_request: false.into(),
         });
-        let (executor, has_request) = (InlineExecutor::default(), AtomicBool::new(false));
-        let mut builder = protocols(executor.clone(), false);
-        builder
-            .http2()
-            .auto_date_header(false)
-            .max_concurrent_streams(MAX_STREAMS)
-            .max_send_buf_size(2 * CHUNK_BYTES)
-            .initial_connection_window_size(CONNECTION_WINDOW);
-        let service = service_fn(|request: http::Request<hyper::body::Incoming>| {
-            has_request.store(true, Relaxed);
-            connection.clone().respond(request.map(Body::new))
-        });
-        let io = TokioIo::new(WriteTimeout::new(conn, WRITE_TIMEOUT));
-        let served = pin!(watcher.watch(builder.serve_connection(io, service)));
+        let executor = InlineExecutor::default();
+        let served = connection.clone().start(conn, executor.clone(), watcher);
         let timed_out = async {
             tokio::time::sleep(FIRST_HEADER_TIMEOUT).await;
-            if has_request.load(Relaxed) {
+            if connection.has_request.load(Relaxed) {
                 connection.stalls.stalled(WRITE_TIMEOUT).await;
             }
         };
         self.open.inc();
         let ended = tokio::select! {
             biased;
-            ended = executor.run(served) => ended.map_err(io::Error::other),
+            ended = executor.run(served) => ended,
             () = timed_out => Err(io::ErrorKind::TimedOut.into()),
         };
         self.open.dec();
@@ -180,6 +169,31 @@ impl Listener {
 }
 
 impl Connection {
+    fn start(
+        self: Arc<Self>,
+        conn: Conn,
+        executor: InlineExecutor,
+        watcher: Watcher,
+    ) -> BoxFuture<'static, io::Result<()>> {
+        let mut builder = protocols(executor, false);
+        builder
+            .http2()
+            .auto_date_header(false)
+            .max_concurrent_streams(MAX_STREAMS)
+            .max_send_buf_size(2 * CHUNK_BYTES)
+            .initial_connection_window_size(CONNECTION_WINDOW);
+        let service = service_fn(move |request: http::Request<hyper::body::Incoming>| {
+            self.has_request.store(true, Relaxed);
+            self.clone().respond(request.map(Body::new))
+        });
+        let io = TokioIo::new(WriteTimeout::new(conn, WRITE_TIMEOUT));
+        Box::pin(
+            watcher
+                .watch(builder.serve_connection(io, service).into_owned())
+                .map_err(io::Error::other),
+        )
+    }
+
     fn respond(
         self: Arc<Self>,
         mut request: Request,
@@ -226,7 +240,7 @@ impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for InlineE
 
 impl InlineExecutor {
     /// Runs a connection and its streams, until the connection ends.
-    async fn run<F: Future>(&self, mut connection: Pin<&mut F>) -> F::Output {
+    async fn run(self, mut connection: BoxFuture<'static, io::Result<()>>) -> io::Result<()> {
         let mut streams = FuturesUnordered::new();
         poll_fn(|cx| {
             while let Poll::Ready(Some(())) = streams.poll_next_unpin(cx) {}
