@@ -44,21 +44,21 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     KindFixture::start(demo, hooks, clients)
 }
 
-/// Runs the unchanged example, with redis-cli from outside the cluster.
+/// Runs the example with persistence, with redis-cli from outside the cluster.
 fn check_standalone(cluster: &Cluster) -> Result<()> {
     let alone = Resource {
         cluster: cluster.clone(),
         kind: KIND,
         name: "alone",
     };
-    let alone = alone.create_from_example(EXAMPLE, json!({}))?;
+    let alone = alone.create_from_example(EXAMPLE, json!({ "persistence": {} }))?;
     let before = alone.served_by(1)?.remove(0);
     ensure!(redis(&before, &["set", "greeting", "hello"])? == "OK\n");
     alone.replace("alone-che-0")?;
     // The status shows the deleted pod until the operator has seen the new one.
-    wait("the new member is empty", || {
+    wait("the new member has the key", || {
         let after = alone.served_by(1)?.remove(0);
-        Ok((redis(&after, &["dbsize"])?.trim() == "0").then_some(()))
+        Ok((redis(&after, &["get", "greeting"])? == "hello\n").then_some(()))
     })?;
     alone.scale(2)?;
     alone.served_by(2)?;

@@ -6,8 +6,6 @@ import signal
 import subprocess
 import sys
 import threading
-import time
-from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -15,6 +13,7 @@ from typing import Any
 from urllib.parse import urlparse
 
 import redis
+from waiting import eventually
 
 SEED = urlparse(sys.argv[1]).hostname or ""
 TAGS = [f"{{{number}}}" for number in range(24)]
@@ -23,6 +22,10 @@ APPEND = """
 if redis.call('sadd', KEYS[1], ARGV[1]) == 1 then
   redis.call('rpush', KEYS[2], ARGV[1])
   redis.call('zadd', KEYS[3], ARGV[1], ARGV[1])
+  redis.pcall('xgroup', 'create', KEYS[4], 'g', 0, 'mkstream')
+  redis.call('xadd', KEYS[4], '*', 'n', ARGV[1])
+  redis.call('xreadgroup', 'group', 'g', 'c', 'streams', KEYS[4], '>')
+  redis.call('pfadd', KEYS[5], ARGV[1])
 end
 return 1"""
 items = {"/items/a%2Fb": b"stored"}
@@ -63,19 +66,6 @@ def connect(
     for command in ["CLUSTER", "SMEMBERS", "BLPOP"]:
         client.response_callbacks.pop(command, None)
     return client
-
-
-def eventually(attempt: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + 90
-    while True:
-        try:
-            result = attempt()
-            if result:
-                return result
-        except redis.RedisError as error:
-            result = error
-        assert time.monotonic() < deadline, result
-        time.sleep(0.02)
 
 
 def hosts(key: str) -> list[str]:
@@ -184,6 +174,25 @@ def messages_and_replica_reads() -> None:
     assert len(call("hot", "CLUSTER", "REPLICAS", call("hot", "CLUSTER", "MYID"))) == 1
 
 
+def bounded_staleness() -> None:
+    """A replica answers while its primary confirms its position, and redirects afterwards."""
+    primary, replica = hosts("bounded")
+    call("bounded", "SET", "bounded", "value")
+    url = f"http://{replica}:7070/cache/bounded?maxStalenessMs=300"
+
+    def read(user: str = "admin:secret") -> str:
+        return subprocess.check_output(["curl", "-s", "-u", user, url], text=True)
+
+    eventually(lambda: read() == "value")
+    assert "no-permission" in read("reader:second")
+    pid = connect(primary).info()["process_id"]
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        eventually(lambda: f"{primary}:7070/cache/bounded " in read())
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
 def runaway_scripts() -> None:
     before = hosts("undone")
     pipeline = connect(before[0]).pipeline(transaction=False)
@@ -199,7 +208,7 @@ def append_until_stopped() -> int:
     count = 0
     while not stop.wait(0.05):
         for tag in TAGS:
-            call(tag, "EVAL", APPEND, 3, tag + "s", tag + "l", tag + "z", count)
+            call(tag, "EVAL", APPEND, 5, *(tag + it for it in "slzxp"), count)
         count += 1
     return count
 
@@ -234,6 +243,10 @@ def resharding_and_failover() -> None:
             == expected
             == call(tag, "SMEMBERS", tag + "s")
         )
+        pending = call(tag, "XAUTOCLAIM", tag + "x", "g", "d", 0, 0, "COUNT", 9999)[1]
+        assert [fields["n"] for _, fields in pending] == expected
+        call(tag, "PFADD", tag + "p2", *expected)
+        assert call(tag, "PFCOUNT", tag + "p") == call(tag, "PFCOUNT", tag + "p2")
         call(tag, "RPUSH", tag + "q", "job")
         assert worker.result(30) == [tag + "q", "job"]
 
@@ -265,5 +278,6 @@ try:
     resharding_and_failover()
     messages_and_replica_reads()
     tier()
+    bounded_staleness()
 finally:
     stop.set()

@@ -8,6 +8,7 @@ mod faults;
 mod features;
 mod health;
 mod memory;
+mod persistence;
 mod primary;
 mod scale;
 mod suites;
@@ -77,7 +78,7 @@ impl Cache {
     /// Runs a script of this folder with redis-py. The members' URLs are its last arguments.
     fn run_python(&self, script: &str) -> Result<()> {
         let (path, urls) = (redis_py_path()?, self.up.endpoints(KIND, "demo")?.join(" "));
-        let command = format!("PYTHONPATH='{path}' python3 {FOLDER}/{script} {urls}");
+        let command = format!("PYTHONPATH='{path}' python3 -B {FOLDER}/{script} {urls}");
         print!("{}", self.run_shell(&[&command])?);
         Ok(())
     }

@@ -15,6 +15,11 @@ WORDS = {
     "S": "s1 s2 s3",
     "Z": "z1 z2 z3",
     "B": "b1 b2",
+    "Q": "q1 q2",
+    "P": "p1 p2 p3",
+    "G": "g1 g2",
+    "C": "c1 c2 c3",
+    "ID": "0 1 1-1 1-2 1-3 1-4 1-6 1-9 2",
     "K": "l1 l2 s1 s2 z1 z2 b1 h",
     "V": "a b c d e 1 2 10 -3 " + "long" * 20,
     "I": "0 1 2 3 7 100 -1 -2 -5 -100",
@@ -41,6 +46,11 @@ zunion|zinter|zdiff 2 Z Z|S ? withscores; zdiffstore Z 2 Z Z; zunionstore|zinter
 zadd lex 0 V 0 V; zrangebylex|zrevrangebylex lex X X ? limit N I; zlexcount|zremrangebylex lex X X
 set|append B V; get|strlen|incr B; setbit B N 0|1; getbit B N; bitcount B ? I I ? bit|byte; bitpos B 0|1 ? I ? I ? bit|byte
 bitop and|or|xor|not B B ? B; bitfield B overflow wrap|sat|fail set|incrby T N I ? get T #1
+xadd Q 1-* V V; xadd Q 1-* V V ? V V; xadd Q 1-* V V; xadd Q maxlen N 1-* V V; xtrim Q maxlen|minid N; xdel Q ID ? ID; xlen|del Q
+xrange|xrevrange Q ID|-|(1-1 ID|+ ? count N; xread count N streams Q Q ID ID|$; xgroup create Q G ID|$ ? mkstream; xgroup create Q G 0
+xgroup setid Q G ID; xgroup createconsumer|delconsumer Q G C; xreadgroup group G C count N streams Q >|ID; xreadgroup group G C streams Q >
+xack Q G ID ? ID; xpending Q G; xclaim Q G C 0 ID ID ? force ? justid; xautoclaim Q G C 0 ID ? count N; xinfo groups Q
+pfadd P V|TEXT|PATTERN ? F; pfcount|pfmerge P ? P; del P
 hset h V V; hdel|hget h V; del|type|exists|persist K; del K; expire K 9999; rename|renamenx L L; copy Z Z ? replace; rename K K
 eval return{string.find(ARGV[1],ARGV[2],ARGV[3])} 0 TEXT PATTERN ? I; eval return{ARGV[1]:match(ARGV[2])} 0 TEXT PATTERN
 eval return{ARGV[1]:gsub(ARGV[2],ARGV[3],tonumber(ARGV[4]))} 0 TEXT PATTERN <%0>|%1%%|z ? N

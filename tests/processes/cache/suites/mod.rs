@@ -5,6 +5,7 @@ mod applications;
 mod differential;
 mod go_redis;
 mod ioredis;
+mod queues;
 mod redis;
 mod redis_py;
 mod reference;

@@ -21,8 +21,8 @@ eval $apt source --download-only redis
 tar xzf redis_*.orig.tar.gz --strip-components 1
 ";
 
-/// Skips tests that need DEBUG, or a Redis as a replica.
-const TAGS: &str = "-needs:debug -needs:repl";
+/// Skips tests that need DEBUG, PFDEBUG, or a Redis as a replica.
+const TAGS: &str = "-needs:debug -needs:pfdebug -needs:repl";
 /// Tests that fail on a Cache and disturb the tests after them. They run on neither server.
 const SKIPPED: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
@@ -36,8 +36,8 @@ sed -i '1s/ external:skip//' tests/unit/{acl,pubsubshard}.tcl
 sed -i -E '/^ *("|r config set |config_set )(list-max-ziplist-size|list-compress-depth|sanitize-dump-payload)/d' tests/unit/type/list*.tcl
 "#;
 /// The unit for ACLs is last, because it leaves users behind.
-const UNITS: &str = "bitfield bitops expire multi protocol pubsub pubsubshard quit scan scripting tracking type/hash type/incr type/list \
-                     type/list-2 type/set type/string type/zset acl";
+const UNITS: &str = "bitfield bitops expire hyperloglog multi protocol pubsub pubsubshard quit scan scripting tracking type/hash type/incr \
+                     type/list type/list-2 type/set type/stream type/stream-cgroups type/string type/zset acl";
 
 #[test]
 fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {

@@ -194,3 +194,51 @@ fn defragmentation_between_writes_changes_no_value() {
     });
     assert_eq!(defragmented, untouched);
 }
+
+#[test]
+fn consumers_stay_within_the_memory_limit_and_can_drain_a_full_cache() {
+    let mut client = Client::new(Settings {
+        memory: 4 << 20,
+        eviction: Eviction::Disabled,
+        ..Settings::default()
+    });
+    client.request("xgroup create s g 0 mkstream");
+    while !client.request("xadd s 0-* f v").starts_with("-OOM") {}
+    let read = "xreadgroup group g c streams s >";
+    while client.request(read).starts_with("*1 ") {}
+    assert!(client.request(read).starts_with("-OOM"));
+    assert!(client.engine.memory_usage().used() < (4 << 20) + (256 << 10));
+    for number in 1.. {
+        if client.request(&format!("xack s g 0-{number}")) == ":0" {
+            break;
+        }
+    }
+    assert!(client.request(read).starts_with("*1 "));
+}
+
+#[test]
+fn a_restored_stream_with_inconsistent_records_causes_no_panic() {
+    use super::large_collection_tests::{WRITES, contents, draw};
+    let (mut random, mut client) = (Rng::with_seed(1), Client::new(Settings::default()));
+    let mut restored = 0;
+    for _ in 0..1000 {
+        client.request("xadd {a}1 0-* f v");
+        let reply = client.send(["dump", "{a}1"]).1;
+        let mut payload = reply
+            [reply.iter().position(|byte| *byte == b'\n').unwrap() + 1..reply.len() - 6]
+            .to_vec();
+        let at = random.usize(..payload.len() - 2);
+        payload[at] = random.choice([0, 1, 2, 3, 4, 5, 255]).unwrap();
+        payload.extend(crc32c::crc32c(&payload).to_le_bytes());
+        restored += usize::from(
+            client
+                .send([&b"restore"[..], b"{a}2", b"0", &payload, b"replace"])
+                .1
+                == b"+OK\r\n",
+        );
+        (0..9).for_each(|_| drop(client.request(&draw(WRITES[4], &mut random))));
+        contents(&mut client);
+        client.request("xinfo stream {a}2 full");
+    }
+    assert!(restored > 500);
+}

@@ -174,3 +174,37 @@ fn cjson_decodes_numbers_exactly() {
         "$-1\r\n"
     );
 }
+
+#[test]
+fn gsub_needs_memory_for_its_result_and_not_for_each_match() {
+    let mut client = Client::new(Settings {
+        memory: 16 << 20,
+        ..Settings::default()
+    });
+    let script = "local text, count = ('ab'):rep(4e4):gsub('a', 'x') return text == ('xb'):rep(4e4) and count";
+    assert_eq!(eval(&mut client, script), ":40000\r\n");
+}
+
+#[test]
+fn endless_recursion_and_oversized_values_fail_only_their_script() {
+    let mut client = Client::new(Settings {
+        memory: 16 << 20,
+        ..Settings::default()
+    });
+    client.request("setrange large 1000000 x");
+    for script in [
+        "local function f() return 1 + f() end f()",
+        "local function f() table.sort({1, 2}, f) end f()",
+        "pcall(redis.call, 'get', 'large')",
+        "for i = 1, 1e9 do KEYS[1] = {KEYS[1]} end",
+    ] {
+        assert!(eval(&mut client, script).starts_with('-'), "{script}");
+        client.check(&[("eval return#('x'):rep(1e5) 0", ":100000")]);
+    }
+    assert!(
+        client
+            .send(["eval", "return 1", "0", &"x".repeat(2 << 20)])
+            .1
+            .starts_with(b"-OOM")
+    );
+}

@@ -282,6 +282,6 @@ macro_rules! transcripts {
 }
 
 transcripts! {
-    acl, bitmaps, blocking, cluster, config, connection, diagnostics, expiry, hashes, keys, leases, limits, lists, lua_libraries,
-    lua_patterns, notifications, pubsub, scripts, server, sets, sorted_sets, strings, tracking, transactions
+    acl, bitmaps, blocking, cluster, config, connection, diagnostics, expiry, hashes, hyperloglog, keys, leases, limits, lists,
+    lua_libraries, lua_patterns, notifications, pubsub, scripts, server, sets, sorted_sets, streams, strings, tracking, transactions
 }

@@ -1,0 +1,22 @@
+//! Tests the persistence of a standalone Cache on real processes: restarts, crashes, backups and disk errors.
+
+use anyhow::Result;
+use serde_json::json;
+
+use super::Cache;
+use crate::test_lock::lock_machine;
+
+#[test]
+fn a_planned_restart_keeps_the_keys_and_the_tier() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({ "memory": "64Mi", "persistence": {}, "tier": { "size": "256Mi" } });
+    Cache::of(&spec, tempfile::tempdir()?)?.run_python("persistence.py restart")
+}
+
+#[test]
+#[ignore = "it waits for many snapshots and restarts: make soak PART=processes"]
+fn crashes_and_restores_return_to_one_point_in_time() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({ "persistence": { "intervalSeconds": 1 }, "backup": { "volume": { "claimName": "backups" } } });
+    Cache::of(&spec, tempfile::tempdir()?)?.run_python("persistence.py crashes")
+}
