@@ -10,6 +10,7 @@ use quorate_statefulset_model::{Change, FeatureGates};
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use crate::application::assign_port;
 use crate::env::CLUSTER_DOMAIN;
 use crate::node::{Node, is_owned_by};
 use crate::process_spec::address;
@@ -181,12 +182,11 @@ fn apply_change(node: &Node, namespace: &str, change: Change) -> anyhow::Result<
             node.store
                 .replace("persistentvolumeclaims", serde_json::to_value(claim)?)?,
         ),
-        Change::CreatePod(pod) => {
+        Change::CreatePod(mut pod) => {
+            let address =
+                node.assign_address(namespace, pod.metadata.name.as_deref().unwrap_or_default())?;
+            assign_port(&mut pod, address, &node.store.list_as("pods", None))?;
             let mut pod = serde_json::to_value(pod)?;
-            let address = node.assign_address(
-                namespace,
-                pod["metadata"]["name"].as_str().unwrap_or_default(),
-            )?;
             pod["status"] = json!({ "phase": "Pending", "podIP": address, "podIPs": [{ "ip": address }], "hostIP": "127.0.0.1" });
             node.store.create("pods", pod)?;
         }

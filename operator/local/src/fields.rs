@@ -62,6 +62,8 @@ const STATEFUL_SET: Rules = Rules {
         "spec.template.spec.containers.env.value",
         "spec.template.spec.containers.env.valueFrom.fieldRef",
         "spec.template.spec.containers.env.valueFrom.secretKeyRef",
+        "spec.template.spec.containers.env.valueFrom.configMapKeyRef",
+        "spec.template.spec.containers.envFrom",
         "spec.template.spec.containers.ports.name",
         "spec.template.spec.containers.ports.containerPort",
         "spec.template.spec.containers.ports.protocol",
@@ -70,6 +72,12 @@ const STATEFUL_SET: Rules = Rules {
         "spec.template.spec.containers.livenessProbe.httpGet",
         "spec.template.spec.containers.readinessProbe.httpGet",
         "spec.template.spec.containers.startupProbe.httpGet",
+        "spec.template.spec.containers.livenessProbe.tcpSocket",
+        "spec.template.spec.containers.readinessProbe.tcpSocket",
+        "spec.template.spec.containers.startupProbe.tcpSocket",
+        "spec.template.spec.containers.livenessProbe.exec",
+        "spec.template.spec.containers.readinessProbe.exec",
+        "spec.template.spec.containers.startupProbe.exec",
         "spec.template.spec.containers.livenessProbe.initialDelaySeconds",
         "spec.template.spec.containers.readinessProbe.initialDelaySeconds",
         "spec.template.spec.containers.startupProbe.initialDelaySeconds",
@@ -246,7 +254,7 @@ mod tests {
                     "initContainers": [{ "name": "x" }],
                     "containers": [
                         { "name": "a", "resources": { "limits": { "cpu": 1 } }, "livenessProbe": { "httpGet": {}, "periodSeconds": 1 } },
-                        { "name": "b", "lifecycle": { "preStop": {} }, "livenessProbe": { "exec": { "command": ["x"] } }, "command": [] },
+                        { "name": "b", "lifecycle": { "preStop": {} }, "livenessProbe": { "grpc": { "port": 1 } }, "command": [] },
                     ],
                 } },
             },
@@ -274,7 +282,7 @@ mod tests {
             set(&[
                 second,
                 "spec.template.spec.containers.lifecycle",
-                "spec.template.spec.containers.livenessProbe.exec",
+                "spec.template.spec.containers.livenessProbe.grpc",
                 "spec.template.spec.initContainers",
             ])
         );

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-use crate::probe::{ProbeSpec, ProbeState, http_probe};
+use crate::probe::{ProbeSpec, ProbeState, run_probe};
 use crate::process_spec::ProcessSpec;
 
 /// The interval of a probe that has not succeeded yet.
@@ -88,7 +88,7 @@ async fn first_success(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
     sleep(spec.initial_delay).await;
     let deadline = Instant::now() + spec.period * spec.failure_threshold;
     while Instant::now() < deadline {
-        if http_probe(address, spec).await {
+        if run_probe(address, spec).await {
             return true;
         }
         sleep(INITIAL_PROBE_INTERVAL.min(spec.period)).await;
@@ -104,7 +104,7 @@ async fn watch_liveness(
     let Some(spec) = spec else { return };
     sleep(spec.initial_delay).await;
     let mut verdict = ProbeState::new(&spec, true);
-    while verdict.record(http_probe(address, &spec).await) {
+    while verdict.record(run_probe(address, &spec).await) {
         sleep(spec.period).await;
     }
     health.send_modify(|health| health.alive = false);
@@ -121,7 +121,7 @@ async fn watch_readiness(
     sleep(spec.initial_delay).await;
     let mut verdict = ProbeState::new(&spec, health.borrow().ready);
     loop {
-        let ready = verdict.record(http_probe(address, &spec).await);
+        let ready = verdict.record(run_probe(address, &spec).await);
         health.send_if_modified(|health| std::mem::replace(&mut health.ready, ready) != ready);
         sleep(if ready {
             spec.period

@@ -44,6 +44,9 @@ pub(crate) struct Launch {
     pub args: Vec<String>,
     /// Its whole environment.
     pub env: BTreeMap<String, String>,
+    /// Whether its process group is killed when it exits, as a container's processes are.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub kill_group: bool,
 }
 
 /// The record that the launcher writes about its process.
@@ -62,6 +65,9 @@ pub(crate) struct ProcessRecord {
     #[serde(default)]
     #[serde(rename = "place")]
     pub location: Option<LaunchLocation>,
+    /// As in [`Launch`].
+    #[serde(default)]
+    pub kill_group: bool,
 }
 
 /// The directory and address that a process was started with. It keeps using them even if the state folder moves.
@@ -214,6 +220,7 @@ fn prepare(folder: &Path) -> Result<Launch, (i32, String)> {
         start_time,
         pod_uid: launch.pod_uid.clone(),
         program: launch.program.clone(),
+        kill_group: launch.kill_group,
         location: Some(LaunchLocation {
             folder: folder.to_owned(),
             address: launch.address,

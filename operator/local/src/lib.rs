@@ -7,11 +7,13 @@
 
 mod admission;
 mod api;
+mod application;
 mod background_build;
 mod backoff;
 mod controllers;
 mod difference;
 mod env;
+mod env_sources;
 mod events;
 mod fields;
 mod folder_identity;

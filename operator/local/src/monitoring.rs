@@ -99,10 +99,12 @@ pub fn scrape_targets(node: &Node) -> Value {
         let port = pod["metadata"]["annotations"]["prometheus.io/port"].as_str()?;
         let address = pod["status"]["podIP"].as_str()?;
         let [namespace, name] = ["namespace", "name"].map(|field| &pod["metadata"][field]);
-        Some(json!({
-            "targets": [format!("{address}:{port}")],
-            "labels": { "namespace": namespace, "pod": name },
-        }))
+        let mut labels = json!({ "namespace": namespace, "pod": name });
+        let path = pod["metadata"]["annotations"]["prometheus.io/path"].as_str();
+        if let Some(path) = path.filter(|path| *path != "/metrics") {
+            labels["__metrics_path__"] = json!(path);
+        }
+        Some(json!({ "targets": [format!("{address}:{port}")], "labels": labels }))
     });
     Value::Array(targets.collect())
 }

@@ -11,6 +11,7 @@ use quorate_client::QueryCache;
 use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
+use crate::application::{find_program, is_application};
 use crate::images::Images;
 use crate::launch::PodFiles;
 use crate::members::Members;
@@ -159,11 +160,16 @@ impl Node {
         Ok(self.subnet.assign(&format!("{namespace}/{name}"), &taken)?)
     }
 
-    /// The binary for a pod's image.
+    /// The binary for a member's image, or the program of an application's command.
     pub(crate) fn program(&self, pod: &Pod) -> anyhow::Result<PathBuf> {
         let container = pod.spec.as_ref().and_then(|spec| spec.containers.first());
         let image = container.and_then(|container| container.image.as_deref());
         let command = container.and_then(|container| container.command.as_deref());
+        if let Some([program, ..]) = command
+            && container.is_some_and(is_application)
+        {
+            return find_program(program);
+        }
         let Some([binary]) = command else {
             anyhow::bail!(
                 "{}: its command must be the name of a binary, without arguments; delete the pod to recreate it",

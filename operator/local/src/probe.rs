@@ -1,19 +1,38 @@
-//! HTTP probes: their settings, execution and thresholds. Part of `quorate up`, which runs pods as local processes.
+//! Probes: their settings, execution and thresholds. Part of `quorate up`, which runs pods as local processes.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
+use std::process::Stdio;
 use std::time::Duration;
 
 use http_body_util::Empty;
 use hyper::body::Bytes;
+use hyper::header::HOST;
 use hyper_util::rt::TokioIo;
-use k8s_openapi::api::core::v1::{Container, Probe};
+use k8s_openapi::api::core::v1::{Container, HTTPHeader, Probe};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use tokio::net::TcpStream;
+
+/// The check that a probe makes.
+#[derive(Clone, Debug, PartialEq)]
+enum Handler {
+    HttpGet {
+        port: u16,
+        path: String,
+        headers: Vec<HTTPHeader>,
+    },
+    TcpSocket(u16),
+    Exec {
+        program: String,
+        args: Vec<String>,
+        env: BTreeMap<String, String>,
+    },
+}
 
 /// One probe, with Kubernetes' defaults filled in.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug)]
 pub(crate) struct ProbeSpec {
-    pub path: String,
-    pub port: u16,
+    handler: Handler,
     pub initial_delay: Duration,
     pub period: Duration,
     pub timeout: Duration,
@@ -22,14 +41,31 @@ pub(crate) struct ProbeSpec {
 }
 
 impl ProbeSpec {
-    /// Reads a container's probe; the port may be the name of one of its ports.
-    pub fn read(probe: &Probe, container: &Container) -> Result<Self, String> {
-        let http = probe
-            .http_get
-            .as_ref()
-            .ok_or("only httpGet probes are supported by `quorate up`")?;
-        let port = port_of(&http.port, container)
-            .ok_or_else(|| format!("the probe's port {:?} is unknown", http.port))?;
+    /// Reads a container's probe. A command gets `env`, and `expand` is applied to its words.
+    pub fn read(
+        probe: &Probe,
+        container: &Container,
+        env: &BTreeMap<String, String>,
+        expand: &dyn Fn(&str) -> String,
+    ) -> Result<Self, String> {
+        let port = |port| {
+            port_of(port, container).ok_or_else(|| format!("the probe's port {port:?} is unknown"))
+        };
+        let command = probe.exec.as_ref().and_then(|it| it.command.as_deref());
+        let handler = match (&probe.http_get, &probe.tcp_socket, command) {
+            (Some(http), None, None) if http.scheme.as_deref() != Some("HTTPS") => Handler::HttpGet {
+                port: port(&http.port)?,
+                path: format!("/{}", http.path.as_deref().unwrap_or("/").trim_start_matches('/')),
+                headers: http.http_headers.clone().unwrap_or_default(),
+            },
+            (None, Some(tcp), None) => Handler::TcpSocket(port(&tcp.port)?),
+            (None, None, Some([program, args @ ..])) => Handler::Exec {
+                program: expand(program),
+                args: args.iter().map(|arg| expand(arg)).collect(),
+                env: env.clone(),
+            },
+            _ => return Err("under `quorate up`, a probe needs one of httpGet (without HTTPS), tcpSocket and exec".into()),
+        };
         let positive = |value: Option<i32>, default: u32| {
             value
                 .and_then(|v| u32::try_from(v).ok())
@@ -39,8 +75,7 @@ impl ProbeSpec {
         let seconds =
             |value: Option<i32>, default: u32| Duration::from_secs(positive(value, default).into());
         Ok(Self {
-            path: http.path.clone().unwrap_or_else(|| "/".to_owned()),
-            port,
+            handler,
             initial_delay: Duration::from_secs(positive(probe.initial_delay_seconds, 0).into()),
             period: seconds(probe.period_seconds, 10),
             timeout: seconds(probe.timeout_seconds, 1),
@@ -105,38 +140,69 @@ impl ProbeState {
     }
 }
 
-/// Probes once. Success is a status from 200 to 399 within the timeout.
-pub(crate) async fn http_probe(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
-    let target = SocketAddr::from((address, spec.port));
-    let asked = async {
-        let stream = tokio::net::TcpStream::connect(target).await.ok()?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-            .await
-            .ok()?;
-        let request = hyper::Request::get(&spec.path)
-            .header(hyper::header::HOST, target.to_string())
-            .body(Empty::<Bytes>::new())
-            .ok()?;
-        // One task drives both, so a timeout cancels everything. A connection that closes after the response may finish before
-        // the response is read.
-        let mut response = std::pin::pin!(sender.send_request(request));
-        let response = tokio::select! {
-            response = &mut response => response,
-            _ = connection => response.await,
-        };
-        Some(response.ok()?.status().as_u16())
+/// Probes once, and returns whether that succeeded within the timeout.
+pub(crate) async fn run_probe(address: Ipv4Addr, spec: &ProbeSpec) -> bool {
+    let probe = async {
+        match &spec.handler {
+            Handler::HttpGet {
+                port,
+                path,
+                headers,
+            } => http_status((address, *port).into(), path, headers)
+                .await
+                .is_some_and(|status| (200..400).contains(&status)),
+            Handler::TcpSocket(port) => TcpStream::connect((address, *port)).await.is_ok(),
+            Handler::Exec { program, args, env } => tokio::process::Command::new(program)
+                .args(args)
+                .env_clear()
+                .envs(env)
+                .stdin(Stdio::null())
+                .stdout(Stdio::null())
+                .stderr(Stdio::null())
+                .kill_on_drop(true)
+                .status()
+                .await
+                .is_ok_and(|status| status.success()),
+        }
     };
-    let status = tokio::time::timeout(spec.timeout, asked)
+    tokio::time::timeout(spec.timeout, probe).await == Ok(true)
+}
+
+async fn http_status(target: SocketAddr, path: &str, headers: &[HTTPHeader]) -> Option<u16> {
+    let stream = TcpStream::connect(target).await.ok()?;
+    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
         .await
-        .ok()
-        .flatten();
-    status.is_some_and(|status| (200..400).contains(&status))
+        .ok()?;
+    let mut request = hyper::Request::get(path);
+    for header in headers {
+        request = request.header(&header.name, &header.value);
+    }
+    if !request.headers_ref()?.contains_key(HOST) {
+        request = request.header(HOST, target.to_string());
+    }
+    let request = request.body(Empty::<Bytes>::new()).ok()?;
+    // One task drives both, so a timeout cancels everything. A connection that closes after the
+    // response may finish before the response is read.
+    let mut response = std::pin::pin!(sender.send_request(request));
+    let response = tokio::select! {
+        response = &mut response => response,
+        _ = connection => response.await,
+    };
+    Some(response.ok()?.status().as_u16())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use k8s_openapi::api::core::v1::{ContainerPort, HTTPGetAction};
+
+    fn get_root(port: u16) -> Handler {
+        Handler::HttpGet {
+            port,
+            path: "/".into(),
+            headers: Vec::new(),
+        }
+    }
 
     fn spec() -> ProbeSpec {
         let container = Container {
@@ -157,18 +223,26 @@ mod tests {
             success_threshold: Some(3),
             ..Default::default()
         };
-        ProbeSpec::read(&probe, &container).unwrap()
+        ProbeSpec::read(&probe, &container, &BTreeMap::new(), &str::to_owned).unwrap()
     }
 
     #[test]
     fn defaults_and_named_ports_match_kubernetes() {
         let spec = spec();
-        assert_eq!((spec.port, spec.path.as_str()), (7073, "/"));
+        assert_eq!(spec.handler, get_root(7073));
         assert_eq!(
             (spec.period, spec.timeout),
             (Duration::from_secs(10), Duration::from_secs(1))
         );
-        assert!(ProbeSpec::read(&Probe::default(), &Container::default()).is_err());
+        assert!(
+            ProbeSpec::read(
+                &Probe::default(),
+                &Container::default(),
+                &BTreeMap::new(),
+                &str::to_owned
+            )
+            .is_err()
+        );
     }
 
     #[tokio::test]
@@ -178,7 +252,7 @@ mod tests {
             .await
             .unwrap();
         let spec = ProbeSpec {
-            port: listener.local_addr().unwrap().port(),
+            handler: get_root(listener.local_addr().unwrap().port()),
             ..spec()
         };
         for (status, passes) in [
@@ -203,11 +277,11 @@ mod tests {
                     .await
                     .unwrap();
             };
-            let (passed, ()) = tokio::join!(http_probe(Ipv4Addr::LOCALHOST, &spec), success);
+            let (passed, ()) = tokio::join!(run_probe(Ipv4Addr::LOCALHOST, &spec), success);
             assert_eq!(passed, passes, "{status}");
         }
         drop(listener);
-        assert!(!http_probe(Ipv4Addr::LOCALHOST, &spec).await);
+        assert!(!run_probe(Ipv4Addr::LOCALHOST, &spec).await);
     }
 
     #[test]

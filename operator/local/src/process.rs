@@ -5,7 +5,7 @@ use std::os::fd::OwnedFd;
 use std::process::{Child, ExitStatus};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process_group, pidfd_open, pidfd_send_signal};
 use tokio::io::unix::AsyncFd;
 
 use crate::launch::{PodFiles, ProcessRecord};
@@ -19,6 +19,8 @@ pub(crate) struct Process {
     pidfd: AsyncFd<OwnedFd>,
     /// Set if we must reap it. An adopted process was reparented to init.
     child: Option<Child>,
+    /// Whether its process group is still to be killed when it exits.
+    kill_group: bool,
 }
 
 /// How a process ended.
@@ -47,13 +49,14 @@ impl std::fmt::Display for Exit {
 
 impl Process {
     /// Wraps a child that was just spawned.
-    pub fn from_child(child: Child) -> io::Result<Self> {
+    pub fn from_child(child: Child, kill_group: bool) -> io::Result<Self> {
         let pid = child.id();
         Ok(Self {
             pid,
             started_at: Instant::now(),
             pidfd: open(pid)?,
             child: Some(child),
+            kill_group,
         })
     }
 
@@ -93,6 +96,7 @@ impl Process {
             started_at: start_instant(record.start_time)?,
             pidfd: descriptor,
             child: None,
+            kill_group: record.kill_group,
         }))
     }
 
@@ -117,6 +121,12 @@ impl Process {
         if self.pidfd.readable().await.is_err() {
             // This happens only during runtime shutdown.
             std::future::pending::<()>().await;
+        }
+        // The children of a wrapper such as `npm start` would keep the port and the pod's lock.
+        if std::mem::take(&mut self.kill_group)
+            && let Some(group) = Pid::from_raw(self.pid.cast_signed())
+        {
+            let _ = kill_process_group(group, Signal::KILL);
         }
         match &mut self.child {
             None => Exit::Unknown,
@@ -166,9 +176,11 @@ mod tests {
 
     #[tokio::test]
     async fn an_exit_is_reported_and_reaped() {
-        let mut process =
-            Process::from_child(Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap())
-                .unwrap();
+        let mut process = Process::from_child(
+            Command::new("sh").args(["-c", "exit 7"]).spawn().unwrap(),
+            false,
+        )
+        .unwrap();
         assert_eq!(process.wait().await, Exit::Code(7));
         assert_eq!(process.wait().await, Exit::Code(7));
         assert!(
@@ -186,7 +198,7 @@ mod tests {
             .spawn()
             .unwrap();
         std::io::Read::read_exact(child.stdout.as_mut().unwrap(), &mut [0]).unwrap();
-        let mut process = Process::from_child(child).unwrap();
+        let mut process = Process::from_child(child, false).unwrap();
         assert_eq!(
             process.terminate(Duration::from_millis(200)).await,
             Exit::Signal(9)
@@ -203,6 +215,7 @@ mod tests {
             pod_uid: String::new(),
             program: "sleep".into(),
             location: None,
+            kill_group: false,
         };
         let start = start_time(pid).unwrap();
         assert!(Process::find(&record(start + 1)).unwrap().is_none());

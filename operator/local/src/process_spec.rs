@@ -11,9 +11,11 @@ use std::time::Duration;
 
 use anyhow::Context;
 use k8s_openapi::api::core::v1::{
-    ConfigMap, Container, KeyToPath, Pod, Secret, SecretKeySelector, SecretVolumeSource, Volume,
+    ConfigMap, Container, KeyToPath, Pod, Secret, SecretVolumeSource, Volume,
 };
 
+use crate::application::is_application;
+use crate::env_sources::EnvSources;
 use crate::launch::{Launch, PodFiles, write_mounted};
 use crate::probe::ProbeSpec;
 use crate::state_dir::{StateDir, make_dir};
@@ -21,6 +23,8 @@ use crate::store::Store;
 
 /// Environment variables that a member inherits from `up`.
 const INHERITED: [&str; 4] = ["PATH", "LANG", "TZ", "RUST_BACKTRACE"];
+/// Those that an application inherits as well. Language toolchains need them.
+const INHERITED_BY_APPLICATIONS: [&str; 2] = ["HOME", "USER"];
 
 /// Everything needed to run a pod's one container.
 #[derive(Clone, Debug)]
@@ -66,8 +70,10 @@ pub(crate) fn prepare_process(
     };
     let address = address(pod).context("the pod has no address")?;
     let mounts = Mounts::prepare(pod, container, dir, files, store)?;
+    let is_application = is_application(container);
     let mut env: BTreeMap<String, String> = INHERITED
         .iter()
+        .chain(INHERITED_BY_APPLICATIONS.iter().filter(|_| is_application))
         .filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?)))
         .collect();
     // Replaces DNS: a hosts file that the member reloads when it changes.
@@ -79,14 +85,20 @@ pub(crate) fn prepare_process(
         dir.hosts_file().display().to_string(),
     );
     env.extend(inherited_otel_variables(container));
+    let namespace = pod.metadata.namespace.as_deref().unwrap_or("default");
+    let sources = EnvSources { store, namespace };
+    for source in container.env_from.iter().flatten() {
+        env.extend(sources.all(source)?);
+    }
     for variable in container.env.iter().flatten() {
-        if let Some(selector) = variable
-            .value_from
-            .as_ref()
-            .and_then(|from| from.secret_key_ref.as_ref())
+        if let Some(source) = &variable.value_from
+            && source.field_ref.is_none()
         {
-            let value = secret_value(pod, selector, store)?;
-            env.extend(value.map(|value| (variable.name.clone(), value)));
+            env.extend(
+                sources
+                    .value(source)?
+                    .map(|value| (variable.name.clone(), value)),
+            );
             continue;
         }
         let value = match (
@@ -102,16 +114,20 @@ pub(crate) fn prepare_process(
         };
         env.insert(variable.name.clone(), mounts.rewrite(&value));
     }
-    let args = container
-        .args
-        .iter()
-        .flatten()
+    let command = container.command.iter().flatten();
+    let args = command
+        .skip(1)
+        .chain(container.args.iter().flatten())
         .map(|arg| mounts.rewrite(&expand(arg, &env)))
         .collect();
     let probe = |probe: &Option<_>| {
         probe
             .as_ref()
-            .map(|probe| ProbeSpec::read(probe, container))
+            .map(|probe| {
+                ProbeSpec::read(probe, container, &env, &|arg| {
+                    mounts.rewrite(&expand(arg, &env))
+                })
+            })
             .transpose()
             .map_err(anyhow::Error::msg)
     };
@@ -122,7 +138,8 @@ pub(crate) fn prepare_process(
             address,
             program,
             args,
-            env,
+            env: env.clone(),
+            kill_group: is_application,
         },
         address,
         ports: ports
@@ -195,27 +212,6 @@ fn inherited_otel_variables(container: &Container) -> impl Iterator<Item = (Stri
         .filter(move |(name, _)| {
             inherits && name.starts_with("OTEL_") && name != "OTEL_SERVICE_NAME"
         })
-}
-
-/// The value of a `secretKeyRef`; `None` if it is optional and missing.
-fn secret_value(
-    pod: &Pod,
-    selector: &SecretKeySelector,
-    store: &Store,
-) -> anyhow::Result<Option<String>> {
-    let SecretKeySelector {
-        name,
-        key,
-        optional,
-    } = selector;
-    let namespace = pod.metadata.namespace.as_deref().unwrap_or("default");
-    let secret: Option<Secret> = store.get_as("secrets", namespace, name);
-    let value = secret.and_then(|secret| secret.data?.remove(key));
-    anyhow::ensure!(
-        value.is_some() || *optional == Some(true),
-        "there is no Secret `{name}` with the key `{key}` in namespace {namespace}; add it with `quorate apply -f FILE`"
-    );
-    Ok(value.map(|value| String::from_utf8_lossy(&value.0).into_owned()))
 }
 
 /// `$(NAME)` as Kubernetes expands it: `$$` is one `$`, an unknown name stays as it is written.
@@ -419,6 +415,7 @@ fn contents(
             let secret = SecretVolumeSource {
                 secret_name: Some(source.name),
                 items: source.items,
+                optional: source.optional,
                 ..SecretVolumeSource::default()
             };
             let part = Volume {

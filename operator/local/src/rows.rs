@@ -92,7 +92,9 @@ fn address(pod: &Value) -> String {
     let address = pod["status"]["podIP"].as_str().unwrap_or_default();
     let ports = pod["spec"]["containers"][0]["ports"].as_array();
     let mut ports = ports.into_iter().flatten();
-    match ports.find(|port| port["name"] == "client") {
+    match ports
+        .find(|port| port["name"] == "client" || port["name"] == crate::application::PORT_NAME)
+    {
         Some(port) if !address.is_empty() => format!("{address}:{}", port["containerPort"]),
         _ => address.to_owned(),
     }

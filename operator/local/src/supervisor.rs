@@ -244,7 +244,8 @@ impl Supervisor {
             .program(&self.pod)
             .map_err(|error| match error.downcast_ref() {
                 Some(ImageError::Building { .. }) => failed(BUILDING, &error),
-                _ => failed("ImageNotFound", &error),
+                Some(_) => failed("ImageNotFound", &error),
+                None => failed("CreateContainerError", &error),
             })?;
         let mut process_spec = prepare_process(
             &self.pod,
@@ -267,7 +268,8 @@ impl Supervisor {
         self.log_start_offset = record_start(self.files.log());
         let child = spawn(&self.node.launcher, &self.files, &process_spec.launch)
             .map_err(|error| failed("CannotStart", &error))?;
-        let process = Process::from_child(child).map_err(|error| failed("CannotStart", &error))?;
+        let process = Process::from_child(child, process_spec.launch.kill_group)
+            .map_err(|error| failed("CannotStart", &error))?;
         Ok((process, process_spec))
     }
 

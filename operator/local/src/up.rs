@@ -176,9 +176,14 @@ impl Up {
         let waiting = |pod: &Value| {
             let waiting = &pod["status"]["containerStatuses"][0]["state"]["waiting"];
             let reason = waiting["reason"].as_str()?;
-            ["ImageNotFound", "PortInUse", "CannotStart"]
-                .contains(&reason)
-                .then(|| waiting["message"].as_str().unwrap_or(reason).to_owned())
+            [
+                "ImageNotFound",
+                "CreateContainerError",
+                "PortInUse",
+                "CannotStart",
+            ]
+            .contains(&reason)
+            .then(|| waiting["message"].as_str().unwrap_or(reason).to_owned())
         };
         let ready = |pod: &Value| pod["status"]["containerStatuses"][0]["ready"] == true;
         if pods.iter().any(ready) {
