@@ -15,13 +15,15 @@ pub const PROGRAMS: &str = "/usr/local/bin";
 /// The `PATH` of every image.
 pub const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
 
-/// An image. It never runs as root.
+/// A container image.
 #[derive(Debug, Default)]
 pub struct Image {
     /// The image reference, such as `quorate.local/quorate:dev`.
     pub name: String,
     /// The default command; empty if the pod must specify one.
     pub entrypoint: Vec<String>,
+    /// Whether it runs as root. Only test images do.
+    pub runs_as_root: bool,
     /// Environment variables as `NAME=VALUE`, in addition to PATH.
     pub env: Vec<String>,
     /// Files that change together share a layer, so that images can share unchanged layers.
@@ -57,11 +59,12 @@ impl Image {
         }
         let mut env = vec![format!("PATH={PATH}")];
         env.extend(self.env.iter().cloned());
+        let user = if self.runs_as_root { 0 } else { USER };
         let config = json!({
             "architecture": if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" },
             "os": "linux",
             "config": {
-                "User": format!("{USER}:{USER}"),
+                "User": format!("{user}:{user}"),
                 "Env": env,
                 "Entrypoint": self.entrypoint,
             },

@@ -19,7 +19,7 @@ pub struct Options {
     /// The controller's instance ID. Give the operator the same one.
     #[arg(long, default_value = "")]
     instance_id: String,
-    /// Install only the CRDs. The controller takes minutes to build.
+    /// Install only the CRDs of analyses. The controller takes minutes to build.
     #[arg(long, conflicts_with = "instance_id")]
     crds_only: bool,
 }
@@ -30,20 +30,24 @@ pub fn install(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<(
         .context("kubectl is not built: run `cargo xtask cluster build`")?;
     let definitions = format!("{}/manifests/crds", sources(root, NAME, MODULE)?);
     let kubectl = Kubectl::new(paths, &binaries)?;
+    let create_crd =
+        |kind| kubectl.run(&["create", "-f", &format!("{definitions}/{kind}-crd.yaml")]);
     for kind in [
         "analysis-run",
         "analysis-template",
         "cluster-analysis-template",
     ] {
-        kubectl.run(&["create", "-f", &format!("{definitions}/{kind}-crd.yaml")])?;
+        create_crd(kind)?;
     }
     if options.crds_only {
         return say("Argo Rollouts' CRDs are installed");
     }
+    for kind in ["rollout", "experiment"] {
+        create_crd(kind)?;
+    }
     let arguments = [
         format!("--kubeconfig={}", kubectl.kubeconfig),
         format!("--instance-id={}", options.instance_id),
-        "--controllers=analysis".into(),
         "--leader-elect=false".into(),
         // Use free ports: its defaults are 8080 and 8090 on all addresses.
         "--healthzPort=0".into(),

@@ -80,7 +80,23 @@ const MODULES: [Module; 6] = [
 ];
 
 /// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
-const SOAK_MODULES: [Module; 3] = [
+const SOAK_MODULES: [Module; 5] = [
+    Module {
+        name: "metrics-server",
+        conda: &[],
+        binaries: &[(
+            "metrics-server",
+            "sigs.k8s.io/metrics-server/cmd/metrics-server",
+        )],
+    },
+    Module {
+        name: "gatekeeper",
+        conda: &[],
+        binaries: &[(
+            "gator",
+            "github.com/open-policy-agent/gatekeeper/v3/cmd/gator",
+        )],
+    },
     Module {
         name: "etcd-benchmark",
         conda: &[],

@@ -58,6 +58,7 @@ pub fn write_all(paths: &ClusterPaths) -> Result<()> {
         "system:masters",
         &[],
     )?;
+    sign(&authority, &folder, "front-proxy", "front-proxy", "", &[])?;
     for (user, name, group) in USERS {
         sign(&authority, &folder, user, name, group, &[])?;
         write(

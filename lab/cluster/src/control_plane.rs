@@ -188,6 +188,14 @@ fn apiserver(paths: &ClusterPaths, options: &Options, etcd_servers: &str) -> Vec
         format!("--enable-admission-plugins={plugins}"),
         // The host has no service proxy: webhooks are called at their endpoints.
         "--enable-aggregator-routing=true".into(),
+        // The aggregation layer, for metrics-server.
+        format!("--proxy-client-cert-file={}", file("front-proxy.crt")),
+        format!("--proxy-client-key-file={}", file("front-proxy.key")),
+        format!("--requestheader-client-ca-file={}", file("ca.crt")),
+        "--requestheader-allowed-names=front-proxy".into(),
+        "--requestheader-username-headers=X-Remote-User".into(),
+        "--requestheader-group-headers=X-Remote-Group".into(),
+        "--requestheader-extra-headers-prefix=X-Remote-Extra-".into(),
         "--allow-privileged=true".into(),
         format!(
             "--audit-policy-file={}",

@@ -12,6 +12,7 @@ mod chaos_mesh;
 pub mod conda;
 mod control_plane;
 mod kubectl;
+mod metrics_server;
 mod network;
 mod node;
 mod paths;
@@ -75,6 +76,9 @@ pub enum Cluster {
         after_help = "Example:\n  cargo xtask cluster argo-rollouts\n  kubectl get analysisruns --all-namespaces"
     )]
     ArgoRollouts(argo_rollouts::Options),
+    /// Installs metrics-server, which HorizontalPodAutoscalers need.
+    #[command(after_help = "Example:\n  cargo xtask cluster metrics-server\n  kubectl top pods")]
+    MetricsServer,
     /// The volume provisioner; `up` starts it.
     #[command(hide = true)]
     Provision(volumes::Provision),
@@ -124,6 +128,9 @@ impl Cluster {
             Self::Restore(of) => restore(root, &paths, of.node),
             Self::ChaosMesh => {
                 require_running(&paths).and_then(|()| chaos_mesh::install(root, &paths))
+            }
+            Self::MetricsServer => {
+                require_running(&paths).and_then(|()| metrics_server::install(root, &paths))
             }
             Self::ArgoRollouts(options) => {
                 require_running(&paths).and_then(|()| argo_rollouts::install(root, &paths, options))
