@@ -9,8 +9,8 @@ use cargo_metadata::Metadata;
 use crate::tool;
 
 /// The variants: a version to upgrade to, one that does not sync, one that exits at once, one that never serves, two that serve
-/// badly, and one that leaks memory.
-const VARIANTS: [&str; 7] = [
+/// badly, one that leaks memory, and one that only alters a stopped member's store.
+const VARIANTS: [&str; 8] = [
     "next",
     "unsynced",
     "broken",
@@ -18,6 +18,7 @@ const VARIANTS: [&str; 7] = [
     "errs",
     "slow",
     "leaks",
+    "adds-key",
 ];
 
 /// The suffix that an example adds to its binary's name.

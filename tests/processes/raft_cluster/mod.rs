@@ -7,6 +7,7 @@ mod disk_full;
 mod etcd;
 mod experiments;
 mod gray_failure;
+mod hash_check;
 mod http2;
 mod kills;
 mod power_loss;

@@ -694,6 +694,7 @@ pub const PARTS: &[Part] = &[
         about: "the tests of Kubernetes' storage and of etcd's clients, Patroni, imports, and the etcd plans under every fault",
         steps: &[
             BINARIES,
+            VARIANTS,
             Cargo(
                 PROCESSES,
                 &[

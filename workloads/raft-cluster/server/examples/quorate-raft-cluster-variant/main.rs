@@ -3,6 +3,7 @@
 
 mod middleware;
 mod no_sync;
+mod stray_key;
 
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -19,13 +20,13 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 fn main() -> ExitCode {
     let next = Build {
         version: "0.2.0",
-        feature_level: 2,
+        feature_level: 3,
         ..Build::default()
     };
     let broken = Build {
         version: "0.3.0",
         // A group that was raised to this level could not be rolled back.
-        feature_level: 3,
+        feature_level: 4,
         ..Build::default()
     };
     start(match variant_name().as_str() {
@@ -52,6 +53,10 @@ fn main() -> ExitCode {
         "crashes" | "broken" => {
             eprintln!("{BROKEN}");
             return ExitCode::FAILURE;
+        }
+        "adds-key" => {
+            stray_key::add().expect("the key cannot be added");
+            return ExitCode::SUCCESS;
         }
         "unsynced" => {
             eprintln!("THIS BUILD SYNCS NOTHING: a power cut loses acknowledged writes");
