@@ -35,3 +35,4 @@ mod shell;
 mod stream_processor;
 mod test_lock;
 mod traces;
+mod web_app;

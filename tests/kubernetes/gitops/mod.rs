@@ -1,10 +1,14 @@
 //! Kubernetes tests of deployments by Helm and Argo CD. Only the soak builds Argo CD.
 
 mod argo_cd;
-mod example;
+pub mod example;
 mod health;
 mod helm_wait;
+mod repository;
 mod sync;
+
+pub use argo_cd::ArgoCd;
+pub use repository::Repository;
 
 use anyhow::Result;
 

@@ -1,8 +1,7 @@
 //! Argo CD syncs examples/gitops from a local git repository, through good and bad commits.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
@@ -10,6 +9,7 @@ use serde_json::{Value, json};
 
 use super::argo_cd::ArgoCd;
 use super::example;
+use super::repository::Repository;
 use crate::cluster::{Cluster, run, wait};
 use crate::resource::Resource;
 
@@ -23,7 +23,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 }
 
 fn check_in(cluster: &Cluster, folder: &Path) -> Result<()> {
-    let repository = Repository::create(folder.join("shop"))?;
+    let repository = Repository::create(&example::file(""), folder.join("shop"))?;
     let argo = ArgoCd::start(cluster, folder)?;
 
     let production = Application::create(&argo, &repository, "production", "shop-production")?;
@@ -103,45 +103,6 @@ fn check_removal(application: &Application<'_>) -> Result<()> {
         .kubectl(&["annotate", "pvc", "--all", "--overwrite", &touch])?;
     application.check_no_lasting_diff()?;
     application.revert()
-}
-
-/// A git repository with a copy of the example.
-struct Repository(PathBuf);
-
-impl Repository {
-    fn create(folder: PathBuf) -> Result<Self> {
-        let mut copy = Command::new("cp");
-        copy.args(["-r", &example::file("")]).arg(&folder);
-        run(copy)?;
-        let repository = Self(folder);
-        repository.git(&["init", "--initial-branch=main"])?;
-        repository.commit("Add the shop")?;
-        Ok(repository)
-    }
-
-    fn git(&self, arguments: &[&str]) -> Result<String> {
-        let mut git = Command::new("git");
-        git.current_dir(&self.0)
-            .env("GIT_CONFIG_GLOBAL", "/dev/null")
-            .args(["-c", "user.name=Test", "-c", "user.email=test@example.com"])
-            .args(arguments);
-        run(git)
-    }
-
-    fn head(&self) -> Result<String> {
-        Ok(self.git(&["rev-parse", "HEAD"])?.trim().to_owned())
-    }
-
-    fn replace(&self, file: &str, old: &str, new: &str) -> Result<()> {
-        let text = fs::read_to_string(self.0.join(file))?;
-        ensure!(text.contains(old), "{file} lacks {old}");
-        Ok(fs::write(self.0.join(file), text.replace(old, new))?)
-    }
-
-    fn commit(&self, message: &str) -> Result<()> {
-        self.git(&["add", "."])?;
-        self.git(&["commit", "-m", message]).map(drop)
-    }
 }
 
 /// An Application of the example, with its RaftCluster.
