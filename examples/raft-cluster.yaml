@@ -13,6 +13,9 @@ spec:
   # 1, 3, 5 or 7; change it at any time (`quorate scale raftcluster demo --replicas 5`).
   members: 3
 
+  # Serves etcd's v3 API at `status.endpoints.etcd`: see docs/kinds/raft-cluster-etcd.md, which also describes `history`.
+  etcd: {}
+
   # The image (`image: registry.example.com/raft-cluster:0.1.0`) defaults to the operator's, or on this machine to the
   # `quorate-raft-cluster` next to `quorate`.
 

@@ -187,6 +187,7 @@ fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
     load_image(&["--tag", image, "--alone", "--bin", curl])?;
     let name = format!("{}-rcl-client.{NAMESPACE}", demo.name);
     let url = format!("http://{name}.svc.cluster.local:7070/kv/bulk-1");
+    let etcd = format!("http://{name}.svc.cluster.local:2379/version");
     let pod = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": "reader" },
         "spec": {
@@ -194,7 +195,7 @@ fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
             "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
             "containers": [{
                 "name": "curl", "image": image, "imagePullPolicy": "Never",
-                "command": ["quorate-raft-cluster", "-sS", "--max-time", "10", url],
+                "command": ["quorate-raft-cluster", "-sS", "--max-time", "10", url, etcd],
                 "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
             }],
         },
@@ -202,7 +203,7 @@ fn a_pod_reads_by_dns_name(demo: &RaftFixture) -> Result<()> {
     demo.cluster.apply(&pod)?;
     wait("a pod reads by DNS name", || {
         let logs = demo.cluster.kubectl(&["logs", "reader"])?;
-        Ok((logs == "value").then_some(()))
+        Ok((logs.starts_with("value") && logs.contains("etcdserver")).then_some(()))
     })
 }
 

@@ -1,9 +1,11 @@
 $k create secret generic password --from-literal password=swordfish
-create RaftCluster 'members: 3, auth: { secretName: password }'
+create RaftCluster 'members: 3, etcd: {}, auth: { secretName: password }'
 
 head -c 900000 /dev/urandom >value
 revision=$($q kv put large <value)
 $q kv get large | cmp - value
+$q connect raftcluster/fwd -- sh -c 'curl -fsS $ETCDCTL_ENDPOINTS/v3/auth/authenticate \
+  -d "{\"name\": \"$ETCDCTL_USER\", \"password\": \"$ETCDCTL_PASSWORD\"}"' | grep '"token"' >/dev/null
 
 # Each refusal names the next permission. With the password given, no Secret is needed.
 create_user kv

@@ -14,6 +14,10 @@ kubernetes-storage-tests)
   cp "$sources/test_server.go" module/pkg/storage/etcd3/testserver/
   CGO_ENABLED=0 GOGC=400 go -C module test -c -vet=off -trimpath -gcflags='all=-dwarf=false -N -l' \
     -ldflags='-s -w' -o ../ ./pkg/storage/{etcd3,cacher}
+  echo . >etcd3.pattern
+  # The cacher's other test files use a fake store, with few exceptions.
+  sed -nE 's/^func (Test\w+).*/^\1$/p' module/pkg/storage/cacher/{cacher,lister_watcher}_test.go |
+    paste -sd'|' >cacher.pattern
   rm -r module
   ;;
 rust-etcd-client)
@@ -28,7 +32,7 @@ python-etcd3)
   python3 -m pip download -q --no-deps --no-binary etcd3 "etcd3==$version"
   tar -xf "etcd3-$version.tar.gz" --strip-components 1
   python3 -m pip install -q --target python grpcio==1.62.3 protobuf==3.20.3 tenacity==6.1.0 \
-    pytest==7.4.4 pytest-timeout==2.3.1 hypothesis==6.82.0 mock==5.1.0
+    pytest==7.4.4 pytest-timeout==2.3.1 hypothesis==5.41.5 mock==5.1.0
   ;;
 patroni)
   compgen -G '/usr/lib/postgresql/*/bin/initdb' || { echo "please install: apt-get install postgresql" >&2; exit 1; }

@@ -11,7 +11,7 @@ on_localhost() {
 
 case $1 in
 etcd3 | cacher)
-  "./$1.test" -test.v -test.timeout 30m "${@:2}" >"$log" 2>&1 || true
+  "./$1.test" -test.v -test.timeout 30m -test.run "$(cat "$1.pattern")" "${@:2}" >"$log" 2>&1 || true
   sed -nE 's/^ *--- (PASS|FAIL): ([^ ]+).*/\1ED \2/p' "$log"
   ;;
 rust)
