@@ -1,5 +1,7 @@
 //! The etcd API with real clients and applications. The scenarios are the scripts in this folder.
 
+mod api;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};

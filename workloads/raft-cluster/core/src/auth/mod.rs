@@ -2,6 +2,8 @@
 //! request authorizes it, and hashes passwords before they reach the log.
 
 mod command;
+#[cfg(test)]
+mod tests;
 
 use std::collections::BTreeMap;
 

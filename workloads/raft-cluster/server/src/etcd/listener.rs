@@ -12,6 +12,7 @@ use std::time::Duration;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::Request;
+use axum::middleware::from_fn;
 use axum::response::Response;
 use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
@@ -29,6 +30,7 @@ use quorate_server_base::client_tls::{ClientTls, common_name, watch_client_ca};
 use quorate_server_base::conn::Conn;
 use quorate_server_base::h2_stall::{StallDetector, TrackedBody};
 use quorate_server_base::http::grpc::is_call;
+use quorate_server_base::http::linger::{drain_body, linger};
 use quorate_server_base::http::origin_policy::OriginPolicy;
 use quorate_server_base::serve::{FIRST_HEADER_TIMEOUT, WRITE_TIMEOUT, protocols};
 use quorate_server_base::write_timeout::WriteTimeout;
@@ -91,6 +93,7 @@ pub fn serve(
     let routes = gateway::table()?
         .into_router()
         .fallback(gateway::not_found)
+        .layer(from_fn(linger))
         .with_state(server.clone());
     let listener = Arc::new(Listener {
         server,
@@ -216,6 +219,7 @@ impl Connection {
         }
         Box::pin(async move {
             if let Some(rejection) = self.listener.origin_policy.rejection(&request) {
+                drain_body(request).await;
                 return Ok(rejection);
             }
             let is_h2 = request.version() == http::Version::HTTP_2;

@@ -55,23 +55,47 @@ async fn scan(server: Arc<Server>, request: RangeRequest) -> Result<Response> {
         })
         .await;
     }
-    let (head, cursor) = server
-        .blocking(|server| {
-            Cursor::open(server, server.view()?, request).map_err(|error| server.failed(error))
-        })
-        .await?;
-    if cursor.remaining == 0 {
-        return Ok(Response::Message(head));
-    }
-    let pages = stream::try_unfold((server, cursor), async |(server, mut cursor)| {
-        if cursor.remaining == 0 {
-            return Ok(None);
+    // Without a permit a small range is still answered, and a large one waits for its pages.
+    let permit = server.page_permits.clone().try_acquire_owned().ok();
+    let max_bytes = if permit.is_some() {
+        PAGE_BYTES
+    } else {
+        CHUNK_BYTES
+    };
+    let open = move |server: &Server| {
+        Cursor::open(server, server.view()?, request, max_bytes)
+            .map_err(|error| server.failed(error))
+    };
+    let (head, cursor) = server.blocking(open).await?;
+    let permit = match (permit, cursor.remaining) {
+        (Some(_permit), 0) if head.len() > CHUNK_BYTES => {
+            return Ok(Response::Message(Bytes::from_owner(Counted {
+                message: head,
+                _permit,
+            })));
         }
-        let read =
-            |server: &Server| Ok((cursor.page().map_err(|error| server.failed(error))?, cursor));
-        let (page, cursor) = server.blocking(read).await?;
-        Ok(Some((page, (server, cursor))))
-    });
+        (_, 0) => return Ok(Response::Message(head)),
+        (Some(permit), _) => permit,
+        (None, _) => server
+            .page_permits
+            .clone()
+            .acquire_owned()
+            .await
+            .or(Err(EtcdError::Stopped))?,
+    };
+    let pages = stream::try_unfold(
+        (server, cursor, permit),
+        async |(server, mut cursor, permit)| {
+            if cursor.remaining == 0 {
+                return Ok(None);
+            }
+            let read = |server: &Server| {
+                Ok((cursor.page().map_err(|error| server.failed(error))?, cursor))
+            };
+            let (page, cursor) = server.blocking(read).await?;
+            Ok(Some((page, (server, cursor, permit))))
+        },
+    );
     Ok(Response::Range(head, pages.boxed()))
 }
 
@@ -94,17 +118,8 @@ pub async fn buffered(
     }
 }
 
-/// Counts a large message against the budget until its last byte is sent.
+/// Counts a large message against the budget.
 fn within_budget(server: &Server, message: Bytes) -> Result<Response> {
-    struct Counted {
-        message: Bytes,
-        _permit: OwnedSemaphorePermit,
-    }
-    impl AsRef<[u8]> for Counted {
-        fn as_ref(&self) -> &[u8] {
-            &self.message
-        }
-    }
     if message.len() <= CHUNK_BYTES {
         return Ok(Response::Message(message));
     }
@@ -120,6 +135,18 @@ fn within_budget(server: &Server, message: Bytes) -> Result<Response> {
     })))
 }
 
+/// A message that holds a permit until its last byte is sent.
+struct Counted {
+    message: Bytes,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.message
+    }
+}
+
 /// The unsent part of a range. The request's key is the next one to read.
 struct Cursor {
     snapshot: Box<dyn Read>,
@@ -129,11 +156,12 @@ struct Cursor {
 }
 
 impl Cursor {
-    /// Measures the response. Returns all of a small one, or else everything but the pairs.
+    /// Measures the response. Returns all of it up to `max_bytes`, or else everything but the pairs.
     fn open(
         server: &Server,
         snapshot: Box<dyn Read>,
         request: RangeRequest,
+        max_bytes: usize,
     ) -> Result<(Bytes, Self), KvError> {
         let mut head = RangeResponse {
             header: server.header(View::new(&*snapshot, GROUP).revision()?),
@@ -159,7 +187,7 @@ impl Cursor {
                 Some(record) if room > 0 => {
                     room -= 1;
                     length += pair_len(key, record);
-                    if length <= PAGE_BYTES {
+                    if length <= max_bytes {
                         put_pair(&mut pairs, KVS, key, record);
                     }
                 }
@@ -171,7 +199,7 @@ impl Cursor {
         let head = head.encode_to_vec();
         // Protobuf limits a message to 2 GiB.
         i32::try_from(head.len() + length).or(Err(EtcdError::ResponseTooLarge))?;
-        if length > PAGE_BYTES {
+        if length > max_bytes {
             pairs.clear();
             cursor.remaining = length;
         }

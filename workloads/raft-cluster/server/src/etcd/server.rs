@@ -32,6 +32,8 @@ use crate::settings::MemberSettings;
 pub const MAX_STREAMS: u32 = 100_000;
 /// More than one, so that a long scan does not block the short ones.
 const MAX_SCANS: usize = 8;
+/// The large ranges that are sent at once. Each holds about one page.
+const MAX_PAGED_RANGES: usize = 256;
 const MONITOR_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Whether a member can follow the cluster.
@@ -60,6 +62,7 @@ pub struct Server {
     pub(super) stream_permits: Arc<Semaphore>,
     /// The budget for large read responses that are held in memory.
     pub(super) response_bytes: Arc<Semaphore>,
+    pub(super) page_permits: Arc<Semaphore>,
     pub(super) is_initialized: AtomicBool,
     pub(super) metrics: Metrics,
     pub(super) requests: HttpMetrics,
@@ -99,6 +102,7 @@ impl Server {
             call_permits: Semaphore::new(settings.max_pending_requests).into(),
             stream_permits: Semaphore::new(MAX_STREAMS as usize).into(),
             response_bytes: Semaphore::new(settings.max_pending_bytes).into(),
+            page_permits: Semaphore::new(MAX_PAGED_RANGES).into(),
             is_initialized: false.into(),
             metrics: Metrics::new(&member.registry)?,
             requests: member.http.requests.clone(),
