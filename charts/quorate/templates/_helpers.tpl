@@ -20,9 +20,6 @@
 {{- end }}
 
 {{- define "quorate.validate" }}
-{{- if and .Values.webApps.enabled .Values.namespacedInstall }}
-{{- fail "`webApps.enabled` needs an admission policy, which `namespacedInstall` omits: without it, the author of a WebApp would gain the operator's rights" }}
-{{- end }}
 {{- if and .Values.namespace .Values.namespaces }}
 {{- fail "`namespace` and `namespaces` are both set; add the namespace to `namespaces`, and set `namespace` to an empty string" }}
 {{- end }}

@@ -1,9 +1,9 @@
 //! The operator's validation of a Cache spec: the CRD's CEL rules, and the checks that they cannot express.
 
+use quorate_api::cache::CachePersistence;
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
-    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, CachePersistence,
-    Eviction, quantity,
+    Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
 };
 
 use super::constants::{NAMES, POOL};
