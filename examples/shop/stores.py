@@ -43,7 +43,13 @@ def connect_to_kafka() -> confluent_kafka.Producer:
 
 sessions = connect_to_redis()
 producer = connect_to_kafka()
-dynamodb = boto3.resource("dynamodb").meta.client  # boto3 reads its variables itself
+# boto3 would find these variables itself, but would turn to AWS if one were missing.
+dynamodb = boto3.resource(
+    "dynamodb",
+    endpoint_url=os.environ["AWS_ENDPOINT_URL_DYNAMODB"],
+    aws_access_key_id=os.environ["AWS_ACCESS_KEY_ID"],
+    aws_secret_access_key=os.environ["AWS_SECRET_ACCESS_KEY"],
+).meta.client
 http = requests.Session()
 
 

@@ -13,7 +13,7 @@ add_libraries() { # programs...
 build_python() {
   local library packages="$root/packages"
   library=$(/usr/bin/python3 -c 'import sysconfig; print(sysconfig.get_path("stdlib"))')
-  cp -rLp --parents /usr/bin/python3 "$library" "$root"
+  cp -rL --parents /usr/bin/python3 "$library" "$root"
   /usr/bin/python3 -m pip install --quiet --no-compile --target "$packages" -r "$requirements"
   rm -rf "$root$library"/{config-*,test}
   find "$packages/botocore/data" -mindepth 1 -maxdepth 1 -type d ! -name dynamodb -exec rm -r {} +
@@ -29,7 +29,7 @@ build_nginx() {
   apt-get download -qq nginx nginx-common
   for package in *.deb; do dpkg-deb -x "$package" . && rm "$package"; done
   find . -type l -delete
-  mkdir -p run
+  mkdir -p run var/{www/html,lib/nginx,log/nginx} etc/nginx/sites-enabled
   cp etc/nginx/sites-available/default etc/nginx/sites-enabled
   cp usr/share/nginx/html/index.html var/www/html
   grep -E '^(root|www-data):' /etc/passwd >etc/passwd

@@ -1,3 +1,4 @@
+// The metrics-server that the autoscaling tests use.
 module quorate.dev/xtask/metrics-server
 
 go 1.26.1
