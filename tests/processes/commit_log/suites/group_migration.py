@@ -3,7 +3,7 @@
 import os
 import time
 
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer, KafkaError, Producer
 from confluent_kafka.admin import AdminClient, NewTopic
 
 BROKER = {"bootstrap.servers": os.environ["BROKER"]}
@@ -28,7 +28,10 @@ def migrate(name):
         deadline = time.monotonic() + 60
         while True:
             for consumer in consumers:
-                while record := consumer.poll(0.02):
+                while (record := consumer.poll(0.02)) is not None:
+                    # A conversion fails the joins in progress. librdkafka reports that, and retries.
+                    if record.error() and record.error().code() == KafkaError.REBALANCE_IN_PROGRESS:
+                        continue
                     assert not record.error(), record.error()
                     read.append(int(record.value()))
             shares = [{it.partition for it in consumer.assignment()} for consumer in consumers]
