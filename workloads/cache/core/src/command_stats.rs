@@ -12,6 +12,8 @@ const MAX_SPIKES: usize = 160;
 pub(crate) struct Counters {
     pub calls: u64,
     pub nanos: u64,
+    /// The calls whose time is part of the next recorded duration.
+    pub untimed: u64,
     pub rejected: u64,
     pub failed: u64,
     /// Bucket i counts the calls of up to 2^i microseconds.
@@ -36,9 +38,10 @@ impl CommandStats {
 
     pub fn record_duration(&mut self, index: usize, nanos: u64) {
         let counters = self.of(index);
-        let bucket = nanos.div_ceil(1000).next_power_of_two().ilog2() as usize;
+        let calls = 1 + std::mem::take(&mut counters.untimed);
+        let bucket = nanos.div_ceil(1000 * calls).next_power_of_two().ilog2() as usize;
         counters.nanos += nanos;
-        counters.histogram[bucket.min(counters.histogram.len() - 1)] += 1;
+        counters.histogram[bucket.min(counters.histogram.len() - 1)] += calls;
     }
 
     /// Counts an encoded error reply.

@@ -53,6 +53,7 @@ impl Hashing {
     }
 
     /// In standalone mode the slot comes from the hash: clients never see it, and hash tags need not be honoured.
+    #[inline(always)]
     pub fn key<'a>(&self, database: u8, name: &'a [u8]) -> Key<'a> {
         let hash = self.hash(name);
         let slot = match self.in_cluster {

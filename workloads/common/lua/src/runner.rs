@@ -17,6 +17,9 @@ use quorate_resp::{Args, Reply, Request, Version};
 use super::limits::{Abort, Limits};
 use super::{Host, stack};
 
+/// A longer `KEYS` or `ARGV` table is not reused.
+const MAX_SPARE_LENGTH: usize = 16;
+
 /// One run of a script.
 pub(super) struct Invocation<'a, 'r> {
     /// The number of keys at the start of `args`.
@@ -67,22 +70,25 @@ pub(super) struct Runner {
     error_handler: RegistryKey,
     enter: RegistryKey,
     globals: Table,
+    /// Earlier `KEYS` and `ARGV` tables. Allocating and collecting them would take a third of a short script's time.
+    spare_tables: Table,
 }
 
 impl Runner {
     /// `globals` receives `KEYS` and `ARGV`.
     pub fn new(lua: &Lua, globals: &Table, error_handler: Function) -> mlua::Result<Self> {
-        let mut state = null_mut();
-        // SAFETY: The three arguments become the upvalues. No coroutine runs, so the state is the main one.
+        let (mut state, spare_tables) = (null_mut(), lua.create_table()?);
+        // SAFETY: The arguments become the upvalues. No coroutine runs, so the state is the main one.
         let enter: Function = unsafe {
-            lua.exec_raw((globals, "KEYS", "ARGV"), |main| {
+            lua.exec_raw((globals, "KEYS", "ARGV", &spare_tables), |main| {
                 state = main;
-                ffi::lua_pushcclosure(main, enter, 3);
+                ffi::lua_pushcclosure(main, enter, 4);
             })
         }?;
         Ok(Self {
             lua: lua.clone(),
             globals: globals.clone(),
+            spare_tables,
             state,
             error_handler: lua.create_registry_value(error_handler)?,
             enter: lua.create_registry_value(enter)?,
@@ -96,6 +102,7 @@ impl Runner {
             .lua
             .set_memory_limit(0)
             .expect("mlua owns the allocator");
+        self.spare_tables.clear().expect("the heap has no limit");
         for name in ["KEYS", "ARGV"] {
             self.globals
                 .raw_set(name, false)
@@ -141,7 +148,20 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
         let Invocation { keys, args, .. } = *current();
         for (name, first, count) in [(2, 0, keys), (3, keys, args.len() - keys)] {
             ffi::lua_pushvalue(state, ffi::lua_upvalueindex(name));
-            ffi::lua_createtable(state, count as c_int, 0);
+            let (spares, slot) = (
+                ffi::lua_upvalueindex(4),
+                2 * count as ffi::lua_Integer + ffi::lua_Integer::from(name),
+            );
+            if ffi::lua_rawgeti(state, spares, slot) != ffi::LUA_TTABLE
+                || !is_plain_array(state, count)
+            {
+                ffi::lua_settop(state, 2);
+                ffi::lua_createtable(state, count as c_int, 0);
+                if count <= MAX_SPARE_LENGTH {
+                    ffi::lua_pushvalue(state, -1);
+                    ffi::lua_rawseti(state, spares, slot);
+                }
+            }
             for at in 0..count {
                 stack::push_string(state, &args[first + at]);
                 ffi::lua_rawseti(state, -2, at as ffi::lua_Integer + 1);
@@ -155,6 +175,29 @@ unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
         }
     }
     0
+}
+
+/// Whether the table on top of the stack has exactly the keys 1 to `count` and no metatable, so that overwriting those leaves
+/// nothing of an earlier script. If not, values may remain above it.
+unsafe fn is_plain_array(state: *mut lua_State, count: usize) -> bool {
+    // SAFETY: The caller has two free slots.
+    unsafe {
+        if ffi::lua_getmetatable(state, -1) != 0 {
+            return false;
+        }
+        let mut seen = 0;
+        ffi::lua_pushnil(state);
+        while ffi::lua_next(state, -2) != 0 {
+            seen += 1;
+            if ffi::lua_type(state, -2) != ffi::LUA_TNUMBER
+                || ffi::lua_tonumber(state, -2) != seen as f64
+            {
+                return false;
+            }
+            ffi::lua_pop(state, 1);
+        }
+        seen == count
+    }
 }
 
 unsafe fn raise(state: *mut lua_State, message: &str) -> ! {

@@ -60,6 +60,7 @@ impl<'a> Call<'a> {
         self.keyspace.entry(addr)
     }
 
+    #[inline(always)]
     fn check_type(
         &self,
         addr: Option<EntryAddr>,

@@ -29,7 +29,10 @@ impl Options {
         let mut at = first;
         while at < call.args.len() {
             let timed = options.expires.is_some() || options.keeps_expiry || options.persists;
-            let word = call.arg(at).to_ascii_uppercase();
+            let (mut buffer, given) = ([0; "KEEPTTL".len()], call.arg(at));
+            let word = buffer.get_mut(..given.len()).ok_or(CommandError::Syntax)?;
+            word.copy_from_slice(given);
+            word.make_ascii_uppercase();
             match &word[..] {
                 b"NX" if is_set && options.exists.is_none() => options.exists = Some(false),
                 b"XX" if is_set && options.exists.is_none() => options.exists = Some(true),

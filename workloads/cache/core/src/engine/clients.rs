@@ -59,7 +59,7 @@ impl Engine {
     }
 
     /// Checks a command against the user's permissions and the rules for write-through keys.
-    #[inline]
+    #[inline(always)]
     pub(super) fn check_access(
         &mut self,
         command: &Command,

@@ -74,6 +74,8 @@ const IDLE_TICK_INTERVAL: Millis = 500;
 const EXPIRY_TICK_INTERVAL: Millis = 100;
 /// The maximum expiry work per tick, so that requests are not delayed.
 const MAX_EXPIRY_STEPS: usize = 1000;
+/// More than a batch of constant-time reads takes.
+const QUICK_MICROS: u64 = 100;
 
 /// The result of executing a request.
 #[derive(Clone, Copy, Debug)]
@@ -385,6 +387,20 @@ impl Engine {
                     .take_while(|hot| hot.requests() * factor >= threshold)
                     .any(|hot| hot.key == key)
             })
+    }
+
+    /// Lets the latest request be timed together with the next, which has the same command. Returns false unless it is a
+    /// constant-time read, which takes little more than reading the clock, and is far from the slow log's threshold.
+    #[inline]
+    pub fn share_duration(&mut self) -> bool {
+        let is_quick = |it: &Command| it.flags.has(Flags::READ) && it.flags.has(Flags::FAST);
+        match self.last_command {
+            Some(command) if is_quick(command) && !self.slow_log.is_slow(QUICK_MICROS) => {
+                self.services.stats.of(command.index()).untimed += 1;
+                true
+            }
+            _ => false,
+        }
     }
 
     /// Records how long the latest request took. A request that may contain a password stays out of the slow log.

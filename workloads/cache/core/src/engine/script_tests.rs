@@ -208,3 +208,21 @@ fn endless_recursion_and_oversized_values_fail_only_their_script() {
             .starts_with(b"-OOM")
     );
 }
+
+#[test]
+fn a_script_sees_nothing_that_an_earlier_one_left_in_its_arguments() {
+    let mut client = Client::new(Settings::default());
+    let inspect = "eval return{cjson.encode({KEYS,ARGV}),KEYS.x} 1 k a";
+    for change in [
+        "KEYS.x=1",
+        "ARGV[2]=1",
+        "KEYS[1]=ARGV",
+        "ARGV[1]=nil;ARGV['1']=1",
+        "setmetatable(KEYS,{__index={x=1}})",
+    ] {
+        client.check(&[
+            (&format!("eval {change} 1 old old"), "$-1"),
+            (inspect, r#"*1 $13 [["k"],["a"]]"#),
+        ]);
+    }
+}

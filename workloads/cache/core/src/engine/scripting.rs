@@ -66,10 +66,13 @@ impl Engine {
     }
 
     pub(super) fn script(&mut self, args: Args<'_>, mut reply: Reply<'_>) -> Done {
-        Ok(self
-            .interpreter()?
+        self.interpreter()?
             .script_command(args, &mut reply)
-            .map_err(CommandError::Coded)?)
+            .map_err(CommandError::Coded)?;
+        if args[1].eq_ignore_ascii_case(b"flush") {
+            self.scripting.interpreter = None;
+        }
+        Ok(())
     }
 
     /// EVAL, EVALSHA and their read-only forms.

@@ -153,6 +153,15 @@ fn prefetching_existing_keys_counts_no_hits() {
     let input = ["k", "l", "s", "z"]
         .map(|key| format!("*3\r\n$4\r\nsrem\r\n$1\r\n{key}\r\n$1\r\nm\r\n"))
         .concat();
-    let length = Prefetcher::default().prefetch(&client.engine, &client.session, input.as_bytes());
+    let length = prefetch(&mut Prefetcher::default(), &client, input.as_bytes());
     assert_eq!((length, *client.engine.statistics()), (input.len(), before));
+}
+
+/// The length of the requests in the batch.
+fn prefetch(prefetcher: &mut Prefetcher, client: &Client, input: &[u8]) -> usize {
+    prefetcher.prefetch(&client.engine, &client.session, Default::default(), input);
+    (0..)
+        .map_while(|index| prefetcher.request(index, input))
+        .map(|(_, length)| length)
+        .sum()
 }

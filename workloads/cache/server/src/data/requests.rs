@@ -109,6 +109,7 @@ pub fn execute(
 }
 
 /// Whether a request has to wait: for slow replicas or a snapshot, for the end of a failover, or after a stall.
+#[inline]
 pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
     let Some(driver) = server
         .driver

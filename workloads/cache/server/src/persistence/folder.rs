@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -88,7 +89,10 @@ impl SnapshotFolder {
 
     pub fn create(data_dir: &Path) -> Result<Self> {
         let path = data_dir.join(Self::NAME);
-        fs::create_dir_all(&path)?;
+        fs::DirBuilder::new()
+            .recursive(true)
+            .mode(0o700)
+            .create(&path)?;
         fs::File::open(data_dir)?.sync_all()?;
         Ok(Self(path))
     }

@@ -12,6 +12,9 @@ use crate::data::server::Server;
 use crate::data::wait::{BlockedWait, Waiting};
 use crate::data::{deferred, delivery, now};
 
+/// A constant-time read with a request and reply of up to this size cannot be slow.
+const SMALL_REQUEST_BYTES: usize = 4 << 10;
+
 impl Connection {
     /// Executes the received requests and buffers the remainder.
     pub(super) fn on_input(&mut self, server: &mut Server, received: &[u8]) {
@@ -49,7 +52,7 @@ impl Connection {
         self.take_mail(server);
         let client = Rc::clone(&self.client);
         (self.has_buffered_requests, self.is_paused) = (false, false);
-        let mut prefetched = 0;
+        let (mut batch, mut index) = (std::mem::take(&mut server.prefetcher), 0);
         while !self.is_closing && self.waiting.is_none() {
             if server.output.len() >= FLUSH_THRESHOLD {
                 self.has_buffered_requests = true;
@@ -58,45 +61,65 @@ impl Connection {
             let rest = &input[at..];
             let mut borrowed = client.session.borrow_mut();
             let session = &mut *borrowed;
-            match self.parser.read(rest) {
-                Ok(Some(taken)) => {
-                    let is_pipeline = taken < rest.len();
-                    if is_pipeline && at >= prefetched && !server.needs_auth(session) {
-                        prefetched = at + server.prefetcher.prefetch(&server.engine, session, rest);
+            let (args, taken) = match batch.request(index, rest) {
+                Some(parsed) => parsed,
+                None => match self.parser.read(rest) {
+                    Ok(Some(taken)) => {
+                        if taken < rest.len() && !server.needs_auth(session) {
+                            batch.prefetch(
+                                &server.engine,
+                                session,
+                                server.parser_limits(session),
+                                rest,
+                            );
+                            index = 0;
+                        }
+                        (self.parser.args(rest), taken)
                     }
-                    let args = self.parser.args(rest);
-                    if requests::must_wait(server, args) {
-                        (self.has_buffered_requests, self.is_paused) = (true, true);
+                    Ok(None) => break,
+                    Err(error) => {
+                        server.reply(session).error(error);
+                        self.is_closing = true;
                         break;
                     }
-                    if !args.is_empty() {
-                        let was_authenticated = session.is_authenticated;
-                        let executed =
-                            requests::execute(server, &self.client, session, args, taken, now);
-                        // One request's end is the next one's start, so the clock is read once per request.
-                        let ended = Instant::now();
-                        let duration = ended.duration_since(begun);
-                        server.engine.record_duration(session, args, duration, now);
-                        begun = ended;
-                        self.is_closing = executed.closes;
-                        self.waiting = self.suspend(server, &executed, args, taken);
-                        self.hold_until(executed.barrier, executed.wrote);
-                        if session.is_authenticated != was_authenticated {
-                            self.parser.set_limits(server.parser_limits(session));
-                        }
-                    }
-                    at += taken;
-                    drop(borrowed);
-                    delivery::deliver(server, now);
-                    self.take_mail(server);
+                },
+            };
+            if requests::must_wait(server, args) {
+                (self.has_buffered_requests, self.is_paused) = (true, true);
+                break;
+            }
+            (at, index) = (at + taken, index + 1);
+            if let Some(name) = args.get(0) {
+                let (was_authenticated, start) = (session.is_authenticated, server.output.len());
+                let executed = requests::execute(server, &self.client, session, args, taken, now);
+                let is_repeated = || {
+                    batch
+                        .request(index, &input[at..])
+                        .is_some_and(|(next, _)| next.get(0) == Some(name))
+                };
+                let is_small = taken + server.output.len() - start <= SMALL_REQUEST_BYTES;
+                if !(is_small && is_repeated() && server.engine.share_duration()) {
+                    // One request's end is the next one's start, so the clock is read at most once per request.
+                    let ended = Instant::now();
+                    server
+                        .engine
+                        .record_duration(session, args, ended - begun, now);
+                    begun = ended;
                 }
-                Ok(None) => break,
-                Err(error) => {
-                    server.reply(session).error(error);
-                    self.is_closing = true;
+                self.is_closing = executed.closes;
+                self.waiting = self.suspend(server, &executed, args, taken);
+                self.hold_until(executed.barrier, executed.wrote);
+                if session.is_authenticated != was_authenticated {
+                    self.parser.set_limits(server.parser_limits(session));
+                    batch.clear();
                 }
             }
+            drop(borrowed);
+            delivery::deliver(server, now);
+            self.take_mail(server);
         }
+        batch.clear();
+        server.prefetcher = batch;
         server.traffic.input_bytes += at;
         if begun > received {
             let seconds = begun.duration_since(received).as_secs_f64();
