@@ -40,6 +40,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.backup.lastSuccessTime
+      name: Backup
+      priority: 1
+      type: date
     - jsonPath: .status.endpoints.client
       name: Endpoints
       priority: 1
@@ -119,6 +123,83 @@ spec:
                     auth.secretName must be the name of a Secret in the same namespace, with the
                     key password
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
+              backup:
+                description: Scheduled and on-demand backups. They need `persistence` and one shard.
+                nullable: true
+                properties:
+                  keep:
+                    default: 7
+                    description: >-
+                      How many good backups of this resource are kept. Suspect ones and those that
+                      failed verification do not count.
+                    format: int32
+                    maximum: 200.0
+                    minimum: 1.0
+                    type: integer
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  schedule:
+                    description: >-
+                      A cron expression in UTC, such as `0 3 * * *`. Without it, backups are taken
+                      only on demand.
+                    maxLength: 128
+                    nullable: true
+                    type: string
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: backup needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               eviction:
                 default: S3Fifo
                 description: The eviction policy.
@@ -132,9 +213,9 @@ spec:
                 type: string
               hotKeyRequests:
                 default: 1000
-                description: >-
-                  Requests per second from which a key counts as hot in the metric
-                  `quorate_cache_hot_keys`. A change needs no restart.
+                description: |-
+                  Requests per second from which a key counts as hot, for the metric `quorate_cache_hot_keys` and for HTTP reads with
+                  `maxStalenessMs`. A change needs no restart.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -173,7 +254,8 @@ spec:
                       rule: self >= 1 && self <= 1048576
                   maxCollectionBytes:
                     description: |-
-                      The largest hash, list, set or sorted set, in bytes: its elements plus up to 10 bytes each. A write beyond it gets an
+                      The largest hash, list, set, sorted set or stream, in bytes: its elements plus up to 10 bytes each (a stream: about 30).
+                      A write beyond it gets an
                       error. Without it, a collection may fill `memory`.
                     format: int64
                     nullable: true
@@ -215,7 +297,7 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   maxValueBytes:
                     default: 8388608
-                    description: "The largest value, in bytes: a string, or one element of a hash, list, set or sorted set."
+                    description: "The largest value, in bytes: a string, or one element of a hash, list, set, sorted set or stream."
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -567,6 +649,23 @@ spec:
                 default: false
                 description: If true, the operator makes no changes but still updates the status.
                 type: boolean
+              persistence:
+                description: >-
+                  Snapshots on each member's volume, in mode `Standalone`. A planned restart then
+                  keeps the keys and the tier.
+                nullable: true
+                properties:
+                  intervalSeconds:
+                    default: 300
+                    description: >-
+                      The time from the end of one snapshot to the start of the next. A crash loses
+                      the writes since the last complete one.
+                    format: int32
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: "persistence.intervalSeconds must be at least 1: it is the time between two snapshots"
+                      rule: self >= 1
+                type: object
               podOverrides:
                 description: |-
                   A partial PodTemplateSpec, merged last, for settings that `pods` lacks. The container is named `member`. Overrides of
@@ -710,6 +809,76 @@ spec:
                     maxProperties: 16
                     type: object
                 type: object
+              restoreFrom:
+                description: >-
+                  The backup to start from. It can be set only at creation, and removed once the
+                  resource is Ready.
+                nullable: true
+                properties:
+                  name:
+                    description: The backup's name, from `quorate backup list`.
+                    maxLength: 100
+                    minLength: 1
+                    type: string
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: restoreFrom needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               rollout:
                 description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
@@ -882,7 +1051,8 @@ spec:
                     whenScaled: Delete
                   size: 1Gi
                 description: |-
-                  The volume of each member in mode `Cluster` or with `tier`. It holds the slot map and the tier.
+                  The volume of each member in mode `Cluster` or with `tier` or `persistence`. It holds the slot map, the tier and the
+                  snapshots.
                   The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
                 properties:
                   retention:
@@ -1113,10 +1283,18 @@ spec:
               rule: self.mode == oldSelf.mode
             - message: "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName may change)"
               rule: self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)
-            - message: "tier cannot be added to or removed from an existing cache in mode Standalone: create a new cache (tier.size may change)"
-              rule: self.mode == 'Cluster' || has(self.tier) == has(oldSelf.tier)
+            - message: "tier cannot be added to or removed from an existing cache in mode Standalone, nor can persistence, unless the other one keeps the volume: create a new cache (their fields may change)"
+              rule: >-
+                self.mode == 'Cluster' || (has(self.tier) || has(self.persistence)) ==
+                (has(oldSelf.tier) || has(oldSelf.persistence))
             - message: "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier"
               rule: "!has(self.tier) || self.eviction != 'NoEviction'"
+            - message: "persistence is for mode Standalone: in a cluster, replicas keep the keys during a restart"
+              rule: "!has(self.persistence) || self.mode == 'Standalone'"
+            - message: "backup and restoreFrom need persistence and one shard: add persistence: {} and set shards to 1"
+              rule: "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && self.shards == 1"
+            - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
+              rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
             default:
               observedGeneration: -1
@@ -1135,6 +1313,142 @@ spec:
                   the spec is invalid.
                 nullable: true
                 type: string
+              backup:
+                description: Its backups.
+                nullable: true
+                properties:
+                  backups:
+                    description: The complete backups after the last successful operation, oldest first.
+                    items:
+                      description: A complete backup.
+                      properties:
+                        bytes:
+                          description: Its stored size.
+                          format: int64
+                          type: integer
+                        failedVerification:
+                          description: Whether its last verification failed.
+                          type: boolean
+                        name:
+                          description: Its name.
+                          type: string
+                        suspect:
+                          description: Whether its source may have lacked data.
+                          type: boolean
+                        time:
+                          description: When it started.
+                          format: date-time
+                          type: string
+                      required:
+                      - bytes
+                      - name
+                      - time
+                      type: object
+                    type: array
+                  lastSuccessTime:
+                    description: When the last good backup started. `kubectl get -o wide` shows its age.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  requested:
+                    description: The latest operation that the annotation `quorate.dev/backup` requested.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                  restoreRefusal:
+                    description: Why a later change of `spec.restoreFrom` was refused.
+                    nullable: true
+                    type: string
+                  restoredFrom:
+                    description: The backup that the resource started from.
+                    nullable: true
+                    type: string
+                  retentionError:
+                    description: Why old backups could not be deleted after the last backup.
+                    nullable: true
+                    type: string
+                  scheduled:
+                    description: The latest scheduled backup.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                type: object
+              binding:
+                description: The Service Binding Secret for clients.
+                nullable: true
+                properties:
+                  name:
+                    description: The Secret's name.
+                    type: string
+                required:
+                - name
+                type: object
               budgetLeft:
                 description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true

@@ -34,6 +34,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.backup.lastSuccessTime
+      name: Backup
+      priority: 1
+      type: date
     - jsonPath: .status.endpoints.client
       name: Endpoints
       priority: 1
@@ -130,6 +134,83 @@ spec:
                   rule: >-
                     size(self.superUsers) > 0 && self.superUsers.all(name,
                     name.matches('^User:[^;]+$'))
+              backup:
+                description: Scheduled and on-demand backups. They are incremental.
+                nullable: true
+                properties:
+                  keep:
+                    default: 7
+                    description: >-
+                      How many good backups of this resource are kept. Suspect ones and those that
+                      failed verification do not count.
+                    format: int32
+                    maximum: 200.0
+                    minimum: 1.0
+                    type: integer
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  schedule:
+                    description: >-
+                      A cron expression in UTC, such as `0 3 * * *`. Without it, backups are taken
+                      only on demand.
+                    maxLength: 128
+                    nullable: true
+                    type: string
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: backup needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               brokers:
                 default: 1
                 description: |-
@@ -648,6 +729,76 @@ spec:
                     maxProperties: 16
                     type: object
                 type: object
+              restoreFrom:
+                description: >-
+                  The backup to start from. It can be set only at creation, and removed once the
+                  resource is Ready.
+                nullable: true
+                properties:
+                  name:
+                    description: The backup's name, from `quorate backup list`.
+                    maxLength: 100
+                    minLength: 1
+                    type: string
+                  s3:
+                    description: An S3-compatible store.
+                    nullable: true
+                    properties:
+                      bucket:
+                        description: The bucket, which must exist.
+                        maxLength: 63
+                        minLength: 1
+                        type: string
+                      endpoint:
+                        description: The store's URL, if it is not AWS.
+                        maxLength: 270
+                        nullable: true
+                        type: string
+                      prefix:
+                        description: A folder in it.
+                        maxLength: 253
+                        type: string
+                      region:
+                        default: us-east-1
+                        description: The bucket's region.
+                        maxLength: 63
+                        type: string
+                      secretName:
+                        description: |-
+                          A Secret with `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`, and optionally `AWS_SESSION_TOKEN`, `ca.crt`,
+                          `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      virtualHosted:
+                        description: Whether requests go to `BUCKET.HOST` instead of `HOST/BUCKET`.
+                        type: boolean
+                    required:
+                    - bucket
+                    - secretName
+                    type: object
+                  volume:
+                    description: A volume.
+                    nullable: true
+                    properties:
+                      claimName:
+                        description: A PersistentVolumeClaim. All members mount it, so it needs `ReadWriteMany`.
+                        maxLength: 253
+                        minLength: 1
+                        type: string
+                      prefix:
+                        description: A folder on it.
+                        maxLength: 253
+                        type: string
+                    required:
+                    - claimName
+                    type: object
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: restoreFrom needs exactly one of s3 and volume
+                  rule: has(self.s3) != has(self.volume)
               rollout:
                 description: Canary steps and rollback policy. If absent, members are updated one at a time.
                 nullable: true
@@ -1043,6 +1194,8 @@ spec:
               rule: "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)"
             - message: "listeners.external needs either auth or allowUnauthenticated: true, and not both"
               rule: "!has(self.listeners) || has(self.auth) != self.listeners.external.allowUnauthenticated"
+            - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
+              rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
             default:
               observedGeneration: -1
@@ -1061,6 +1214,142 @@ spec:
                   the spec is invalid.
                 nullable: true
                 type: string
+              backup:
+                description: The state of backups and of the restore.
+                nullable: true
+                properties:
+                  backups:
+                    description: The complete backups after the last successful operation, oldest first.
+                    items:
+                      description: A complete backup.
+                      properties:
+                        bytes:
+                          description: Its stored size.
+                          format: int64
+                          type: integer
+                        failedVerification:
+                          description: Whether its last verification failed.
+                          type: boolean
+                        name:
+                          description: Its name.
+                          type: string
+                        suspect:
+                          description: Whether its source may have lacked data.
+                          type: boolean
+                        time:
+                          description: When it started.
+                          format: date-time
+                          type: string
+                      required:
+                      - bytes
+                      - name
+                      - time
+                      type: object
+                    type: array
+                  lastSuccessTime:
+                    description: When the last good backup started. `kubectl get -o wide` shows its age.
+                    format: date-time
+                    nullable: true
+                    type: string
+                  requested:
+                    description: The latest operation that the annotation `quorate.dev/backup` requested.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                  restoreRefusal:
+                    description: Why a later change of `spec.restoreFrom` was refused.
+                    nullable: true
+                    type: string
+                  restoredFrom:
+                    description: The backup that the resource started from.
+                    nullable: true
+                    type: string
+                  retentionError:
+                    description: Why old backups could not be deleted after the last backup.
+                    nullable: true
+                    type: string
+                  scheduled:
+                    description: The latest scheduled backup.
+                    nullable: true
+                    properties:
+                      completionTime:
+                        description: When it ended.
+                        format: date-time
+                        nullable: true
+                        type: string
+                      error:
+                        description: Why it failed.
+                        nullable: true
+                        type: string
+                      members:
+                        default: []
+                        description: The pods that do the work.
+                        items:
+                          type: string
+                        type: array
+                      name:
+                        description: The backup's name.
+                        type: string
+                      request:
+                        description: The request, in the form of the annotation.
+                        type: string
+                      startTime:
+                        description: When it started.
+                        format: date-time
+                        type: string
+                      warning:
+                        description: Why the backup is suspect.
+                        nullable: true
+                        type: string
+                    required:
+                    - name
+                    - request
+                    - startTime
+                    type: object
+                type: object
+              binding:
+                description: The Service Binding Secret for clients.
+                nullable: true
+                properties:
+                  name:
+                    description: The Secret's name.
+                    type: string
+                required:
+                - name
+                type: object
               brokers:
                 default: []
                 description: The status that each broker reports.

@@ -1347,6 +1347,16 @@ spec:
                     - startTime
                     type: object
                 type: object
+              binding:
+                description: The Service Binding Secret for clients.
+                nullable: true
+                properties:
+                  name:
+                    description: The Secret's name.
+                    type: string
+                required:
+                - name
+                type: object
               budgetLeft:
                 description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true

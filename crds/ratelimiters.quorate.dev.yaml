@@ -1490,6 +1490,16 @@ spec:
                   the spec is invalid.
                 nullable: true
                 type: string
+              binding:
+                description: The Service Binding Secret for clients.
+                nullable: true
+                properties:
+                  name:
+                    description: The Secret's name.
+                    type: string
+                required:
+                - name
+                type: object
               budgetLeft:
                 description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true

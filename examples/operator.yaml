@@ -34,6 +34,7 @@ rules:
   - jobqueues
   - kvstores
   - streamprocessors
+  - webapps
   verbs:
   - list
   - watch
@@ -48,6 +49,7 @@ rules:
   - jobqueues/status
   - kvstores/status
   - streamprocessors/status
+  - webapps/status
   verbs:
   - patch
 - apiGroups:
@@ -61,6 +63,7 @@ rules:
   - jobqueues/finalizers
   - kvstores/finalizers
   - streamprocessors/finalizers
+  - webapps/finalizers
   verbs:
   - update
 - apiGroups:
@@ -248,6 +251,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - get
   - list
@@ -281,6 +286,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - create
   - delete
@@ -389,6 +396,8 @@ spec:
           value: cluster.local
         - name: QUORATE_ARGO_INSTANCE_ID
           value: ""
+        - name: QUORATE_APPLICATIONS
+          value: "false"
         - name: QUORATE_LEASE_DURATION_SECONDS
           value: "15"
         - name: QUORATE_LEASE_SECONDS
@@ -471,3 +480,229 @@ spec:
       app.kubernetes.io/name: quorate-operator
   policyTypes:
   - Ingress
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-objects
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: oldObject == null || object.spec != oldObject.spec
+    name: spec-changes
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - quorate.dev
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - webapps
+  validations:
+  - expression: "(!has(object.spec.rollout)) ? authorizer.group('apps').resource('deployments').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create deployments.apps in this namespace, and this WebApp
+      generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.rollout)) ? authorizer.group('argoproj.io').resource('rollouts').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create rollouts.argoproj.io in this namespace, and this WebApp
+      generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.rollout)) ? authorizer.group('argoproj.io').resource('analysistemplates').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create analysistemplates.argoproj.io in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create services in this namespace, and this WebApp generates them;
+      ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('policy').resource('poddisruptionbudgets').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create poddisruptionbudgets.policy in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('networking.k8s.io').resource('networkpolicies').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create networkpolicies.networking.k8s.io in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(size(variables.uses) > 0) ? authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create secrets in this namespace, and this WebApp generates them;
+      ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?autoscaling.enabled.orValue(false)) ? authorizer.group('autoscaling').resource('horizontalpodautoscalers').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create horizontalpodautoscalers.autoscaling in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false)) ? authorizer.group('monitoring.coreos.com').resource('servicemonitors').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create servicemonitors.monitoring.coreos.com in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false) || has(object.spec.slo)) ? authorizer.group('monitoring.coreos.com').resource('prometheusrules').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create prometheusrules.monitoring.coreos.com in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false) || has(object.spec.slo)) ? authorizer.group('').resource('configmaps').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create configmaps in this namespace, and this WebApp generates
+      them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.ingress)) ? authorizer.group('networking.k8s.io').resource('ingresses').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create ingresses.networking.k8s.io in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.httpRoute)) ? authorizer.group('gateway.networking.k8s.io').resource('httproutes').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create httproutes.gateway.networking.k8s.io in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  variables:
+  - expression: object.spec.?uses.orValue([])
+    name: uses
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-objects
+spec:
+  policyName: quorate-web-app-objects
+  validationActions:
+  - Deny
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-uses
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: oldObject == null || object.spec != oldObject.spec
+    name: spec-changes
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - quorate.dev
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - webapps
+  validations:
+  - expression: >-
+      size(variables.uses) <= 0 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[0].kind].orValue(variables.uses[0].kind)).namespace(request.namespace).name(variables.uses[0].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[0].kind + ' ' + variables.uses[0].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 1 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[1].kind].orValue(variables.uses[1].kind)).namespace(request.namespace).name(variables.uses[1].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[1].kind + ' ' + variables.uses[1].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 2 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[2].kind].orValue(variables.uses[2].kind)).namespace(request.namespace).name(variables.uses[2].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[2].kind + ' ' + variables.uses[2].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 3 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[3].kind].orValue(variables.uses[3].kind)).namespace(request.namespace).name(variables.uses[3].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[3].kind + ' ' + variables.uses[3].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 4 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[4].kind].orValue(variables.uses[4].kind)).namespace(request.namespace).name(variables.uses[4].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[4].kind + ' ' + variables.uses[4].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 5 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[5].kind].orValue(variables.uses[5].kind)).namespace(request.namespace).name(variables.uses[5].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[5].kind + ' ' + variables.uses[5].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 6 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[6].kind].orValue(variables.uses[6].kind)).namespace(request.namespace).name(variables.uses[6].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[6].kind + ' ' + variables.uses[6].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 7 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[7].kind].orValue(variables.uses[7].kind)).namespace(request.namespace).name(variables.uses[7].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[7].kind + ' ' + variables.uses[7].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 8 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[8].kind].orValue(variables.uses[8].kind)).namespace(request.namespace).name(variables.uses[8].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[8].kind + ' ' + variables.uses[8].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 9 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[9].kind].orValue(variables.uses[9].kind)).namespace(request.namespace).name(variables.uses[9].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[9].kind + ' ' + variables.uses[9].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 10 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[10].kind].orValue(variables.uses[10].kind)).namespace(request.namespace).name(variables.uses[10].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[10].kind + ' ' + variables.uses[10].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 11 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[11].kind].orValue(variables.uses[11].kind)).namespace(request.namespace).name(variables.uses[11].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[11].kind + ' ' + variables.uses[11].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 12 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[12].kind].orValue(variables.uses[12].kind)).namespace(request.namespace).name(variables.uses[12].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[12].kind + ' ' + variables.uses[12].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 13 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[13].kind].orValue(variables.uses[13].kind)).namespace(request.namespace).name(variables.uses[13].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[13].kind + ' ' + variables.uses[13].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 14 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[14].kind].orValue(variables.uses[14].kind)).namespace(request.namespace).name(variables.uses[14].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[14].kind + ' ' + variables.uses[14].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 15 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[15].kind].orValue(variables.uses[15].kind)).namespace(request.namespace).name(variables.uses[15].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[15].kind + ' ' + variables.uses[15].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  variables:
+  - expression: object.spec.?uses.orValue([])
+    name: uses
+  - expression: "{\"Cache\":\"caches\",\"CommitLog\":\"commitlogs\",\"GeoStore\":\"geostores\",\"JobQueue\":\"jobqueues\",\"KvStore\":\"kvstores\",\"RaftCluster\":\"raftclusters\",\"RateLimiter\":\"ratelimiters\",\"StreamProcessor\":\"streamprocessors\",\"WebApp\":\"webapps\"}"
+    name: plurals
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-uses
+spec:
+  policyName: quorate-web-app-uses
+  validationActions:
+  - Deny

@@ -30,6 +30,18 @@ tests:
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
     values: 0 857440+857440x14 13710400+848800x14 26593600+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 985744+985744x14 15771040+984880x14 30559360+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 14256+14256x14 228960+15120x14 440640+0x74
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 857440+857440x14 13710400+848800x14 26593600+1000000x74
   alert_rule_test:
   - eval_time: 15m
     alertname: QuorateRequestsFail
@@ -100,6 +112,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -169,6 +214,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -260,6 +338,50 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -351,6 +473,50 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -398,6 +564,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -445,6 +633,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
 - name: burn rate 5.94, then 6.3
   interval: 1m
   input_series:
@@ -471,6 +681,18 @@ tests:
     values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
+    values: 0 940600+940600x14 15046000+937000x14 29164000+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 994060+994060x14 15904600+993700x14 30816400+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 5940+5940x14 95400+6300x14 183600+0x74
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
     values: 0 940600+940600x14 15046000+937000x14 29164000+1000000x74
   alert_rule_test:
   - eval_time: 15m
@@ -520,6 +742,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -567,6 +811,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -636,6 +902,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -705,6 +1004,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -730,6 +1062,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -755,6 +1098,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
 - name: burn rate 2.97, then 3.15
   interval: 1m
   input_series:
@@ -782,6 +1136,18 @@ tests:
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
     values: 0 970300+970300x14 15523000+968500x14 30082000+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 997030+997030x14 15952300+996850x14 30908200+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 2970+2970x14 47700+3150x14 91800+0x74
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 970300+970300x14 15523000+968500x14 30082000+1000000x74
   alert_rule_test:
   - eval_time: 15m
     alertname: QuorateRequestsFail
@@ -808,6 +1174,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -833,6 +1210,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -880,6 +1268,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -927,6 +1337,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
@@ -958,6 +1390,18 @@ tests:
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
     values: 0 990100+990100x14 15841000+989500x14 30694000+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 999010+999010x14 15984100+998950x14 30969400+1000000x74
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 990+990x14 15900+1050x14 30600+0x74
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 990100+990100x14 15841000+989500x14 30694000+1000000x74
   alert_rule_test:
   - eval_time: 15m
     alertname: QuorateRequestsFail
@@ -988,6 +1432,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 30m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1013,6 +1468,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 105m
     alertname: QuorateRequestsFail
   - eval_time: 105m
@@ -1056,6 +1522,24 @@ tests:
     values: >-
       0 1000000+1000000x899 900800000+800000x54 945000000+1000000x4
       949800000+800000x79 1014000000+1000000x4 1019000000+1000000x29
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: >-
+      0 1000000+1000000x899 900980000+980000x54 954900000+1000000x4
+      959880000+980000x79 1038300000+1000000x4 1043300000+1000000x29
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 0+0x899 20000+20000x54 1100000+0x4 1120000+20000x79 2700000+0x4 2700000+0x29
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: >-
+      0 1000000+1000000x899 901000000+1000000x54 956000000+1000000x4
+      961000000+1000000x79 1041000000+1000000x4 1046000000+1000000x29
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: >-
+      0 1000000+1000000x899 900800000+800000x54 945000000+1000000x4
+      949800000+800000x79 1014000000+1000000x4 1019000000+1000000x29
   alert_rule_test:
   - eval_time: 15h
     alertname: QuorateRequestsFail
@@ -1108,6 +1592,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 955m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1155,6 +1661,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1180,6 +1708,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 16h
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1205,6 +1744,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1274,6 +1824,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1040m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1343,6 +1926,39 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1390,6 +2006,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1045m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1437,6 +2075,28 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsFail
     exp_alerts:
@@ -1462,6 +2122,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 1075m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1487,6 +2158,17 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
 - name: low traffic, and every request fails
   interval: 1m
   input_series:
@@ -1513,6 +2195,18 @@ tests:
     values: 0 1+1x8 9+0x0 10+1x0 10+0x3
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
+    values: 0 0+0x8 0+0x0 0+0x0 0+0x3
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 0+0x8 0+0x0 0+0x0 0+0x3
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 1+1x8 9+0x0 10+1x0 10+0x3
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1+1x8 9+0x0 10+1x0 10+0x3
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
     values: 0 0+0x8 0+0x0 0+0x0 0+0x3
   alert_rule_test:
   - eval_time: 10m
@@ -1610,6 +2304,50 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsFail.md
         summary: "RaftCluster default/demo: too many write requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: availability
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsFail.md
+        summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
   - eval_time: 15m
     alertname: QuorateRequestsSlow
     exp_alerts:
@@ -1701,6 +2439,50 @@ tests:
       exp_annotations:
         runbook: docs/runbooks/QuorateRequestsSlow.md
         summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 1h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: page
+        window: 6h
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 1d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+    - exp_labels:
+        class: etcd
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        objective: latency
+        severity: ticket
+        window: 3d
+      exp_annotations:
+        runbook: docs/runbooks/QuorateRequestsSlow.md
+        summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
 - name: remaining error budget at burn rate 0
   interval: 1m
   input_series:
@@ -1721,6 +2503,15 @@ tests:
     values: 0 1000000+1000000x19
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x19
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x19
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x19
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
     values: 0 1000000+1000000x19
   promql_expr_test:
   - expr: >-
@@ -1779,6 +2570,34 @@ tests:
     exp_samples:
     - labels: "{class=\"write\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
       value: 0
+  - expr: >-
+      round(1000 *
+      quorate:budget_left:ratio{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"availability\"}"
+      value: 1000
+  - expr: >-
+      round(100000000 *
+      quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"availability\"}"
+      value: 0
+  - expr: >-
+      round(1000 *
+      quorate:budget_left:ratio{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
+      value: 1000
+  - expr: >-
+      round(100000000 *
+      quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
+      value: 0
 - name: remaining error budget at burn rate 0.25
   interval: 1m
   input_series:
@@ -1805,6 +2624,18 @@ tests:
     values: 0 1000000+1000000x19
   - series: >-
       quorate_http_request_seconds_bucket{le="0.128",listener="client",method="PUT",namespace="default",pod="demo-rcl-0"}
+    values: 0 997500+997500x19
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 999750+999750x19
+  - series: >-
+      quorate_http_requests_total{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0",status="5xx"}
+    values: 0 250+250x19
+  - series: >-
+      quorate_http_request_seconds_count{listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
+    values: 0 1000000+1000000x19
+  - series: >-
+      quorate_http_request_seconds_bucket{le="0.128",listener="etcd",method="POST",namespace="default",pod="demo-rcl-0"}
     values: 0 997500+997500x19
   promql_expr_test:
   - expr: >-
@@ -1862,6 +2693,34 @@ tests:
     eval_time: 20m
     exp_samples:
     - labels: "{class=\"write\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
+      value: 250000
+  - expr: >-
+      round(1000 *
+      quorate:budget_left:ratio{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"availability\"}"
+      value: 750
+  - expr: >-
+      round(100000000 *
+      quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"availability\"}"
+      value: 25000
+  - expr: >-
+      round(1000 *
+      quorate:budget_left:ratio{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
+      value: 750
+  - expr: >-
+      round(100000000 *
+      quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"})
+    eval_time: 20m
+    exp_samples:
+    - labels: "{class=\"etcd\",kind=\"RaftCluster\",name=\"demo\",namespace=\"default\",objective=\"latency\"}"
       value: 250000
 - name: QuorateUnseen
   interval: 1m
@@ -1995,6 +2854,27 @@ tests:
         summary: "RaftCluster default/demo: the disk of demo-rcl-0 is degraded (slow). Leadership moves to a healthy member if there is one"
   - eval_time: 40m
     alertname: QuorateDiskAils
+- name: QuorateHashMismatch
+  interval: 1m
+  input_series:
+  - series: quorate_raft_cluster_alarm{alarm="corrupt",namespace="default",pod="demo-rcl-0"}
+    values: 0 0+0x9 1+0x19 0+0x9
+  alert_rule_test:
+  - eval_time: 10m
+    alertname: QuorateHashMismatch
+  - eval_time: 30m
+    alertname: QuorateHashMismatch
+    exp_alerts:
+    - exp_labels:
+        kind: RaftCluster
+        name: demo
+        namespace: default
+        severity: page
+      exp_annotations:
+        runbook: docs/runbooks/QuorateHashMismatch.md
+        summary: "RaftCluster default/demo: the members hold different data, and no majority agrees"
+  - eval_time: 40m
+    alertname: QuorateHashMismatch
 - name: QuorateDiskFull
   interval: 1m
   input_series:

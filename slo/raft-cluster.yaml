@@ -75,6 +75,42 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:requests:rate5m
+    expr: >-
+      sum(rate(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[5m]))
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:rate5m
+    expr: >-
+      sum(rate(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[5m])) or vector(0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:requests:rate5m
+    expr: >-
+      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[5m]))
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:rate5m
+    expr: >-
+      sum(rate(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[5m])) - sum(rate(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[5m])) or vector(0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
   - record: quorate:slo_target:ratio
     expr: vector(0.999)
     labels:
@@ -103,6 +139,22 @@ groups:
     expr: vector(0.99)
     labels:
       class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:slo_target:ratio
+    expr: vector(0.999)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:slo_target:ratio
+    expr: vector(0.99)
+    labels:
+      class: etcd
       kind: RaftCluster
       name: demo
       namespace: default
@@ -251,6 +303,78 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:failures:ratio5m
+    expr: >-
+      quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} / (quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio30m
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30m]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio1h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio6h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[6h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio5m
+    expr: >-
+      quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} / (quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:ratio30m
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[30m]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[30m]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:ratio1h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[1h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[1h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:ratio6h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[6h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[6h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio1h{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
@@ -379,6 +503,70 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.0144
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1h])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      severity: page
+      window: 1h
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 50 hours"
+  - alert: QuorateRequestsFail
+    expr: |-
+      quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.006
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[6h])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      severity: page
+      window: 6h
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 5 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      quorate:failures:ratio1h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and quorate:failures:ratio5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.144
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1h])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      severity: page
+      window: 1h
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 50 hours"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and quorate:failures:ratio30m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.06
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[6h])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[6h])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      severity: page
+      window: 6h
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 5 days"
   - alert: QuorateUnseen
     expr: absent(quorate_build_info{namespace="default",pod=~"demo-rcl-[0-9]+"})
     for: 5m
@@ -451,6 +639,18 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateDiskAils.md
       summary: "RaftCluster default/demo: the disk of {{ $labels.pod }} is degraded ({{ $labels.ailment }}). Leadership moves to a healthy member if there is one"
+  - alert: QuorateHashMismatch
+    expr: >-
+      sum(quorate_raft_cluster_alarm{namespace="default",pod=~"demo-rcl-[0-9]+",alarm="corrupt"}) > 0
+    for: 1m
+    labels:
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      severity: page
+    annotations:
+      runbook: docs/runbooks/QuorateHashMismatch.md
+      summary: "RaftCluster default/demo: the members hold different data, and no majority agrees"
   - alert: QuorateDiskFull
     expr: >-
       min by (pod)
@@ -588,6 +788,60 @@ groups:
       name: demo
       namespace: default
       objective: latency
+  - record: quorate:failures:ratio2h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[2h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio1d
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[1d]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio3d
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[3d]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:failures:ratio2h
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[2h]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[2h]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:ratio1d
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[1d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[1d]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:failures:ratio3d
+    expr: >-
+      sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[3d]) / (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[3d]) > 0)
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
   - alert: QuorateRequestsFail
     expr: |-
       quorate:failures:ratio1d{class="read",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
@@ -716,6 +970,70 @@ groups:
     annotations:
       runbook: docs/runbooks/QuorateRequestsSlow.md
       summary: "RaftCluster default/demo: too many write requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
+      and quorate:failures:ratio2h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.003
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[1d])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      severity: ticket
+      window: 1d
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 10 days"
+  - alert: QuorateRequestsFail
+    expr: |-
+      quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
+      and quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"} > 0.001
+      and on() sum(increase(quorate_http_requests_total{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",status="5xx"}[3d])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+      severity: ticket
+      window: 3d
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsFail.md
+      summary: "RaftCluster default/demo: too many etcd requests fail. At this rate, the 30-day error budget lasts at most 30 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      quorate:failures:ratio1d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
+      and quorate:failures:ratio2h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.03
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[1d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[1d])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      severity: ticket
+      window: 1d
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 10 days"
+  - alert: QuorateRequestsSlow
+    expr: |-
+      quorate:failures:ratio3d{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
+      and quorate:failures:ratio6h{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"} > 0.01
+      and on() sum(increase(quorate_http_request_seconds_count{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST"}[3d])) - sum(increase(quorate_http_request_seconds_bucket{namespace="default",pod=~"demo-rcl-[0-9]+",listener="etcd",method="POST",le="0.128"}[3d])) >= 10
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+      severity: ticket
+      window: 3d
+    annotations:
+      runbook: docs/runbooks/QuorateRequestsSlow.md
+      summary: "RaftCluster default/demo: too many etcd requests take more than 0.128 s. At this rate, the 30-day error budget lasts at most 30 days"
   - record: quorate:budget_left:ratio
     expr: >-
       1 -
@@ -756,6 +1074,28 @@ groups:
       (sum_over_time(quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="write",kind="RaftCluster",name="demo",namespace="default",objective="latency"}) / 0.01
     labels:
       class: write
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: latency
+  - record: quorate:budget_left:ratio
+    expr: >-
+      1 -
+      (sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) /
+      (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="availability"}) / 0.001
+    labels:
+      class: etcd
+      kind: RaftCluster
+      name: demo
+      namespace: default
+      objective: availability
+  - record: quorate:budget_left:ratio
+    expr: >-
+      1 -
+      (sum_over_time(quorate:failures:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[30d]) /
+      (sum_over_time(quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}[30d]) > 0) or 0 * quorate:requests:rate5m{class="etcd",kind="RaftCluster",name="demo",namespace="default",objective="latency"}) / 0.01
+    labels:
+      class: etcd
       kind: RaftCluster
       name: demo
       namespace: default

@@ -97,5 +97,17 @@ podMonitor:
   enabled: false
   labels: {}
 
+# Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts.
+webApps:
+  enabled: false
+
+# Requires TLS, authentication, backups, three members and pinned images in the namespaces of `namespaceSelector`, by default those labelled quorate.dev/environment=production. The `engine` may be Gatekeeper, and the `action` Warn.
+guardrails:
+  action: Deny
+  enabled: false
+  engine: ValidatingAdmissionPolicy
+  namespaceSelector: {}
+  skip: []
+
 # For Grafana's sidecar: a ConfigMap per dashboard, with the label grafana_dashboard.
 dashboards: false

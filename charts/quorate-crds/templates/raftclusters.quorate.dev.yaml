@@ -55,7 +55,7 @@ spec:
     name: v1alpha1
     schema:
       openAPIV3Schema:
-        description: "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP."
+        description: "A replicated key-value store: one raft group of 1, 3, 5 or 7 members, served over HTTP and etcd's v3 API."
         properties:
           spec:
             description: "A replicated key-value store: one raft group of 1, 3, 5 or 7 members."
@@ -94,8 +94,8 @@ spec:
                     origin.matches('^https?://([*][.])?[a-z0-9]([-a-z0-9._]*[a-z0-9])?(:[1-9][0-9]{0,4})?$'))
               auth:
                 description: |-
-                  The password that clients must send as `Authorization: Bearer`. Without it, any client that can reach a member can
-                  read and write.
+                  The password that clients must send as `Authorization: Bearer`, and that of the etcd user `root`. Without
+                  it, any client that can reach a member can read and write.
                 nullable: true
                 properties:
                   secretName:
@@ -188,6 +188,72 @@ spec:
                 x-kubernetes-validations:
                 - message: backup needs exactly one of s3 and volume
                   rule: has(self.s3) != has(self.volume)
+              etcd:
+                description: "Serves etcd's v3 API on port 2379, on the same keys as `/kv`. `etcd: {}` enables it."
+                nullable: true
+                properties:
+                  authTokenTtlMs:
+                    default: 300000
+                    description: How long a token from `Authenticate` is valid, in milliseconds.
+                    format: int64
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        etcd.authTokenTtlMs must be 1000 (1 second) to 31536000000 (365 days); leave it
+                        out for 300000 (5 minutes)
+                      rule: self >= 1000 && self <= 31536000000
+                  clientCaSecretName:
+                    description: |-
+                      A Secret whose `ca.crt` signs client certificates. A certificate's common name is the etcd
+                      user. It needs `tls` and `auth`.
+                    maxLength: 253
+                    nullable: true
+                    type: string
+                  progressNotifyIntervalMs:
+                    default: 5000
+                    description: >-
+                      How often an idle watch with `progress_notify` gets the current revision, in
+                      milliseconds.
+                    format: int64
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        etcd.progressNotifyIntervalMs must be 100 to 3600000 (1 hour); leave it out for
+                        5000 (5 seconds)
+                      rule: self >= 100 && self <= 3600000
+                type: object
+                x-kubernetes-validations:
+                - message: etcd.clientCaSecretName must be the name of a Secret in the same namespace
+                  rule: "!has(self.clientCaSecretName) || self.clientCaSecretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')"
+              history:
+                description: >-
+                  Automatic compaction of past revisions. Its defaults also apply without this
+                  block.
+                nullable: true
+                properties:
+                  maxBytes:
+                    default: 268435456
+                    description: >-
+                      The size of the history above which it is compacted early, in bytes. 0 means no
+                      limit.
+                    format: int64
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: history.maxBytes must be at least 0; leave it out for 268435456 (256 MiB)
+                      rule: self >= 0
+                  retentionMs:
+                    default: 3600000
+                    description: >-
+                      How long a past revision can be read and watched, in milliseconds. 0 means no
+                      limit.
+                    format: int64
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        history.retentionMs must be 0 to 31536000000 (365 days); leave it out for
+                        3600000 (1 hour)
+                      rule: self >= 0 && self <= 31536000000
+                type: object
               image:
                 description: >-
                   Container image of the members. Defaults to the operator's image. Set it to
@@ -956,8 +1022,8 @@ spec:
                     type: integer
                 type: object
                 x-kubernetes-validations:
-                - message: "slo.classes must be read or write: GET and HEAD are reads, all other requests are writes"
-                  rule: "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])"
+                - message: slo.classes must be read or write for the HTTP API, or etcd
+                  rule: "!has(self.classes) || self.classes.all(name, name in ['read', 'write', 'etcd'])"
               snapshots:
                 default:
                   compactAfterBytes: 67108864
@@ -1074,6 +1140,18 @@ spec:
                         timing.electionTimeoutMs must be 50 to 60000 (1 minute); leave it out for 1000
                         (1 second)
                       rule: self >= 50 && self <= 60000
+                  hashCheckIntervalMs:
+                    description: >-
+                      How often the members compare hashes of their data, in milliseconds; by default
+                      every hour.
+                    format: int64
+                    nullable: true
+                    type: integer
+                    x-kubernetes-validations:
+                    - message: >-
+                        timing.hashCheckIntervalMs must be 1000 (1 second) to 31536000000 (365 days);
+                        leave it out for 3600000 (1 hour)
+                      rule: self >= 1000 && self <= 31536000000
                   heartbeatIntervalMs:
                     default: 100
                     description: The leader's heartbeat interval, in milliseconds.
@@ -1233,6 +1311,14 @@ spec:
               rule: "!isQuantity(self.storage.size) || quantity(self.storage.size).compareTo(quantity('512Mi')) < 0 || quantity(self.storage.size).asApproximateFloat() >= double(self.limits.freeSpaceReserveBytes) + 2.0 * double(self.snapshots.compactAfterBytes)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
+            - message: >-
+                etcd.clientCaSecretName needs tls, and must name another Secret than
+                tls.secretName
+              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.etcd.clientCaSecretName)"
+            - message: "etcd.clientCaSecretName needs auth: without it, /kv would serve the same keys to any client"
+              rule: "!has(self.etcd) || !has(self.etcd.clientCaSecretName) || has(self.auth)"
+            - message: "history.retentionMs and history.maxBytes can both be 0 only with etcd: otherwise no client could compact the history"
+              rule: "!has(self.history) || self.history.retentionMs != 0 || self.history.maxBytes != 0 || has(self.etcd)"
           status:
             default:
               observedGeneration: -1
@@ -1377,6 +1463,16 @@ spec:
                     - startTime
                     type: object
                 type: object
+              binding:
+                description: The Service Binding Secret for clients.
+                nullable: true
+                properties:
+                  name:
+                    description: The Secret's name.
+                    type: string
+                required:
+                - name
+                type: object
               budgetLeft:
                 description: Older name of `errorBudgetRemaining`, with the same value.
                 nullable: true
@@ -1456,6 +1552,11 @@ spec:
                   client:
                     default: []
                     description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
+                    items:
+                      type: string
+                    type: array
+                  etcd:
+                    description: The etcd client URL of each member, by IP address, if `spec.etcd` is set.
                     items:
                       type: string
                     type: array

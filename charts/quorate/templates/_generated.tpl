@@ -27,6 +27,8 @@
 {{- if not (hasKey .Values "podSecurityContext") }}{{ $_ := set .Values "podSecurityContext" (mustFromJson `{"runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}`) }}{{ end }}
 {{- if not (hasKey .Values "env") }}{{ $_ := set .Values "env" (mustFromJson `[]`) }}{{ end }}
 {{- if not (hasKey .Values "podMonitor") }}{{ $_ := set .Values "podMonitor" (mustFromJson `{"enabled":false,"labels":{}}`) }}{{ end }}
+{{- if not (hasKey .Values "webApps") }}{{ $_ := set .Values "webApps" (mustFromJson `{"enabled":false}`) }}{{ end }}
+{{- if not (hasKey .Values "guardrails") }}{{ $_ := set .Values "guardrails" (mustFromJson `{"action":"Deny","enabled":false,"engine":"ValidatingAdmissionPolicy","namespaceSelector":{},"skip":[]}`) }}{{ end }}
 {{- if not (hasKey .Values "dashboards") }}{{ $_ := set .Values "dashboards" false }}{{ end }}
 {{- end }}
-{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_NAMESPACES","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LEASE_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}
+{{- define "quorate.ownEnv" }}["QUORATE_IDENTITY","QUORATE_OPERATOR_NAMESPACE","QUORATE_LEASE_NAMESPACE","QUORATE_DEFAULT_IMAGE","QUORATE_NAMESPACE","QUORATE_NAMESPACES","QUORATE_PROMETHEUS","QUORATE_PROMETHEUS_TENANT","QUORATE_PROMETHEUS_FAILURE_POLICY","QUORATE_RULE_LABELS","QUORATE_RUNBOOK_URL","QUORATE_CLUSTER_DOMAIN","QUORATE_ARGO_INSTANCE_ID","QUORATE_APPLICATIONS","QUORATE_LEASE_DURATION_SECONDS","QUORATE_LEASE_SECONDS","QUORATE_LOG","QUORATE_LOG_FORMAT"]{{ end }}

@@ -30,6 +30,7 @@ rules:
   - jobqueues
   - kvstores
   - streamprocessors
+  - webapps
   verbs:
   - list
   - watch
@@ -44,6 +45,7 @@ rules:
   - jobqueues/status
   - kvstores/status
   - streamprocessors/status
+  - webapps/status
   verbs:
   - patch
 - apiGroups:
@@ -57,6 +59,7 @@ rules:
   - jobqueues/finalizers
   - kvstores/finalizers
   - streamprocessors/finalizers
+  - webapps/finalizers
   verbs:
   - update
 - apiGroups:
@@ -166,6 +169,78 @@ rules:
   - events
   verbs:
   - list
+{{- if ($.Values.webApps).enabled }}
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - monitoring.coreos.com
+  resources:
+  - servicemonitors
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - rollouts
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - analysistemplates
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+{{- end }}
 {{- end }}
 {{- if .Values.namespace }}
 ---
@@ -265,6 +340,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - get
   - list
@@ -300,6 +377,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - create
   - delete
@@ -419,6 +498,8 @@ spec:
           value: {{ quote .Values.clusterDomain }}
         - name: QUORATE_ARGO_INSTANCE_ID
           value: {{ quote .Values.argoInstanceId }}
+        - name: QUORATE_APPLICATIONS
+          value: {{ $ | include `quorate.applications` }}
         - name: QUORATE_LEASE_DURATION_SECONDS
           value: {{ quote .Values.leaseDurationSeconds }}
         - name: QUORATE_LEASE_SECONDS
@@ -502,3 +583,253 @@ spec:
       app.kubernetes.io/name: quorate-operator
   policyTypes:
   - Ingress
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-objects{{ $ | include `quorate.scope` }}
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: oldObject == null || object.spec != oldObject.spec
+    name: spec-changes
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - quorate.dev
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - webapps
+  validations:
+  - expression: "(!has(object.spec.rollout)) ? authorizer.group('apps').resource('deployments').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create deployments.apps in this namespace, and this WebApp
+      generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.rollout)) ? authorizer.group('argoproj.io').resource('rollouts').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create rollouts.argoproj.io in this namespace, and this WebApp
+      generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.rollout)) ? authorizer.group('argoproj.io').resource('analysistemplates').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create analysistemplates.argoproj.io in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('').resource('services').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create services in this namespace, and this WebApp generates them;
+      ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('policy').resource('poddisruptionbudgets').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create poddisruptionbudgets.policy in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: >-
+      authorizer.group('networking.k8s.io').resource('networkpolicies').namespace(request.namespace).check('create').allowed()
+    message: >-
+      you may not create networkpolicies.networking.k8s.io in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(size(variables.uses) > 0) ? authorizer.group('').resource('secrets').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create secrets in this namespace, and this WebApp generates them;
+      ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?autoscaling.enabled.orValue(false)) ? authorizer.group('autoscaling').resource('horizontalpodautoscalers').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create horizontalpodautoscalers.autoscaling in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false)) ? authorizer.group('monitoring.coreos.com').resource('servicemonitors').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create servicemonitors.monitoring.coreos.com in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false) || has(object.spec.slo)) ? authorizer.group('monitoring.coreos.com').resource('prometheusrules').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create prometheusrules.monitoring.coreos.com in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(object.spec.?monitoring.enabled.orValue(false) || has(object.spec.slo)) ? authorizer.group('').resource('configmaps').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create configmaps in this namespace, and this WebApp generates
+      them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.ingress)) ? authorizer.group('networking.k8s.io').resource('ingresses').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create ingresses.networking.k8s.io in this namespace, and this
+      WebApp generates them; ask for that right
+    reason: Forbidden
+  - expression: "(has(object.spec.httpRoute)) ? authorizer.group('gateway.networking.k8s.io').resource('httproutes').namespace(request.namespace).check('create').allowed() : true"
+    message: >-
+      you may not create httproutes.gateway.networking.k8s.io in this namespace, and
+      this WebApp generates them; ask for that right
+    reason: Forbidden
+  variables:
+  - expression: object.spec.?uses.orValue([])
+    name: uses
+{{- end }}
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-objects{{ $ | include `quorate.scope` }}
+spec:
+  policyName: quorate-web-app-objects{{ $ | include `quorate.scope` }}
+  validationActions:
+  - Deny
+  {{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+  {{- end }}
+{{- end }}
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-uses{{ $ | include `quorate.scope` }}
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: oldObject == null || object.spec != oldObject.spec
+    name: spec-changes
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - quorate.dev
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - webapps
+  validations:
+  - expression: >-
+      size(variables.uses) <= 0 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[0].kind].orValue(variables.uses[0].kind)).namespace(request.namespace).name(variables.uses[0].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[0].kind + ' ' + variables.uses[0].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 1 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[1].kind].orValue(variables.uses[1].kind)).namespace(request.namespace).name(variables.uses[1].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[1].kind + ' ' + variables.uses[1].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 2 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[2].kind].orValue(variables.uses[2].kind)).namespace(request.namespace).name(variables.uses[2].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[2].kind + ' ' + variables.uses[2].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 3 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[3].kind].orValue(variables.uses[3].kind)).namespace(request.namespace).name(variables.uses[3].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[3].kind + ' ' + variables.uses[3].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 4 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[4].kind].orValue(variables.uses[4].kind)).namespace(request.namespace).name(variables.uses[4].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[4].kind + ' ' + variables.uses[4].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 5 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[5].kind].orValue(variables.uses[5].kind)).namespace(request.namespace).name(variables.uses[5].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[5].kind + ' ' + variables.uses[5].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 6 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[6].kind].orValue(variables.uses[6].kind)).namespace(request.namespace).name(variables.uses[6].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[6].kind + ' ' + variables.uses[6].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 7 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[7].kind].orValue(variables.uses[7].kind)).namespace(request.namespace).name(variables.uses[7].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[7].kind + ' ' + variables.uses[7].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 8 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[8].kind].orValue(variables.uses[8].kind)).namespace(request.namespace).name(variables.uses[8].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[8].kind + ' ' + variables.uses[8].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 9 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[9].kind].orValue(variables.uses[9].kind)).namespace(request.namespace).name(variables.uses[9].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[9].kind + ' ' + variables.uses[9].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 10 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[10].kind].orValue(variables.uses[10].kind)).namespace(request.namespace).name(variables.uses[10].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[10].kind + ' ' + variables.uses[10].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 11 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[11].kind].orValue(variables.uses[11].kind)).namespace(request.namespace).name(variables.uses[11].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[11].kind + ' ' + variables.uses[11].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 12 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[12].kind].orValue(variables.uses[12].kind)).namespace(request.namespace).name(variables.uses[12].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[12].kind + ' ' + variables.uses[12].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 13 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[13].kind].orValue(variables.uses[13].kind)).namespace(request.namespace).name(variables.uses[13].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[13].kind + ' ' + variables.uses[13].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 14 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[14].kind].orValue(variables.uses[14].kind)).namespace(request.namespace).name(variables.uses[14].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[14].kind + ' ' + variables.uses[14].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  - expression: >-
+      size(variables.uses) <= 15 ||
+      authorizer.group('quorate.dev').resource(variables.plurals[?variables.uses[15].kind].orValue(variables.uses[15].kind)).namespace(request.namespace).name(variables.uses[15].name).check('update').allowed()
+    messageExpression: "'spec.uses: you may not update ' + variables.uses[15].kind + ' ' + variables.uses[15].name + '; check its kind, or ask for that right'"
+    reason: Forbidden
+  variables:
+  - expression: object.spec.?uses.orValue([])
+    name: uses
+  - expression: "{\"Cache\":\"caches\",\"CommitLog\":\"commitlogs\",\"GeoStore\":\"geostores\",\"JobQueue\":\"jobqueues\",\"KvStore\":\"kvstores\",\"RaftCluster\":\"raftclusters\",\"RateLimiter\":\"ratelimiters\",\"StreamProcessor\":\"streamprocessors\",\"WebApp\":\"webapps\"}"
+    name: plurals
+{{- end }}
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-web-app-uses{{ $ | include `quorate.scope` }}
+spec:
+  policyName: quorate-web-app-uses{{ $ | include `quorate.scope` }}
+  validationActions:
+  - Deny
+  {{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+  {{- end }}
+{{- end }}

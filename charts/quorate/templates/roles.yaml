@@ -20,6 +20,7 @@ rules:
   - jobqueues
   - kvstores
   - streamprocessors
+  - webapps
   verbs:
   - list
   - watch
@@ -34,6 +35,7 @@ rules:
   - jobqueues/status
   - kvstores/status
   - streamprocessors/status
+  - webapps/status
   verbs:
   - patch
 - apiGroups:
@@ -47,6 +49,7 @@ rules:
   - jobqueues/finalizers
   - kvstores/finalizers
   - streamprocessors/finalizers
+  - webapps/finalizers
   verbs:
   - update
 - apiGroups:
@@ -156,6 +159,78 @@ rules:
   - events
   verbs:
   - list
+{{- if ($.Values.webApps).enabled }}
+- apiGroups:
+  - apps
+  resources:
+  - deployments
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - autoscaling
+  resources:
+  - horizontalpodautoscalers
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - networking.k8s.io
+  resources:
+  - ingresses
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - gateway.networking.k8s.io
+  resources:
+  - httproutes
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - monitoring.coreos.com
+  resources:
+  - servicemonitors
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - rollouts
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+- apiGroups:
+  - argoproj.io
+  resources:
+  - analysistemplates
+  verbs:
+  - create
+  - delete
+  - list
+  - patch
+  - watch
+{{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -200,6 +275,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - get
   - list
@@ -232,6 +309,8 @@ rules:
   - kvstores/scale
   - streamprocessors
   - streamprocessors/scale
+  - webapps
+  - webapps/scale
   verbs:
   - create
   - delete

@@ -49,6 +49,8 @@ spec:
       value: {{ quote .Values.clusterDomain }}
     - name: QUORATE_ARGO_INSTANCE_ID
       value: {{ quote .Values.argoInstanceId }}
+    - name: QUORATE_APPLICATIONS
+      value: {{ $ | include `quorate.applications` }}
     - name: QUORATE_LEASE_DURATION_SECONDS
       value: {{ quote .Values.leaseDurationSeconds }}
     - name: QUORATE_LEASE_SECONDS
