@@ -3,7 +3,7 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, Files, History,
+    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, EtcdProto, Files, History,
     KafkaDriver, Lab, LabPlan, Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans,
     Server, Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
 };
@@ -21,6 +21,8 @@ pub enum Layer {
     Telemetry,
     /// `libs/net-client`
     NetClient,
+    /// `libs/etcd-proto`
+    EtcdProto,
     /// `libs/stream-sql`
     StreamSql,
     /// `workloads/common/kafka-driver`: the sockets of the Kafka client, for servers and the CLI.
@@ -109,6 +111,7 @@ impl Layer {
             ["libs", "telemetry"] => Telemetry,
             ["libs", "net-client"] => NetClient,
             ["libs", "planted"] => Planted,
+            ["libs", "etcd-proto"] => EtcdProto,
             ["libs", "stream-sql"] => StreamSql,
             ["workloads", "common", "kafka-driver"] => KafkaDriver,
             ["operator", "api"] => Api,
@@ -144,7 +147,11 @@ impl Layer {
         match self {
             Xtask => true,
             _ if *used == Planted => self.is_simulated(),
-            Planted | Wire | StreamSql | StatefulSetModel | History => false,
+            _ if *used == EtcdProto => matches!(
+                self,
+                Core(_) | Files(_) | Server(_) | Sim | Lab(_) | Tooling(_) | Cli
+            ),
+            Planted | Wire | StreamSql | EtcdProto | StatefulSetModel | History => false,
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry | NetClient => matches!(used, Wire | Certificates),
             Client => reaches(&Telemetry, used),
@@ -196,6 +203,7 @@ impl Layer {
         matches!(
             self,
             Sim | Planted
+                | EtcdProto
                 | Wire
                 | StreamSql
                 | Api
@@ -232,6 +240,7 @@ impl fmt::Display for Layer {
             Backup => f.write_str("libs/backup"),
             Telemetry => f.write_str("libs/telemetry"),
             NetClient => f.write_str("libs/net-client"),
+            EtcdProto => f.write_str("libs/etcd-proto"),
             StreamSql => f.write_str("libs/stream-sql"),
             KafkaDriver => f.write_str("workloads/common/kafka-driver"),
             Api => f.write_str("operator/api"),
