@@ -68,6 +68,16 @@ fn the_example_counts_in_three_regions_and_converges_after_a_partition() -> Resu
     })?;
     wait_visits(&us, 25)?;
     wait_visits(&ap, 115)?;
+    let put = |endpoint: &str, level| {
+        store.sh(&format!(r#"curl -fsS -X PUT -d '{{"value": "{level}"}}' '{endpoint}/v1/keys/level?write={level}'"#))
+    };
+    put(&eu, "majority-regions")?;
+    ensure!(
+        store
+            .sh(&format!("curl -fsS {us}/v1/keys/level"))?
+            .contains("majority-regions")
+    );
+    ensure!(put(&eu, "all-regions").is_err());
     cut.heal()?;
     [&eu, &us, &ap]
         .iter()
@@ -92,7 +102,7 @@ fn redis_cli_and_redis_py_work_against_any_member() -> Result<()> {
         let printed = store.sh(&format!("printf '{commands}' | redis-cli -h {host}"))?;
         ensure!(printed == "OK\n1\n1\n", "{host}: {printed}");
         let pipeline = format!(
-            "import redis; p = redis.Redis('{host}').pipeline(transaction=False); \
+            "import redis; p = redis.Redis('{host}').pipeline(); \
              p.incrby('total', 10).sadd('set', 'kept{number}', 'gone{number}').srem('set', 'gone{number}'); \
              print(p.hset('hash', 'f{number}', {number}).hget('hash', 'f{number}').execute()[1:])"
         );

@@ -1,5 +1,6 @@
 //! GeoStore tests on real processes: third-party clients, partitions, crashes, lost disks, scaling and multi-cluster stores.
 
+mod applications;
 mod backup;
 mod clients;
 mod corruption;

@@ -48,7 +48,9 @@ impl World {
             None => self.draw_request(client),
         };
         let session = self.kind.clients[client].session.as_ref();
-        request.session = session.map(|(_, token)| token.clone());
+        request.session = session
+            .filter(|_| !matches!(request.command, Command::Redis(_)))
+            .map(|(_, token)| token.clone());
         let id = self.kind.next_number();
         self.log(&[1, id, at as u64], || {
             format!("client {client} -> n-{at}: request {id}, operation {index:?}: {request:?}")
@@ -93,6 +95,9 @@ impl World {
 
     /// Draws a request, and adds it to the history unless its key is untyped.
     fn draw_request(&mut self, client: usize) -> (Request, Option<usize>) {
+        if let Some(request) = self.draw_redis(client) {
+            return (request, None);
+        }
         let (command, index) = match self.rng.u8(..8) {
             0 => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
             1 if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
@@ -197,6 +202,9 @@ impl World {
         } = pending;
         let state = &mut self.kind.clients[*client];
         state.successes += 1;
+        if matches!(request.command, Command::Redis(_)) {
+            return self.check_redis(pending, &response.outcomes);
+        }
         if let Some((_, token)) = &mut state.session {
             *token = response.session.expect("a session's response has a token");
         }

@@ -144,7 +144,7 @@ impl Key {
                     set(text(tag), context),
                 )
             }
-            OrMap => unreachable!("a field has a leaf type"),
+            OrMap | SortedSet | HyperLogLog | List => unreachable!("a field has a leaf type"),
         };
         Some((update, step(path, operation)))
     }

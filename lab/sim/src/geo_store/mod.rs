@@ -25,6 +25,7 @@ mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod redis;
 mod repair;
 mod state;
 #[cfg(test)]

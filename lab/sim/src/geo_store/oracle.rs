@@ -121,7 +121,9 @@ impl World {
         let copies = self.kind.ring(region).map_or(0, Ring::copies);
         let required = match level {
             WriteLevel::One => 1,
-            WriteLevel::Quorum => copies / 2 + 1,
+            WriteLevel::Quorum | WriteLevel::MajorityRegions | WriteLevel::AllRegions => {
+                copies / 2 + 1
+            }
             WriteLevel::All => copies,
         };
         let mut found = 0;

@@ -15,6 +15,7 @@ use super::expiry::ExpiringSets;
 use super::keys::Key;
 use super::machine::{Disk, Machine};
 use super::parameters::Parameters;
+use super::redis::RedisTags;
 use crate::queue::Time;
 
 pub(super) type World = crate::harness::World<GeoStore>;
@@ -31,6 +32,7 @@ pub struct GeoStore {
     pub(super) plan_sessions: BTreeMap<usize, Dependencies>,
     pub(super) keys: Vec<Key>,
     pub(super) expiring: ExpiringSets,
+    pub(super) redis_tags: RedisTags,
     /// The indexes of the keys that are being written.
     pub(super) active_keys: Vec<usize>,
     /// The requests without a response.
@@ -211,6 +213,7 @@ impl GeoStore {
             plan_sessions: BTreeMap::new(),
             history: Vec::new(),
             expiring: ExpiringSets::default(),
+            redis_tags: RedisTags::default(),
             dots_of: Vec::new(),
             max_stored_bytes: 0,
             corruption: None,

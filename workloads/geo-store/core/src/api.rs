@@ -3,6 +3,7 @@
 use bytes::Bytes;
 
 use crate::causal::{Dependencies, Dot};
+use crate::redis::{Pipeline, Replies};
 
 /// The longest key, field name, set element or idempotency key.
 pub const MAX_NAME_BYTES: usize = 4 << 10;
@@ -57,11 +58,18 @@ pub enum DataType {
     OrSet,
     /// An observed-remove map whose fields have any of these types.
     OrMap,
+    /// An observed-remove set whose members have scores. Only Redis commands write it.
+    SortedSet,
+    /// A cardinality estimate whose registers merge by their maximum. Only Redis commands write it.
+    #[strum(serialize = "hyperloglog")]
+    HyperLogLog,
+    /// An observed-remove list that grows at both ends. Only Redis commands write it.
+    List,
 }
 
-/// How many replicas in the member's region must fsync a write before it is acknowledged.
+/// How many replicas, by default in the member's region, must fsync a write before it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::Display, strum::EnumString)]
-#[strum(serialize_all = "lowercase")]
+#[strum(serialize_all = "kebab-case")]
 pub enum WriteLevel {
     /// One replica.
     One,
@@ -70,17 +78,36 @@ pub enum WriteLevel {
     Quorum,
     /// All replicas.
     All,
+    /// A majority in each of a majority of the regions, including the member's.
+    MajorityRegions,
+    /// A majority in every region.
+    AllRegions,
 }
 
-/// How many replicas in the member's region a request reads from.
+/// How many replicas, by default in the member's region, a request reads from.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, strum::Display, strum::EnumString)]
-#[strum(serialize_all = "lowercase")]
+#[strum(serialize_all = "kebab-case")]
 pub enum ReadLevel {
     /// One replica.
     #[default]
     One,
     /// A majority, with read repair.
     Quorum,
+    /// A majority in each of a majority of the regions, including the member's.
+    MajorityRegions,
+    /// A majority in every region.
+    AllRegions,
+    /// The replica that runs the partition's Redis commands. Clients cannot name this level.
+    #[strum(disabled)]
+    First,
+}
+
+impl ReadLevel {
+    /// Whether it reads from a majority in the member's region.
+    #[must_use]
+    pub fn needs_quorum(self) -> bool {
+        !matches!(self, Self::One | Self::First)
+    }
 }
 
 /// A client request.
@@ -113,6 +140,8 @@ pub enum Command {
         /// The page ends soon after this many keys.
         limit: usize,
     },
+    /// Redis commands, which run on the first replica. Its result is [`Outcome::Redis`].
+    Redis(Box<Pipeline>),
 }
 
 /// An operation on a key or on a field below it.
@@ -187,13 +216,7 @@ impl Request {
     /// Whether the request may change data.
     #[must_use]
     pub fn is_write(&self) -> bool {
-        use Operation::{Add, Delete, Expire, Increment, Remove, Set};
-        self.operations().any(|it| {
-            matches!(
-                it,
-                Increment { .. } | Add { .. } | Remove(_) | Set { .. } | Delete | Expire(_)
-            )
-        })
+        self.command.is_write()
     }
 
     /// The operations of a [`Command::Key`].
@@ -203,6 +226,21 @@ impl Request {
 }
 
 impl Command {
+    /// Whether it may change data.
+    #[must_use]
+    pub fn is_write(&self) -> bool {
+        use Operation::{Add, Delete, Expire, Increment, Remove, Set};
+        if let Self::Redis(pipeline) = self {
+            return pipeline.writes > 0;
+        }
+        self.operations().any(|it| {
+            matches!(
+                it,
+                Increment { .. } | Add { .. } | Remove(_) | Set { .. } | Delete | Expire(_)
+            )
+        })
+    }
+
     /// Whether it is a write that has no effect on a replica that lacks earlier writes, or that has a later one.
     ///
     /// Such a write first compares its rows with as many replicas as it writes to. A later request can overtake it meanwhile.
@@ -237,7 +275,7 @@ impl Command {
     fn operations(&self) -> impl Iterator<Item = &Operation> {
         let steps = match self {
             Self::Key { steps, .. } => steps.as_slice(),
-            Self::Scan { .. } => &[],
+            Self::Scan { .. } | Self::Redis(_) => &[],
         };
         steps.iter().map(|step| &step.operation)
     }
@@ -278,6 +316,8 @@ pub enum Outcome {
         /// The next cursor; 0 at the end.
         cursor: u16,
     },
+    /// The replies to Redis commands.
+    Redis(Replies),
 }
 
 /// What a key or field is. An OR-set or map without elements does not exist.
@@ -313,7 +353,8 @@ pub enum Value {
     Siblings(Vec<Bytes>, Context),
     /// A set's elements, in byte order.
     Set(Vec<Bytes>),
-    /// A map's fields, in byte order.
+    /// A map's fields, in byte order. Also a sorted set's scores, a list's elements by position,
+    /// and a HyperLogLog's groups of registers.
     Map(Vec<(Bytes, Item)>),
 }
 

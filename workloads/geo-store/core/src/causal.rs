@@ -65,6 +65,15 @@ impl VersionVector {
         }
     }
 
+    /// Excludes the dot and all later ones of its actor.
+    pub fn truncate(&mut self, dot: Dot) {
+        self.0.remove(&dot.actor);
+        self.advance(Dot {
+            seq: dot.seq - 1,
+            ..dot
+        });
+    }
+
     /// Becomes the union with `other`.
     pub fn join(&mut self, other: &Self) {
         other.dots().for_each(|dot| self.advance(dot));

@@ -10,6 +10,7 @@
 //! | [`causal`] | dots, version vectors and causal dependencies |
 //! | [`token`] | session tokens and register contexts, as clients see them |
 //! | [`replica`] | the CRDTs on a state store: operations, merging and pruning |
+//! | [`redis`] | Redis commands, transactions and scripts |
 //! | [`node`] | replication: routing, quorums, deltas, anti-entropy and causal stability |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -18,6 +19,7 @@ pub mod causal;
 pub mod node;
 mod planted;
 pub mod proto;
+pub mod redis;
 pub mod replica;
 pub mod token;
 

@@ -27,4 +27,8 @@ quorate_planted::bugs! {
     DeletesExpiredOnWrite,
     /// Every write sets the expiry that it observed again.
     ReassertsExpiry,
+    /// A write that needs several regions is acknowledged by its own.
+    SkipsOtherRegions,
+    /// Redis commands run without the writes that other replicas have acknowledged.
+    SkipsBarrier,
 }

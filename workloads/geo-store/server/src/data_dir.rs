@@ -5,10 +5,12 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
+use quorate_geo_store_core::replica::DEFAULT_INDEX_BYTES;
 use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
 use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
 
+use crate::sampled_store::SampledStore;
 use crate::settings::MemberSettings;
 
 /// The version of the directory's layout. The store has its own version for its rows.
@@ -18,6 +20,9 @@ const IDENTITY: &str = "identity";
 pub const STATE: &str = "state";
 /// The size of a memtable. Up to three exist at a time.
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
+/// Small blocks for point reads, and no compression of the tables that are soon rewritten.
+const TUNING: &str = "compression_per_level=kNoCompression:kLZ4Compression;\
+    block_based_table_factory={block_size=2048;block_restart_interval=8}";
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
 /// The advice for a volume that cannot be used.
@@ -54,22 +59,28 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
     let disk = RealFs::open(dir).context("give a folder that this user may write to")?;
     let disk: Disk = Arc::new(disk);
     let incarnation = open_identity(&disk, settings.store_id(), &settings.region)?;
-    // The row cache and the block cache get half each.
-    let cache_bytes = usize::try_from(settings.cache_bytes / 2)?;
+    // Two thirds are for rows, and one is for blocks.
+    let cache_bytes =
+        usize::try_from(settings.cache_bytes)? - (index_bytes(settings) - DEFAULT_INDEX_BYTES);
     let options = RocksOptions {
-        block_cache_bytes: cache_bytes,
+        block_cache_bytes: cache_bytes / 3,
         max_open_files: MAX_OPEN_TABLES as i32,
         write_buffer_bytes: WRITE_BUFFER_BYTES,
         write_ahead_log: true,
     };
-    let store = RocksStore::open(&dir.join(folder), &options)?;
+    let store = RocksStore::open_tuned(&dir.join(folder), &options, TUNING)?;
     // RocksDB does not sync the parent of the directory that it creates.
     disk.sync_dir(Path::new(""))?;
     Ok(DataDir {
         disk,
         incarnation,
-        store: CachedStore::new(store, cache_bytes),
+        store: CachedStore::new(SampledStore::new(store), cache_bytes / 3 * 2),
     })
+}
+
+/// The memory for the order of sorted sets and lists. What exceeds the default comes out of the cache.
+pub fn index_bytes(settings: &MemberSettings) -> usize {
+    DEFAULT_INDEX_BYTES.max((settings.cache_bytes / 4) as usize)
 }
 
 /// Checks the identity file, or writes it on an empty volume. Returns the incarnation.

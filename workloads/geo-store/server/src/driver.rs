@@ -76,12 +76,12 @@ impl Driver {
         let mut timer = pin!(tokio::time::sleep_until(next_tick.into()));
         let mut stop = pin!(stop.cancelled());
         loop {
-            let (mut event, mut submission) = (None, None);
+            let mut event = None;
             tokio::select! {
                 biased;
                 () = &mut stop => return Ok(()),
                 Some(first) = self.receivers.events.recv() => event = Some(first),
-                Some(first) = self.receivers.submissions.recv() => submission = Some(first),
+                () = self.receivers.submitted.notified() => {}
                 () = &mut timer => {}
             }
             let is_tick = Instant::now() >= next_tick;
@@ -92,7 +92,7 @@ impl Driver {
                 next_tick = Instant::now() + TICK_INTERVAL;
                 timer.as_mut().reset(next_tick.into());
             }
-            self.step_submissions(submission)?;
+            self.step_submissions()?;
             self.commit()?;
             if is_tick {
                 self.publish();
@@ -123,12 +123,10 @@ impl Driver {
         Ok(())
     }
 
-    fn step_submissions(&mut self, mut next: Option<Submission>) -> Result<(), StateError> {
+    fn step_submissions(&mut self) -> Result<(), StateError> {
         let mut share = Share::new();
         while share.has_room()
-            && let Some(submission) = next
-                .take()
-                .or_else(|| self.receivers.submissions.try_recv().ok())
+            && let Ok(submission) = self.receivers.submissions.try_recv()
         {
             let Submission {
                 requests,
@@ -145,6 +143,9 @@ impl Driver {
                 }
                 self.node.step(Input::Request(id, request), now)?;
             }
+        }
+        if !self.receivers.submissions.is_empty() {
+            self.receivers.submitted.notify_one();
         }
         Ok(())
     }

@@ -4,7 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::{Command, Error, Operation, Request, Response, Step};
-use quorate_geo_store_core::node::Status;
+use quorate_geo_store_core::node::{Input, Status};
+use quorate_geo_store_core::redis;
 use quorate_geo_store_core::replica::Conflict;
 use quorate_geo_store_core::token::Tokens;
 
@@ -64,12 +65,12 @@ impl Handle {
         let inner = Arc::clone(&self.0);
         async move {
             let started = Instant::now();
-            let is_write: Vec<_> = requests.iter().map(Request::is_write).collect();
+            let counts: Vec<_> = requests.iter().map(command_counts).collect();
             let results = inner.run(requests).await;
-            let results = results.unwrap_or_else(|error| vec![Err(error); is_write.len()]);
+            let results = results.unwrap_or_else(|error| vec![Err(error); counts.len()]);
             let elapsed = started.elapsed();
-            for (is_write, result) in is_write.into_iter().zip(&results) {
-                inner.metrics.record(protocol, is_write, result, elapsed);
+            for (counts, result) in counts.into_iter().zip(&results) {
+                inner.metrics.record(protocol, counts, result, elapsed);
             }
             results
         }
@@ -90,6 +91,16 @@ impl Handle {
         self.0.shared.conflicts.entries()
     }
 
+    /// The state of Redis commands.
+    pub fn redis(&self) -> &redis::Shared {
+        &self.0.shared.redis.0
+    }
+
+    /// Makes another replica run the Redis commands, before this member stops.
+    pub async fn drain(&self) {
+        self.0.inbox.send(Input::Drain).await;
+    }
+
     /// The codec of session tokens and register contexts.
     pub fn tokens(&self) -> &Tokens {
         &self.0.tokens
@@ -105,7 +116,9 @@ impl Inner {
         let queued = self.inbox.submit(requests, bytes);
         let results = tokio::time::timeout(self.queue_timeout, queued).await;
         let overloaded = |_| Error::Unavailable("the member is overloaded; retry later".into());
-        results.map_err(overloaded)?.await.map_err(|_| stopped())
+        let results = results.map_err(overloaded)?;
+        self.inbox.wake_driver().await;
+        results.await.map_err(|_| stopped())
     }
 }
 
@@ -113,11 +126,21 @@ fn stopped() -> Error {
     Error::Timeout("the member stopped; a write may or may not have taken effect".into())
 }
 
+/// How many reads and writes a request counts as.
+fn command_counts(request: &Request) -> [u32; 2] {
+    match &request.command {
+        Command::Redis(pipeline) => [pipeline.reads, pipeline.writes],
+        command if command.is_write() => [0, 1],
+        _ => [1, 0],
+    }
+}
+
 /// The approximate memory of a request.
 fn request_bytes(request: &Request) -> usize {
     let content = match &request.command {
         Command::Key { key, steps } => key.len() + steps.iter().map(step_bytes).sum::<usize>(),
         Command::Scan { .. } => 0,
+        Command::Redis(pipeline) => prost::Message::encoded_len(&**pipeline),
     };
     REQUEST_OVERHEAD_BYTES + content
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use quorate_geo_store_core::api::{Error, Request, Response};
 use quorate_geo_store_core::node::Input;
 use quorate_server_base::trace::{self, TraceContext};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 /// The memory for client requests, from queueing until their response.
 const CLIENT_BUDGET_BYTES: usize = 16 << 20;
@@ -45,6 +45,7 @@ pub struct Event {
 pub struct Inbox {
     submissions: Queue<Submission>,
     events: Queue<Event>,
+    submitted: Arc<Notify>,
 }
 
 /// The receiving side of both queues.
@@ -53,6 +54,8 @@ pub struct Receivers {
     pub submissions: mpsc::UnboundedReceiver<Submission>,
     /// Messages and runtime inputs.
     pub events: mpsc::UnboundedReceiver<Event>,
+    /// Signals new client requests.
+    pub submitted: Arc<Notify>,
 }
 
 /// Creates the queues.
@@ -62,10 +65,12 @@ pub fn channel() -> (Inbox, Receivers) {
     let inbox = Inbox {
         submissions,
         events,
+        submitted: Arc::default(),
     };
     let receivers = Receivers {
         submissions: submitted,
         events: sent,
+        submitted: Arc::clone(&inbox.submitted),
     };
     (inbox, receivers)
 }
@@ -82,6 +87,13 @@ impl Inbox {
         };
         self.submissions.send(bytes, submission).await;
         results
+    }
+
+    /// Wakes the driver after [`Inbox::submit`]. The other connections with input run first, so that
+    /// their requests share its round. Without this call, the requests wait for the next tick.
+    pub async fn wake_driver(&self) {
+        tokio::task::yield_now().await;
+        self.submitted.notify_one();
     }
 
     /// Queues an input. It is dropped only if the driver has stopped.

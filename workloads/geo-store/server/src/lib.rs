@@ -21,6 +21,7 @@ mod pending;
 mod repair;
 mod resp;
 mod runtime;
+mod sampled_store;
 mod service;
 mod settings;
 mod shared;

@@ -30,6 +30,9 @@ const KIND: Kind = Kind {
 /// How long a stopping member waits for peers to acknowledge its hints. Anti-entropy delivers the rest after the restart.
 const HINT_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// How long it keeps relaying Redis commands after it has told its peers that it stops.
+const DRAIN_NOTICE: Duration = Duration::from_millis(200);
+
 /// Runs the member until shutdown.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
@@ -96,6 +99,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     tokio::spawn(status.await_recovery());
 
     member.serve(redis, runtime.failed()).await?;
+    runtime.handle.drain().await;
     drain_hints(&shared).await;
     Ok(runtime.stop().await?)
 }
@@ -111,8 +115,14 @@ async fn keep_alive(heartbeat: &Heartbeat) {
 async fn drain_hints(shared: &Shared) {
     let mut snapshots = shared.snapshot.subscribe();
     let delivered = async {
-        // The current snapshot may be older than the last write.
-        while snapshots.changed().await.is_ok() && shared.status().hint_bytes > 0 {}
+        // Other members forward requests until they learn of the drain.
+        sleep(DRAIN_NOTICE).await;
+        snapshots.mark_unchanged();
+        let is_busy = || {
+            let status = shared.status();
+            status.hint_bytes > 0 || status.pending_requests > 0
+        };
+        while snapshots.changed().await.is_ok() && is_busy() {}
     };
     if timeout(HINT_DRAIN_TIMEOUT, delivered).await.is_err() {
         tracing::info!(

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use prometheus::{Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts};
-use quorate_geo_store_core::api::{Error, Response};
+use quorate_geo_store_core::api::{Error, Outcome, Response};
 use quorate_server_base::metrics::{Registry, register};
 
 /// The values of the `protocol` label, by [`Protocol`].
@@ -57,22 +57,37 @@ impl RequestMetrics {
         })
     }
 
-    /// Records one finished request. The client's own mistakes are not failures.
+    /// Records a finished request's reads and writes. The client's own mistakes are not failures.
     pub fn record(
         &self,
         protocol: Protocol,
-        is_write: bool,
+        counts: [u32; 2],
         result: &Result<Response, Error>,
         elapsed: Duration,
     ) {
-        let (protocol, class) = (protocol as usize, usize::from(is_write));
-        self.requests[protocol][class].inc();
-        self.duration[class].observe(elapsed.as_secs_f64());
-        if matches!(
+        let has_failed = matches!(
             result,
             Err(Error::Unavailable(_) | Error::Loading | Error::Timeout(_))
-        ) {
-            self.failures[protocol][class].inc();
+        );
+        // The rest of a pipeline that stopped early is submitted, and counted, again.
+        let mut left = match result.as_ref().map(|it| &it.outcomes[..]) {
+            Ok([Outcome::Redis(replies)]) => replies.count,
+            _ => u32::MAX,
+        };
+        for (class, count) in counts
+            .into_iter()
+            .enumerate()
+            .filter(|(_, count)| *count > 0)
+        {
+            let count = count.min(left);
+            left -= count;
+            self.requests[protocol as usize][class].inc_by(count.into());
+            // A local histogram updates the shared one once, when it is dropped.
+            let (duration, seconds) = (self.duration[class].local(), elapsed.as_secs_f64());
+            (0..count).for_each(|_| duration.observe(seconds));
+            if has_failed {
+                self.failures[protocol as usize][class].inc_by(count.into());
+            }
         }
     }
 }

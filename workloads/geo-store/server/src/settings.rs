@@ -50,7 +50,7 @@ pub struct MemberSettings {
     #[arg(long)]
     pub password_file: Option<PathBuf>,
 
-    /// Size of the read caches in bytes: half for rows, half for RocksDB's blocks
+    /// Size of the read caches in bytes
     #[arg(long, default_value_t = 32 << 20)]
     pub cache_bytes: u64,
     /// Time in milliseconds that a request waits for other replicas

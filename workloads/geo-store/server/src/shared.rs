@@ -1,8 +1,10 @@
 //! The state that the runtime publishes for the listeners.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
+use std::time::Instant;
 
 use quorate_geo_store_core::node::Status;
+use quorate_geo_store_core::redis;
 use quorate_wire::geo_store::Topology;
 use tokio::sync::watch;
 
@@ -22,6 +24,18 @@ pub struct Shared {
     pub conflicts: ConflictLog,
     /// The watched keys.
     pub watches: Watches,
+    /// The state of Redis commands.
+    pub redis: RedisState,
+}
+
+/// The core's Redis state, with the real clock.
+pub struct RedisState(pub Arc<redis::Shared>);
+
+impl Default for RedisState {
+    fn default() -> Self {
+        static START: LazyLock<Instant> = LazyLock::new(Instant::now);
+        Self(Arc::new(redis::Shared::new(|| START.elapsed())))
+    }
 }
 
 /// What is known about corruption of the store, with its cause.

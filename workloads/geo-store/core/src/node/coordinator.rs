@@ -5,12 +5,13 @@ use quorate_store::{Read, StateError};
 
 use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
-use super::pending::{Accepted, QuorumWrite};
+use super::pending::{Accepted, Origin, QuorumWrite};
+use super::placement::PartitionSet;
 use super::state::{Node, reported};
-use crate::api::{Error, ReadLevel, Request, Response, WriteLevel};
+use crate::api::{Command, Error, Request, Response, WriteLevel};
 use crate::causal::{Dependencies, Dot, Partition, is_running};
 use crate::planted::planted;
-use crate::replica::ReplicaError;
+use crate::replica::{Delta, ReplicaError};
 
 impl<S: Read> Node<S> {
     pub(super) fn coordinate(&mut self, mut accepted: Accepted) -> Result<(), StateError> {
@@ -25,6 +26,9 @@ impl<S: Read> Node<S> {
             }
             return Ok(());
         }
+        let Some(mut accepted) = self.await_regions(accepted) else {
+            return Ok(());
+        };
         let (request, partition) = (&accepted.request, accepted.partition);
         let replicas = self.placement.replicas(partition).len();
         let (reads, writes) = (
@@ -61,6 +65,8 @@ impl<S: Read> Node<S> {
                 accepted,
                 "the other replicas are not keeping up with the writes",
             );
+        } else if matches!(request.command, Command::Redis(_)) {
+            self.coordinate_redis(accepted, needed)?;
         } else if reads > 1 {
             self.enqueue(&mut accepted, true);
             self.start_quorum_read(accepted, reads - own)?;
@@ -138,6 +144,7 @@ impl<S: Read> Node<S> {
             partition,
             leaf,
             at,
+            last_id,
             ..
         } = accepted;
         let is_stable = |of: Partition, dot: Dot| is_stable(&self.partitions, of, dot);
@@ -188,6 +195,7 @@ impl<S: Read> Node<S> {
                 at,
                 // Only later reports can show that the new dependencies were lost.
                 round: self.round,
+                last_id,
                 ticket: None,
             });
             return Ok(());
@@ -196,8 +204,32 @@ impl<S: Read> Node<S> {
             outcomes: executed.outcomes,
             session,
         };
-        let mut hints = self.replicate(partition, &executed.deltas);
-        let copies = write_copies(&request, self.placement.replicas(partition).len());
+        self.commit(
+            origin,
+            &request,
+            PartitionSet::only(partition),
+            &executed.deltas,
+            response,
+        );
+        Ok(())
+    }
+
+    /// Replicates a request's deltas, and responds once its write level is met. The partitions have
+    /// the same replicas in this region.
+    pub(super) fn commit(
+        &mut self,
+        origin: Origin,
+        request: &Request,
+        partitions: PartitionSet,
+        deltas: &[Delta],
+        response: Response,
+    ) {
+        let partition = partitions.iter().next().expect("a request has a partition");
+        let mut hints = self.replicate(partition, deltas);
+        if let Some(regions) = self.write_regions(request) {
+            return self.start_region_write(origin, response, partitions, regions);
+        }
+        let copies = write_copies(request, self.placement.replicas(partition).len());
         let own = usize::from(self.owned.contains(partition));
         let current = hints.extract_if(.., |(_, hints)| hints.is_empty()).count();
         let mut has_quorum = copies <= (own + current).max(1);
@@ -218,7 +250,6 @@ impl<S: Read> Node<S> {
                 at,
             });
         }
-        Ok(())
     }
 }
 
@@ -244,16 +275,19 @@ fn write_copies(request: &Request, replicas: usize) -> usize {
     match request.write {
         _ if !request.is_write() => 0,
         WriteLevel::One => 1,
-        WriteLevel::Quorum => majority(replicas),
+        WriteLevel::Quorum | WriteLevel::MajorityRegions | WriteLevel::AllRegions => {
+            majority(replicas)
+        }
         WriteLevel::All => replicas,
     }
 }
 
 /// How many replicas must be read, and repaired.
 fn read_copies(request: &Request, replicas: usize) -> usize {
-    let copies = match request.read {
-        ReadLevel::One => 1,
-        ReadLevel::Quorum => majority(replicas),
+    let copies = if request.read.needs_quorum() {
+        majority(replicas)
+    } else {
+        1
     };
     if request.command.reads_before_writing() || request.command.overwrites() {
         copies.max(write_copies(request, replicas))

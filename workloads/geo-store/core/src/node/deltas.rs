@@ -21,15 +21,21 @@ impl<S: Read> Node<S> {
     ) -> Vec<(u32, Range<u64>)> {
         let mut numbers = Vec::new();
         let replicas = self.placement.replicas(partition);
-        for peer in self
-            .peers
-            .iter_mut()
-            .filter(|peer| peer.replicates(partition))
-        {
+        for peer in &mut self.peers {
             let (ordinal, now) = (peer.id.ordinal, self.now.monotonic);
-            if peer.id.region != self.config.me.region || !replicas.contains(&ordinal) {
+            if peer.id.region != self.config.me.region
+                || !replicas.contains(&ordinal)
+                || !peer.replicates(partition)
+            {
+                // Redis commands can write several partitions, which have the same replicas in this region.
                 for delta in deltas {
-                    peer.hints.push(delta.clone(), now);
+                    if peer.replicates(
+                        self.replica
+                            .partition_of(delta)
+                            .expect("a local delta is valid"),
+                    ) {
+                        peer.hints.push(delta.clone(), now);
+                    }
                 }
             } else if deltas.is_empty() {
                 numbers.push((ordinal, peer.hints.pending()));

@@ -75,6 +75,8 @@ pub enum Input {
     Topology(Topology),
     /// The disk is below, or back above, its reserve. While it is full, client writes and peers' data are refused.
     DiskFull(bool),
+    /// The member is about to stop, so another replica should run Redis commands.
+    Drain,
     /// Time has passed.
     Tick,
 }
@@ -126,6 +128,10 @@ pub struct Status {
     pub own_divergence: Vec<RegionDivergence>,
     /// How long the oldest update has waited for the stability frontier. Pruning is stalled for that long.
     pub stability_lag: Duration,
+    /// Whether each member of this region has every partition.
+    pub is_fully_replicated: bool,
+    /// Requests without a response, including other members'.
+    pub pending_requests: usize,
     /// Memory used by hints.
     pub hint_bytes: usize,
     /// Totals since the start.

@@ -142,6 +142,9 @@ impl<S: Read> Node<S> {
             self.is_local(peer)
         });
         let global = self.next_recovery(partition, &state.global_recovery, |_| true);
+        if !self.serves(partition) {
+            self.state_mut(partition).serving_since = self.round;
+        }
         let state = self.state_mut(partition);
         (state.region_recovery, state.global_recovery) = (region, global);
     }

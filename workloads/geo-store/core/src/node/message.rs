@@ -37,7 +37,10 @@ pub(super) struct Envelope {
     #[prost(uint32, tag = "5")]
     pub to_ordinal: u32,
     /// `None` if a later version sent a type that this one does not know.
-    #[prost(oneof = "Message", tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17")]
+    #[prost(
+        oneof = "Message",
+        tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+    )]
     pub message: Option<Message>,
 }
 
@@ -68,6 +71,23 @@ pub(super) enum Message {
     PageRequest(PageRequest),
     #[prost(message, tag = "17")]
     PageResponse(RowsResponse),
+    #[prost(message, tag = "18")]
+    Barrier(BarrierMessage),
+    #[prost(message, tag = "19")]
+    BarrierResponse(BarrierMessage),
+}
+
+/// A request for a member's current version vectors, or its response.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(super) struct BarrierMessage {
+    #[prost(uint64, tag = "1")]
+    pub id: u64,
+    /// Whether the updates of all regions count.
+    #[prost(bool, tag = "2")]
+    pub is_global: bool,
+    /// In a response, the entries that are not stable, by partition.
+    #[prost(btree_map = "uint32, message", tag = "3")]
+    pub versions: std::collections::BTreeMap<u32, Dots>,
 }
 
 /// A version vector, or some of its entries.
@@ -140,6 +160,13 @@ pub(super) struct Report {
     /// The partitions of which it has no complete copy.
     #[prost(fixed64, tag = "14")]
     pub uncopied: u64,
+    /// Present if it runs Redis commands and barriers, which release 4 does not. True once it knows
+    /// that all members do.
+    #[prost(bool, optional, tag = "15")]
+    pub allows_redis_types: Option<bool>,
+    /// Whether another replica should run Redis commands, because it is stopping or its disk is full.
+    #[prost(bool, tag = "16")]
+    pub is_yielding: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

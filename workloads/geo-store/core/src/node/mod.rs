@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `routing`, `coordinator`, `key_order` | client requests: forwarding, sessions and consistency levels |
+//! | `first_replica`, `barrier`, `regions` | Redis commands, and levels that span regions |
 //! | `deltas` | delta replication and hinted handoff |
 //! | `read_repair` | quorum reads |
 //! | `reports` | the periodic exchange of version vectors |
@@ -18,9 +19,11 @@
 
 mod anti_entropy;
 pub mod backup;
+mod barrier;
 mod coordinator;
 mod deltas;
 mod first_copy;
+mod first_replica;
 mod forward_trace;
 mod history;
 mod io;
@@ -32,6 +35,7 @@ mod peer;
 mod pending;
 mod placement;
 mod read_repair;
+mod regions;
 mod reports;
 mod routing;
 mod stability;
@@ -53,6 +57,7 @@ pub use io::*;
 use message::Message;
 use partition::PartitionState;
 use pending::Origin;
+pub(crate) use placement::PartitionSet;
 use reports::ROUND_INTERVAL;
 pub use state::Node;
 
@@ -114,6 +119,10 @@ impl<S: Read> Node<S> {
             needs_repair: false,
             round_unix_ms: 0,
             is_disk_full: false,
+            is_draining: false,
+            allows_redis_types: false,
+            redis: Default::default(),
+            remote_actors: Vec::new(),
             last_id: quorate_ring::hash(&seed.to_be_bytes()) >> 1,
             effects: Vec::new(),
             counters: Counters::default(),
@@ -146,6 +155,10 @@ impl<S: Read> Node<S> {
             }
             Input::Topology(topology) => self.topology = topology,
             Input::DiskFull(is_full) => self.is_disk_full = is_full,
+            Input::Drain => {
+                self.is_draining = true;
+                self.send_reports();
+            }
             Input::Tick => self.tick()?,
         }
         self.pending.may_progress = true;
@@ -156,12 +169,14 @@ impl<S: Read> Node<S> {
     pub fn ready(&mut self, now: Now) -> Result<Ready, StateError> {
         self.now = now;
         if self.pending.may_progress {
+            self.pass_barriers();
             self.retry_parked()?;
         }
         if self.uncopied() != self.saved_uncopied {
             self.save_state();
         }
         self.send_deltas();
+        self.send_barriers();
         for (ordinal, gossip) in self.detector.take_messages() {
             self.send(self.local_id(ordinal), Message::Gossip(gossip));
         }
@@ -212,6 +227,7 @@ impl<S: Read> Node<S> {
         self.run_anti_entropy();
         self.retry_reads()?;
         self.expire_requests();
+        self.poll_region_writes();
         Ok(())
     }
 
@@ -234,6 +250,10 @@ impl<S: Read> Node<S> {
             Some(Message::TreeResponse(response)) => self.on_tree_response(&response)?,
             Some(Message::PageRequest(request)) => self.on_page_request(from, &request)?,
             Some(Message::PageResponse(response)) => self.on_page_response(response)?,
+            Some(Message::Barrier(request)) => self.on_barrier(from, envelope.actor, request),
+            Some(Message::BarrierResponse(response)) => {
+                self.on_barrier_response(from, &response)?
+            }
             Some(_) if !is_local => return Err(ReplicaError::Malformed),
             Some(Message::Gossip(gossip)) => self.detector.receive(&gossip, self.now.monotonic),
             Some(Message::Forward(forward)) => self.on_forward(envelope.ordinal, forward)?,

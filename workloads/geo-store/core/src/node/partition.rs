@@ -15,6 +15,8 @@ pub(super) struct PartitionState {
     pub first_copy: Recovery,
     /// Catching up with the replicas in this region. Requests wait for it.
     pub region_recovery: Recovery,
+    /// The report round in which that ended.
+    pub serving_since: u64,
     /// Catching up with all replicas. Sessions wait for it, because their tokens leave out stable updates.
     pub global_recovery: Recovery,
     /// The updates that every replica has.

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_replication::HintQueue;
 
+use super::barrier::Barrier;
 use super::io::MemberId;
 use super::message::Report;
 use super::placement::PartitionSet;
@@ -29,6 +30,8 @@ pub(super) struct Peer {
     pub report: Report,
     /// The last of this member's rounds that the peer has confirmed.
     pub acked_round: u64,
+    /// By [`super::barrier::Scope`].
+    pub barriers: [Barrier; 2],
     versions: Vec<VersionVector>,
 }
 
@@ -44,6 +47,7 @@ impl Peer {
             reporter: None,
             report: Report::default(),
             acked_round: 0,
+            barriers: Default::default(),
             versions: vec![VersionVector::default(); partitions.into()],
         }
     }
@@ -94,6 +98,11 @@ impl Peer {
         self.report.round > 0 && self.report.unix_ms.is_none()
     }
 
+    /// Whether its report comes from release 4 or earlier.
+    pub fn is_release_4(&self) -> bool {
+        self.report.round > 0 && self.report.allows_redis_types.is_none()
+    }
+
     /// The updates that it has reported to be on its disk.
     pub fn version(&self, partition: Partition) -> &VersionVector {
         &self.versions[usize::from(partition)]
@@ -109,6 +118,7 @@ impl Peer {
         if is_restarted {
             self.versions.fill(VersionVector::default());
             self.hints.rewind();
+            self.barriers = Default::default();
         }
         for changed in std::mem::take(&mut report.versions) {
             match self.versions.get_mut(changed.partition as usize) {

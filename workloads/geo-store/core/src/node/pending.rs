@@ -10,6 +10,7 @@ use quorate_replication::Quorum;
 
 use super::io::RequestId;
 use super::placement::PartitionSet;
+use super::regions::RegionWrite;
 use crate::api::{Request, Response};
 use crate::causal::Partition;
 use crate::replica::ReadSet;
@@ -46,6 +47,8 @@ pub(super) struct Accepted {
     pub at: Duration,
     /// The report round in which it arrived.
     pub round: u64,
+    /// The last message ID at that time. A barrier with a higher one follows the request.
+    pub last_id: u64,
     pub ticket: Option<Ticket>,
 }
 
@@ -85,14 +88,23 @@ pub(super) struct Pending {
     pub reads: BTreeMap<u64, QuorumRead>,
     pub queues: KeyQueues,
     pub writes: Vec<QuorumWrite>,
+    pub region_writes: Vec<RegionWrite>,
     recent_forwards: (BTreeSet<u64>, VecDeque<u64>),
 }
 
 impl Pending {
     pub fn is_full(&self) -> bool {
+        self.count() >= MAX_PENDING
+    }
+
+    pub fn count(&self) -> usize {
         // Most queued requests are also reading.
         let waiting = self.reads.len().max(self.queues.len());
-        self.parked.len() + self.forwarded.len() + waiting + self.writes.len() >= MAX_PENDING
+        self.parked.len()
+            + self.forwarded.len()
+            + waiting
+            + self.writes.len()
+            + self.region_writes.len()
     }
 
     /// Remembers the ID of a forwarded request, and returns whether it is new.

@@ -7,13 +7,21 @@ use crate::causal::Partition;
 
 /// A set of partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct PartitionSet(pub u64);
+pub(crate) struct PartitionSet(pub u64);
 
 impl PartitionSet {
     pub const ALL: Self = Self(u64::MAX);
 
     pub fn contains(self, partition: Partition) -> bool {
         self.0 >> partition & 1 == 1
+    }
+
+    pub fn only(partition: Partition) -> Self {
+        Self(1 << partition)
+    }
+
+    pub fn iter(self) -> impl Iterator<Item = Partition> {
+        (0..64).filter(move |it| self.contains(*it))
     }
 
     pub fn insert(&mut self, partition: Partition) {
@@ -31,12 +39,21 @@ impl FromIterator<Partition> for PartitionSet {
     }
 }
 
+/// Partitions whose Redis commands run on the same member.
+#[derive(Clone, Debug)]
+pub(super) struct Group {
+    pub partitions: PartitionSet,
+    /// Their replicas, in order of preference.
+    pub order: Vec<u32>,
+}
+
 /// The replicas of each partition in one region.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Placement {
     pub members: u32,
     pub replication_factor: u32,
     replicas: Vec<Vec<u32>>,
+    groups: Vec<Group>,
 }
 
 impl Placement {
@@ -44,10 +61,23 @@ impl Placement {
         let ring = Ring::new(region.members);
         let position = |partition: Partition| quorate_ring::hash(&partition.to_be_bytes());
         let replicas = |partition| ring.replicas(position(partition), region.replication_factor);
+        let replicas: Vec<Vec<u32>> = (0..partitions).map(replicas).collect();
+        let mut orders = replicas.clone();
+        // If every member has every key, one order isolates transactions on any keys.
+        if region.replication_factor >= region.members {
+            orders.iter_mut().for_each(|order| order.sort_unstable());
+        }
+        let group = |order: &Vec<u32>| Group {
+            partitions: (0..partitions)
+                .filter(|it| orders[usize::from(*it)] == *order)
+                .collect(),
+            order: order.clone(),
+        };
         Self {
             members: region.members,
             replication_factor: region.replication_factor,
-            replicas: (0..partitions).map(replicas).collect(),
+            replicas,
+            groups: orders.iter().map(group).collect(),
         }
     }
 
@@ -56,6 +86,10 @@ impl Placement {
         self.replicas
             .get(usize::from(partition))
             .map_or(&[], Vec::as_slice)
+    }
+
+    pub fn group(&self, partition: Partition) -> Option<&Group> {
+        self.groups.get(usize::from(partition))
     }
 
     pub fn partitions_of(&self, ordinal: u32) -> PartitionSet {

@@ -12,7 +12,7 @@ use quorate_store::{Read as ReadStore, StateError};
 use super::message::{Message, Read, RowsResponse};
 use super::pending::{Accepted, QuorumRead};
 use super::state::Node;
-use crate::api::{Error, ReadLevel, Request};
+use crate::api::{Error, Request};
 use crate::replica::ReplicaError;
 
 /// A read that makes no progress for this long starts again.
@@ -122,7 +122,7 @@ impl<S: ReadStore> Node<S> {
         let accepts_recovering = accepts_recovering(&accepted.request);
         // A put only has to observe the other replica's rows, because its delta then replaces them.
         let request = &accepted.request;
-        let repairs = request.read == ReadLevel::Quorum || request.command.reads_before_writing();
+        let repairs = request.read.needs_quorum() || request.command.reads_before_writing();
         if !self.serves(partition) {
             return Ok(());
         }
@@ -203,5 +203,5 @@ impl<S: ReadStore> Node<S> {
 
 /// An overwrite stays as available as other writes while new replicas fill. Quorum reads and idempotency keys need complete ones.
 fn accepts_recovering(request: &Request) -> bool {
-    request.read == ReadLevel::One && !request.command.has_idempotency_key()
+    !request.read.needs_quorum() && !request.command.has_idempotency_key()
 }

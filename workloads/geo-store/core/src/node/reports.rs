@@ -22,6 +22,7 @@ impl<S: Read> Node<S> {
         // Release 3 would show the contents that a mask hides, and a sole member needs no masks.
         let uses_masks = !self.peers.is_empty() && !self.peers.iter().any(Peer::is_release_3);
         self.replica.set_uses_masks(uses_masks);
+        self.update_features();
         let knows_all_replicas = !self.has_unknown_replicas();
         for partition in self.all_partitions() {
             if self.owned.contains(partition) {
@@ -42,10 +43,28 @@ impl<S: Read> Node<S> {
         }
         self.divergence = self.measure_divergence();
         self.save_stability();
+        self.send_reports();
+        Ok(())
+    }
+
+    pub(super) fn send_reports(&mut self) {
         // Deltas go first, so that a peer does not take those of this round for lost.
         self.send_deltas();
         (0..self.peers.len()).for_each(|index| self.send_report(index));
-        Ok(())
+    }
+
+    /// Allows the types that release 4 lacks once every member has reported a later one. The result
+    /// is stored and passed on, so that it outlasts a restart while a region is unreachable.
+    fn update_features(&mut self) {
+        let reported = || self.peers.iter().map(|peer| peer.report.allows_redis_types);
+        let is_known = self.allows_redis_types
+            || reported().any(|it| it == Some(true))
+            || reported().all(|it| it.is_some()) && !self.has_unknown_replicas();
+        let allows = is_known && !self.peers.iter().any(Peer::is_release_4);
+        self.replica.set_allows_redis_types(allows);
+        if std::mem::replace(&mut self.allows_redis_types, allows) != allows {
+            self.save_state();
+        }
     }
 
     fn send_report(&mut self, to: usize) {
@@ -79,11 +98,14 @@ impl<S: Read> Node<S> {
             divergence: self.divergence.clone(),
             unix_ms: Some(self.round_unix_ms),
             uncopied: self.uncopied().0,
+            allows_redis_types: Some(self.allows_redis_types),
+            is_yielding: self.is_yielding(),
         };
         self.send(peer.id.clone(), Message::Report(report));
     }
 
     pub(super) fn on_report(&mut self, from: usize, actor: Actor, report: Report) {
+        self.note_actor(from, actor);
         let peer = &mut self.peers[from];
         let previous = peer.actor();
         peer.receive(actor, report, self.config.replica.actor, self.now.monotonic);

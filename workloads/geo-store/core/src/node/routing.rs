@@ -38,6 +38,7 @@ impl<S: Read> Node<S> {
             at,
             round,
             ticket: None,
+            last_id: self.last_id,
         })
     }
 
@@ -51,6 +52,9 @@ impl<S: Read> Node<S> {
             );
             return Ok(());
         }
+        let Some(accepted) = self.route_to_first(accepted) else {
+            return Ok(());
+        };
         let other = match accepted.origin {
             Origin::Client(_) if !(is_owner && is_serving) => {
                 self.choose_coordinator(partition, is_serving)
@@ -60,10 +64,7 @@ impl<S: Read> Node<S> {
         match (other, accepted.origin) {
             (Some((ordinal, actor)), _) => self.forward(ordinal, actor, accepted),
             (None, _) if is_serving => return self.coordinate(accepted),
-            (None, Origin::Member { ordinal, id }) => {
-                let response = ForwardResponse { id, result: None };
-                self.send(self.local_id(ordinal), Message::ForwardResponse(response));
-            }
+            (None, Origin::Member { ordinal, id }) => self.refuse_forward(ordinal, id),
             (None, _) if is_owner && !self.has_copy(partition) && !self.is_contacting_peers() => {
                 self.respond(accepted.origin, Err(Error::Loading));
             }
@@ -99,7 +100,7 @@ impl<S: Read> Node<S> {
         Some((peer.id.ordinal, peer.actor()?))
     }
 
-    fn forward(&mut self, ordinal: u32, to_actor: Actor, accepted: Accepted) {
+    pub(super) fn forward(&mut self, ordinal: u32, to_actor: Actor, accepted: Accepted) {
         let (id, request) = (self.next_id(), proto::encode_request(&accepted.request));
         self.send(
             self.local_id(ordinal),
@@ -111,6 +112,12 @@ impl<S: Read> Node<S> {
         );
         self.pending.forwarded.insert(id, (ordinal, accepted));
         self.counters.forwarded_requests += 1;
+    }
+
+    /// Returns a request to the member that forwarded it, without running it.
+    pub(super) fn refuse_forward(&mut self, ordinal: u32, id: u64) {
+        let response = ForwardResponse { id, result: None };
+        self.send(self.local_id(ordinal), Message::ForwardResponse(response));
     }
 
     pub(super) fn on_forward(&mut self, ordinal: u32, forward: Forward) -> Result<(), StateError> {
@@ -173,7 +180,7 @@ impl<S: Read> Node<S> {
         if self.now.monotonic >= accepted.at + self.config.request_timeout {
             return self.respond(accepted.origin, Err(Error::Unavailable(reason.into())));
         }
-        self.pending.blocked.insert(accepted.partition);
+        self.pending.blocked.0 |= self.scope_of(&accepted).0;
         self.pending.parked.push(accepted);
     }
 
@@ -200,6 +207,7 @@ impl<S: Read> Node<S> {
             );
             self.respond(write.origin, Err(Error::Timeout(error)));
         }
+        self.reroute_reads();
         let timeout = timeout + self.config.session_timeout + FORWARD_MARGIN;
         let forwarded = self
             .pending

@@ -33,6 +33,8 @@ struct SavedState {
     /// The partitions without a complete copy, one bit each.
     #[prost(fixed64, tag = "3")]
     uncopied: u64,
+    #[prost(bool, tag = "4")]
+    allows_redis_types: bool,
 }
 
 impl<S: Read> Node<S> {
@@ -165,6 +167,7 @@ impl<S: Read> Node<S> {
                 .collect(),
             oldest_unstable: age.map(|age| self.now.unix_ms.saturating_sub(age) / 1000),
             uncopied: self.saved_uncopied.0,
+            allows_redis_types: self.allows_redis_types,
         };
         let saved = saved.encode_to_vec();
         if *self.replica.local_state() != saved {
@@ -178,6 +181,7 @@ impl<S: Read> Node<S> {
             StateError::Corrupt(format!("the replication state is malformed: {error}"))
         })?;
         self.saved_uncopied = PartitionSet(saved.uncopied);
+        self.allows_redis_types = saved.allows_redis_types;
         for (state, stable) in self.partitions.iter_mut().zip(&saved.stable) {
             state.stable = stable.version();
         }

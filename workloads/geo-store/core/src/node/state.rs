@@ -1,6 +1,7 @@
 //! The state of a GeoStore [`Node`], and the queries that its parts share.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_replication::FailureDetector;
@@ -13,7 +14,8 @@ use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
 use super::pending::Pending;
 use super::placement::{PartitionSet, Placement};
-use crate::causal::{Partition, VersionVector};
+use crate::causal::{Actor, Partition, VersionVector};
+use crate::redis;
 use crate::replica::{KeyRange, Replica, ReplicaError};
 
 /// How long a member waits for silent peers after its start or a topology change, before it treats them as down.
@@ -49,6 +51,12 @@ pub struct Node<S> {
     /// Whether the store has lost writes that no other replica has supplied yet.
     pub(super) needs_repair: bool,
     pub(super) is_disk_full: bool,
+    pub(super) is_draining: bool,
+    /// Whether all members can store the types that release 4 lacks.
+    pub(super) allows_redis_types: bool,
+    pub(super) redis: Arc<redis::Shared>,
+    /// The most recent processes of other regions.
+    pub(super) remote_actors: Vec<Actor>,
     /// The last message ID. IDs start at a random number, so that they differ between processes.
     pub(super) last_id: u64,
     pub(super) effects: Vec<Effect>,

@@ -105,6 +105,8 @@ impl<S: Read> Node<S> {
             stability_lag: Duration::from_millis(self.oldest_age(|_, _| false).unwrap_or(0)),
             hint_bytes: self.peers.iter().map(|peer| peer.hints.bytes()).sum(),
             counters: self.counters,
+            is_fully_replicated: self.placement.replication_factor >= self.placement.members,
+            pending_requests: self.pending.count(),
         }
     }
 }

@@ -6,7 +6,8 @@ use prost::Message;
 
 use super::scalars::{decode_session, encode_session, invalid};
 use super::{request, response, v1};
-use crate::api::{Command, Error, Request, Response};
+use crate::api::{Command, Error, Outcome, Request, Response};
+use crate::redis::{Pipeline, Replies};
 use crate::token::Tokens;
 
 const TOKENS: &Tokens = &Tokens::UNSIGNED;
@@ -18,6 +19,18 @@ struct ForwardedRequest {
     execute: Option<v1::ExecuteRequest>,
     #[prost(message, optional, tag = "2")]
     scan: Option<v1::ScanRequest>,
+    #[prost(message, optional, tag = "3")]
+    redis: Option<RedisRequest>,
+}
+
+#[derive(Message)]
+struct RedisRequest {
+    #[prost(message, required, tag = "1")]
+    pipeline: Pipeline,
+    #[prost(int32, tag = "2")]
+    write: i32,
+    #[prost(int32, tag = "3")]
+    read: i32,
 }
 
 /// Exactly one field is set.
@@ -27,6 +40,8 @@ struct ForwardedResult {
     response: Option<v1::ExecuteResponse>,
     #[prost(message, optional, tag = "2")]
     error: Option<v1::Error>,
+    #[prost(message, optional, tag = "3")]
+    redis: Option<Replies>,
 }
 
 /// Encodes a request for another member. A scan has no write level.
@@ -48,6 +63,18 @@ pub fn encode_request(source: &Request) -> Bytes {
                 session,
             });
         }
+        Command::Redis(pipeline) => {
+            let pipeline = Pipeline {
+                hops: pipeline.hops.saturating_add(1),
+                ..Pipeline::clone(pipeline)
+            };
+            let write = request::encode_write_level(source.write);
+            message.redis = Some(RedisRequest {
+                pipeline,
+                write,
+                read,
+            });
+        }
         &Command::Scan { cursor, limit } => {
             message.scan = Some(v1::ScanRequest {
                 cursor: cursor.into(),
@@ -62,9 +89,15 @@ pub fn encode_request(source: &Request) -> Bytes {
 
 /// Decodes another member's request.
 pub fn decode_request(bytes: Bytes) -> Result<Request, Error> {
-    match ForwardedRequest::decode(bytes).map(|it| (it.execute, it.scan)) {
-        Ok((Some(execute), None)) => request::execute(TOKENS, execute),
-        Ok((None, Some(scan))) => request::scan(TOKENS, scan),
+    match ForwardedRequest::decode(bytes).map(|it| (it.execute, it.scan, it.redis)) {
+        Ok((Some(execute), None, None)) => request::execute(TOKENS, execute),
+        Ok((None, None, Some(redis))) => Ok(Request {
+            command: Command::Redis(Box::new(redis.pipeline)),
+            write: request::write_level(redis.write)?,
+            read: request::read_level(redis.read)?,
+            session: None,
+        }),
+        Ok((None, Some(scan), None)) => request::scan(TOKENS, scan),
         _ => Err(invalid("the forwarded request cannot be decoded")),
     }
 }
@@ -72,6 +105,13 @@ pub fn decode_request(bytes: Bytes) -> Result<Request, Error> {
 /// Encodes the result of another member's request.
 #[must_use]
 pub fn encode_result(result: &Result<Response, Error>) -> Bytes {
+    if let Ok([Outcome::Redis(replies)]) = result.as_ref().map(|it| &it.outcomes[..]) {
+        let message = ForwardedResult {
+            redis: Some(replies.clone()),
+            ..Default::default()
+        };
+        return message.encode_to_vec().into();
+    }
     let response = result.as_ref().ok().map(|it| {
         let outcomes = it
             .outcomes
@@ -83,14 +123,21 @@ pub fn encode_result(result: &Result<Response, Error>) -> Bytes {
         }
     });
     let error = result.as_ref().err().map(response::error);
-    ForwardedResult { response, error }.encode_to_vec().into()
+    ForwardedResult {
+        response,
+        error,
+        redis: None,
+    }
+    .encode_to_vec()
+    .into()
 }
 
 /// Decodes the result of a forwarded request. Malformed input becomes [`Error::Timeout`], because the outcome is unknown.
 pub fn decode_result(bytes: Bytes) -> Result<Response, Error> {
-    let decoded = match ForwardedResult::decode(bytes).map(|it| (it.response, it.error)) {
-        Ok((Some(message), None)) => decode_response(message).ok(),
-        Ok((None, Some(error))) => return Err(response::decode_error(error)),
+    let decoded = match ForwardedResult::decode(bytes).map(|it| (it.response, it.error, it.redis)) {
+        Ok((Some(message), None, None)) => decode_response(message).ok(),
+        Ok((None, None, Some(replies))) => Some(replies.into()),
+        Ok((None, Some(error), None)) => return Err(response::decode_error(error)),
         _ => None,
     };
     decoded.ok_or_else(|| {

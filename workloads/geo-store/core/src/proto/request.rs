@@ -57,6 +57,8 @@ pub fn write_level(number: i32) -> Result<WriteLevel, Error> {
         Ok(v1::WriteLevel::One) => Ok(WriteLevel::One),
         Ok(v1::WriteLevel::Quorum) => Ok(WriteLevel::Quorum),
         Ok(v1::WriteLevel::All) => Ok(WriteLevel::All),
+        Ok(v1::WriteLevel::MajorityRegions) => Ok(WriteLevel::MajorityRegions),
+        Ok(v1::WriteLevel::AllRegions) => Ok(WriteLevel::AllRegions),
         Err(_) => Err(invalid("the write level is unknown")),
     }
 }
@@ -66,6 +68,8 @@ pub fn read_level(number: i32) -> Result<ReadLevel, Error> {
     match number.try_into() {
         Ok(v1::ReadLevel::One) => Ok(ReadLevel::One),
         Ok(v1::ReadLevel::Quorum) => Ok(ReadLevel::Quorum),
+        Ok(v1::ReadLevel::MajorityRegions) => Ok(ReadLevel::MajorityRegions),
+        Ok(v1::ReadLevel::AllRegions) => Ok(ReadLevel::AllRegions),
         Err(_) => Err(invalid("the read level is unknown")),
     }
 }
@@ -75,13 +79,17 @@ pub(super) fn encode_write_level(level: WriteLevel) -> i32 {
         WriteLevel::One => v1::WriteLevel::One.into(),
         WriteLevel::Quorum => v1::WriteLevel::Quorum.into(),
         WriteLevel::All => v1::WriteLevel::All.into(),
+        WriteLevel::MajorityRegions => v1::WriteLevel::MajorityRegions.into(),
+        WriteLevel::AllRegions => v1::WriteLevel::AllRegions.into(),
     }
 }
 
 pub(super) fn encode_read_level(level: ReadLevel) -> i32 {
     match level {
-        ReadLevel::One => v1::ReadLevel::One.into(),
+        ReadLevel::One | ReadLevel::First => v1::ReadLevel::One.into(),
         ReadLevel::Quorum => v1::ReadLevel::Quorum.into(),
+        ReadLevel::MajorityRegions => v1::ReadLevel::MajorityRegions.into(),
+        ReadLevel::AllRegions => v1::ReadLevel::AllRegions.into(),
     }
 }
 

@@ -12,7 +12,7 @@ use crate::token::Tokens;
 pub fn outcomes(tokens: &Tokens, command: &Command, outcomes: &[Outcome]) -> Vec<v1::Outcome> {
     let (key, steps) = match command {
         Command::Key { key, steps } => (&key[..], &steps[..]),
-        Command::Scan { .. } => (&[][..], &[][..]),
+        Command::Scan { .. } | Command::Redis(_) => (&[][..], &[][..]),
     };
     let path = |index: usize| steps.get(index).map_or(&[][..], |step| &step.path);
     let outcomes = outcomes.iter().enumerate();
@@ -28,6 +28,7 @@ pub(super) fn encode_outcome(
     outcome: &Outcome,
 ) -> v1::Outcome {
     let kind = match outcome {
+        Outcome::Redis(_) => unreachable!("Redis replies have their own message"),
         Outcome::Done => Kind::Done(v1::Empty {}),
         Outcome::Count(count) => Kind::Count(*count),
         Outcome::Counter(value) => Kind::Counter(encode_counter(*value)),

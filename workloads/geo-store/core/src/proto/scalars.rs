@@ -22,6 +22,9 @@ pub fn encode_type(data_type: DataType) -> i32 {
         DataType::TwoPhaseSet => v1::DataType::TwoPhaseSet,
         DataType::OrSet => v1::DataType::OrSet,
         DataType::OrMap => v1::DataType::OrMap,
+        DataType::SortedSet => v1::DataType::SortedSet,
+        DataType::HyperLogLog => v1::DataType::Hyperloglog,
+        DataType::List => v1::DataType::List,
     };
     encoded.into()
 }

@@ -10,6 +10,15 @@ use super::tree::Target;
 use super::value::{self, wrong_type};
 use crate::api::{DataType, Error};
 
+/// A counter's value after an increment, which must not take it further outside 64 bits.
+pub fn checked_sum(old: i128, by: i64) -> Result<i128, Error> {
+    let new = old.saturating_add(by.into());
+    if (by > 0 && new > i64::MAX.into()) || (by < 0 && new < i64::MIN.into()) {
+        return Err(Error::Overflow);
+    }
+    Ok(new)
+}
+
 impl<S: Read> Transaction<'_, S> {
     /// Adds to a counter, and returns its new value.
     pub fn increment(
@@ -44,24 +53,10 @@ impl<S: Read> Transaction<'_, S> {
             self.write(&mut record)?;
             self.renew_marker(&mut target.record, Kind::IdempotencyMarker);
         }
-        let new = old.saturating_add(by.into());
-        if (by > 0 && new > i64::MAX.into()) || (by < 0 && new < i64::MIN.into()) {
-            return Err(Error::Overflow.into());
-        }
-        let (mut own, row) = (self.own_entry(kind), &target.record.row);
-        // A hidden total keeps its slot.
-        let visible = row.live(kind).find(|entry| entry.id.actor == own.id.actor);
-        own.id = visible.map_or_else(|| row.free_id(own.id), |entry| entry.id);
-        match target.record.row.live_mut(own.id) {
-            Some(entry) => {
-                (entry.seq, entry.time) = (own.seq, own.time);
-                entry.total = entry.total.saturating_add(by.into());
-            }
-            None => target.record.row.put(Entry {
-                total: by.into(),
-                ..own
-            }),
-        }
+        let new = checked_sum(old, by)?;
+        target.record.row.increment(self.own_entry(kind), |total| {
+            total.saturating_add(by.into())
+        });
         self.write_target(&mut target)?;
         Ok(new)
     }

@@ -25,6 +25,8 @@ pub enum Kind {
     IdempotencyKey,
     /// The marker of a counter's idempotency keys.
     IdempotencyMarker,
+    /// Floating-point increments of an LWW register or a score. See [`super::float`].
+    FloatCounter,
 }
 
 impl Kind {
@@ -38,6 +40,7 @@ impl Kind {
     pub fn code(self) -> u8 {
         match self {
             Self::Value(data_type) => data_type as u8,
+            Self::FloatCounter => 26,
             Self::Element => 27,
             Self::TwoPhaseRemoval => 28,
             Self::Expiry => 29,
@@ -48,6 +51,7 @@ impl Kind {
 
     pub fn from_code(code: u8) -> Option<Self> {
         Some(match code {
+            26 => Self::FloatCounter,
             27 => Self::Element,
             28 => Self::TwoPhaseRemoval,
             29 => Self::Expiry,
@@ -60,12 +64,22 @@ impl Kind {
     pub fn data_type(self) -> Option<DataType> {
         match self {
             Self::Value(data_type) => Some(data_type),
+            Self::FloatCounter => Some(DataType::LwwRegister),
             _ => None,
         }
     }
 
     pub fn is_counter(self) -> bool {
-        matches!(self, Self::G_COUNTER | Self::PN_COUNTER)
+        matches!(
+            self,
+            Self::G_COUNTER | Self::PN_COUNTER | Self::FloatCounter
+        )
+    }
+
+    /// Whether it marks a collection that only Redis commands write.
+    pub fn is_redis_collection(self) -> bool {
+        use DataType::{HyperLogLog, List, SortedSet};
+        matches!(self, Self::Value(SortedSet | HyperLogLog | List))
     }
 
     /// Whether the entry holds a register's value.
@@ -93,7 +107,7 @@ impl Kind {
             self,
             Self::Value(JsonRegister | GSet | TwoPhaseSet | OrSet | OrMap)
                 | Self::IdempotencyMarker
-        )
+        ) || self.is_redis_collection()
     }
 }
 

@@ -194,3 +194,11 @@ pub fn last_segment(key: &[u8]) -> Option<(Kind, usize)> {
         parent = end;
     }
 }
+
+/// For a child of a collection that only Redis commands write, the prefix of all its children.
+pub fn redis_collection(key: &[u8]) -> Option<&[u8]> {
+    let head = head_length(key)?;
+    let is_child = Kind::from_code(*key.get(head)?)?.is_redis_collection()
+        && child_length(key, head) == Some(key.len());
+    is_child.then(|| &key[..=head])
+}

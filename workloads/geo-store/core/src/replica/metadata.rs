@@ -26,14 +26,29 @@ fn versions_range(partition: Partition) -> (Bytes, Bytes) {
     (start, end)
 }
 
+/// Follows the format once the store has a row that release 4 would take for corruption.
+const REDIS_TYPES: &[u8] = &[2];
+
+fn format_of(layout: Layout) -> [u8; 3] {
+    [VERSION, layout.partition_bits as u8, layout.leaf_bits as u8]
+}
+
+/// Makes release 4 refuse the store as one of a newer version.
+pub fn mark_redis_types<S: Read>(buffer: &mut WriteBuffer<S>, layout: Layout) {
+    buffer.write(
+        key(&[FORMAT]),
+        Some([&format_of(layout), REDIS_TYPES].concat().into()),
+    );
+}
+
 /// Checks the format of the store, or records it in an empty store. Returns whether it was empty.
 pub fn check_format<S: Read>(
     buffer: &mut WriteBuffer<S>,
     layout: Layout,
 ) -> Result<bool, StateError> {
-    let expected = [VERSION, layout.partition_bits as u8, layout.leaf_bits as u8];
+    let expected = format_of(layout);
     match buffer.get(&key(&[FORMAT]))? {
-        Some(found) if found[..] == expected => Ok(false),
+        Some(found) if matches!(found.strip_prefix(&expected), Some([] | REDIS_TYPES)) => Ok(false),
         Some(found) => Err(StateError::Unsupported(format!(
             "the store has format and layout {:?}, but this build uses {expected:?}",
             &found[..]

@@ -19,16 +19,21 @@
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
 //! | `buffer`, `table`, `versions`, `schedule`, `tombstone_runs` | buffered writes, and the indexes in memory |
 //! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
+//! | `key_access`, `collections`, `float`, `rank_index`, `journal`, `watched` | Redis commands |
 //! | `merge`, `pages`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
 
 mod buffer;
 mod codec;
+mod collections;
 mod conflicts;
 mod counters;
 mod encoding;
 mod entry;
 mod expiry;
+mod float;
 mod fold;
+mod journal;
+mod key_access;
 mod keys;
 mod maintain;
 mod mask;
@@ -37,6 +42,7 @@ mod merge;
 mod metadata;
 mod pages;
 mod query;
+mod rank_index;
 mod read_set;
 mod reader;
 mod registers;
@@ -53,16 +59,21 @@ mod tree;
 mod validate;
 mod value;
 mod versions;
+mod watched;
 
 use bytes::Bytes;
 use quorate_replication::{HybridClock, MerkleTree};
 use quorate_store::{Batch, Read, StateError};
 
 use self::buffer::WriteBuffer;
+pub(crate) use self::collections::{Collections, GROUP_REGISTERS};
+pub(crate) use self::key_access::KeyAccess;
+pub use self::rank_index::DEFAULT_INDEX_BYTES;
 pub use self::read_set::ReadSet;
 use self::reader::{Observed, Reader};
 use self::table::Table;
 use self::transaction::Environment;
+pub(crate) use self::validate::validate as validate_steps;
 use self::versions::Versions;
 use crate::api::{Command, DataType, Error, Outcome};
 use crate::causal::{Actor, Dependencies, Dot, Partition, VersionVector};
@@ -89,11 +100,18 @@ impl Layout {
         1 << self.partition_bits
     }
 
+    /// The partition of a key.
+    #[must_use]
+    pub fn partition_of(self, key: &[u8]) -> Partition {
+        self.split(self.bucket_of_hash(quorate_ring::hash(key))).0
+    }
+
     /// The partition and the Merkle leaf that a command reads. A scan starts there.
     #[must_use]
     pub fn locate(self, command: &Command) -> (Partition, u16) {
         self.split(match command {
             Command::Key { key, .. } => self.bucket_of_hash(quorate_ring::hash(key)),
+            Command::Redis(pipeline) => self.bucket_of_hash(pipeline.key_hash.unwrap_or(0)),
             Command::Scan { cursor, .. } => (u32::from(*cursor) % self.buckets()) as u16,
         })
     }
@@ -235,6 +253,9 @@ pub struct Replica<S> {
     clock: HybridClock,
     is_new: bool,
     uses_masks: bool,
+    allows_redis_types: bool,
+    journal: Option<Vec<journal::Undo>>,
+    watched: watched::WatchedKeys,
     local_state: Bytes,
     changed: Vec<u64>,
     conflicts: Vec<Conflict>,
@@ -253,6 +274,9 @@ impl<S: Read> Replica<S> {
             clock: HybridClock::default(),
             is_new,
             uses_masks: true,
+            allows_redis_types: true,
+            journal: None,
+            watched: watched::WatchedKeys::new(config.actor),
             local_state: metadata::read_local_state(&buffer)?,
             changed: Vec::new(),
             conflicts: Vec::new(),
@@ -283,7 +307,7 @@ impl<S: Read> Replica<S> {
                     "the cursor does not come from a scan".to_owned(),
                 ))
             }
-            Command::Scan { .. } => Ok(()),
+            Command::Scan { .. } | Command::Redis(_) => Ok(()),
         }
     }
 
@@ -305,6 +329,7 @@ impl<S: Read> Replica<S> {
                 };
                 self.transact(key, environment, |transaction| transaction.run(steps))?
             }
+            Command::Redis(_) => unreachable!("the node runs Redis commands"),
             Command::Scan { limit, .. } => {
                 let mut observed =
                     Observed::new(self.config.layout.locate(command).0, session.is_some());
@@ -404,6 +429,7 @@ impl<S: Read> Replica<S> {
     /// Deletes a partition's rows and version vector. If the partition returns, this replica updates it as a new actor.
     pub fn drop_partition(&mut self, partition: Partition) {
         self.table.drop_partition(partition);
+        self.watched.clear();
         metadata::delete_version(&mut self.table.buffer, partition);
         self.versions[usize::from(partition)].clear(self.config.actor);
     }
@@ -435,6 +461,7 @@ impl<S: Read> Replica<S> {
 
     /// The writes since the last call. The caller writes them to the store before any other call.
     pub fn take_batch(&mut self) -> Batch {
+        assert!(self.journal.is_none(), "stored writes cannot be undone");
         for (partition, versions) in (0..).zip(&mut self.versions) {
             while let Some(dot) = versions.pop_unsaved() {
                 metadata::write_version(&mut self.table.buffer, partition, dot);
@@ -464,6 +491,7 @@ impl<S: Read> Replica<S> {
     }
 
     fn note_changed(&mut self, hash: u64) {
+        self.watched.forget(hash);
         if self.changed.last() != Some(&hash) {
             self.changed.push(hash);
         }

@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
+use super::collections::child_value;
 use super::entry::Kind;
 use super::mask::Mask;
 use super::reader::Reader;
@@ -85,6 +86,17 @@ impl<S: Read> Reader<'_, S> {
                 })?;
                 Value::Set(elements.into_iter().map(|(name, ())| name).collect())
             }
+            DataType::SortedSet | DataType::HyperLogLog | DataType::List => {
+                let children;
+                (children, next) = self.page(record, kind, paging, &mut |reader, child| {
+                    Ok(child_value(&child.row).map(|value| Item {
+                        description: self::description(DataType::LwwRegister, Types::default()),
+                        value: Value::Register(reader.counted(value)),
+                        next: None,
+                    }))
+                })?;
+                Value::Map(children)
+            }
             DataType::OrMap => {
                 let fields;
                 let nested = Paging {
@@ -136,6 +148,20 @@ impl<S: Read> Reader<'_, S> {
             Ok(true)
         })?;
         Ok((children, next))
+    }
+
+    /// The names of a map's fields, unless they exceed a page.
+    pub fn field_names(&mut self, record: &Record) -> Result<Option<Vec<Bytes>>, StateError> {
+        let all = Paging {
+            after: None,
+            limit: usize::MAX,
+        };
+        let (fields, next) = self.page(record, Kind::MAP, all, &mut |reader, field| {
+            Ok(reader.types(field)?.winner())
+        })?;
+        Ok(next
+            .is_none()
+            .then(|| fields.into_iter().map(|(name, _)| name).collect()))
     }
 
     /// The number of elements of a set or fields of a map.

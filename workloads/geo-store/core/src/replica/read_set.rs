@@ -83,6 +83,7 @@ impl<S: Read> Replica<S> {
                     }
                 }
             }
+            Command::Redis(_) => unreachable!("Redis commands wait for a barrier instead"),
             Command::Scan { limit, .. } => {
                 let page = reader.scan(all.clone(), limit.saturating_add(margin), now_ms)?;
                 if let Outcome::Keys {

@@ -63,14 +63,19 @@ impl<S: Read> Transaction<'_, S> {
                 if !self.set_lww(row, value.clone(), timestamp, timestamp_ms) {
                     return Ok(());
                 }
-                row.remove(self.dot, |entry| entry.id.kind == Kind::PN_COUNTER);
             }
             _ => self.set_extreme(row, Kind::Value(found), value)?,
         }
         self.write_target(&mut target)
     }
 
-    fn timestamp(&mut self, client_ms: Option<u64>) -> u64 {
+    /// Replaces the value and the increments of an LWW register.
+    pub fn assign(&mut self, row: &mut Row, value: Bytes) {
+        let timestamp = self.timestamp(None);
+        self.set_lww(row, value, timestamp, None);
+    }
+
+    pub fn timestamp(&mut self, client_ms: Option<u64>) -> u64 {
         client_ms.map_or_else(|| self.clock.tick(self.environment.now_ms), timestamp_at)
     }
 
@@ -82,6 +87,9 @@ impl<S: Read> Transaction<'_, S> {
             }
             time = time.max(winner.time.saturating_add(1));
         }
+        row.remove(self.dot, |entry| {
+            matches!(entry.id.kind, Kind::PN_COUNTER | Kind::FloatCounter)
+        });
         row.replace(Entry {
             time,
             value,

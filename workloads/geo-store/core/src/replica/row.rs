@@ -74,6 +74,24 @@ impl Row {
         self.put(entry);
     }
 
+    /// Updates an actor's counter total. `own` is a new entry of that actor.
+    pub fn increment(&mut self, mut own: Entry, add: impl FnOnce(i128) -> i128) {
+        // A hidden total keeps its slot.
+        let visible = self
+            .live(own.id.kind)
+            .find(|entry| entry.id.actor == own.id.actor);
+        own.id = visible.map_or_else(|| self.free_id(own.id), |entry| entry.id);
+        match self.live_mut(own.id) {
+            Some(entry) => {
+                (entry.seq, entry.time, entry.total) = (own.seq, own.time, add(entry.total))
+            }
+            None => self.put(Entry {
+                total: add(0),
+                ..own
+            }),
+        }
+    }
+
     /// Merges an entry. If this row lacks it although its update `is_known`, its tombstone was pruned, and it is ignored.
     pub fn join(&mut self, entry: &Entry, is_known: impl Fn(Dot) -> bool) {
         match self.position(entry.id) {

@@ -121,7 +121,7 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     /// The row that a read addresses, unless the key has expired.
-    fn find(&mut self, path: &[Bytes]) -> Result<Option<Record>, ReplicaError> {
+    pub fn find(&mut self, path: &[Bytes]) -> Result<Option<Record>, ReplicaError> {
         if self.is_expired() {
             return Ok(None);
         }
@@ -151,7 +151,7 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     /// The row that a write addresses, after an expired key has been cleared.
-    fn prepare(&mut self, path: &[Bytes]) -> Result<Target, ReplicaError> {
+    pub fn prepare(&mut self, path: &[Bytes]) -> Result<Target, ReplicaError> {
         self.clear_if_expired()?;
         self.target(path)
     }

@@ -11,10 +11,11 @@ use siphasher::sip::SipHasher13;
 use super::buffer::{Write, WriteBuffer};
 use super::encoding::{decode_row, encode_row};
 use super::entry::Kind;
+use super::rank_index::RankIndexes;
 use super::row::Row;
 use super::schedule::Schedule;
 use super::tombstone_runs::TombstoneRuns;
-use super::{Layout, ReplicaStats, keys};
+use super::{Layout, ReplicaStats, keys, metadata};
 use crate::causal::Partition;
 
 /// A row with its storage key.
@@ -47,6 +48,11 @@ impl Record {
             row,
             stored: Some(stored),
         })
+    }
+
+    /// The encoded row as it is in the table.
+    pub fn stored(&self) -> Option<&Bytes> {
+        self.stored.as_ref()
     }
 
     /// The size of the storage key and the stored row.
@@ -167,6 +173,9 @@ pub struct Table<S> {
     pub indexes: Vec<Index>,
     /// A cache that reads fill.
     pub tombstone_runs: RefCell<TombstoneRuns>,
+    pub ranks: RankIndexes,
+    /// Whether this process has called [`metadata::mark_redis_types`].
+    has_redis_types: bool,
 }
 
 impl<S: Read> Table<S> {
@@ -190,6 +199,8 @@ impl<S: Read> Table<S> {
             buffer,
             indexes,
             tombstone_runs: RefCell::default(),
+            ranks: RankIndexes::default(),
+            has_redis_types: false,
         })
     }
 
@@ -232,10 +243,23 @@ impl<S: Read> Table<S> {
         if row.all_live().next().is_some() {
             self.tombstone_runs.get_mut().note_write(key);
         }
+        let mut previous = Row::default();
         if let Some(encoded) = stored.take()
             && let Some((old, hashed)) = decode_row(&encoded)
         {
             index.account(leaf, key, &old, &encoded, hashed, u64::wrapping_sub);
+            previous = old;
+        }
+        let collection = keys::redis_collection(key);
+        if let Some(prefix) = collection {
+            self.ranks.update(prefix, key, &mut previous, row);
+        }
+        let is_redis_kind = |kind: Kind| kind == Kind::FloatCounter || kind.is_redis_collection();
+        if !self.has_redis_types
+            && (collection.is_some() || row.entries.iter().any(|it| is_redis_kind(it.id.kind)))
+        {
+            self.has_redis_types = true;
+            metadata::mark_redis_types(&mut self.buffer, self.layout);
         }
         if !row.is_empty() {
             let (encoded, hashed) = encode_row(&row.entries, &row.dependencies);
@@ -265,6 +289,9 @@ impl<S: Read> Table<S> {
         index.stats = savepoint.stats;
         for (key, replaced) in savepoint.replaced.into_iter().rev() {
             self.tombstone_runs.get_mut().forget(&key);
+            if let Some(prefix) = keys::redis_collection(&key) {
+                self.ranks.remove(prefix);
+            }
             self.buffer.undo(key, replaced);
         }
     }
@@ -274,5 +301,6 @@ impl<S: Read> Table<S> {
         self.buffer.delete_range(range.start, range.end);
         self.indexes[usize::from(partition)] = Index::new(self.layout);
         self.tombstone_runs.take();
+        self.ranks.clear();
     }
 }

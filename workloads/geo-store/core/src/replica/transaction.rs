@@ -8,10 +8,12 @@ use quorate_store::{Read, StateError};
 
 use super::encoding::{encode_row, estimated_bytes, put_row, start_delta};
 use super::entry::{Entry, EntryId, Kind};
+use super::journal::Undo;
 use super::mask::Mask;
 use super::reader::{Observed, Reader};
+use super::row::Row;
 use super::table::{Record, Savepoint, Table};
-use super::{Delta, Replica, ReplicaConfig, ReplicaError, keys};
+use super::{Delta, Replica, ReplicaConfig, ReplicaError};
 use crate::api::Error;
 use crate::causal::{Dependencies, Dot, Partition, VersionVector};
 
@@ -34,16 +36,19 @@ pub struct Transaction<'a, S> {
     pub clock: HybridClock,
     /// See [`Replica::set_uses_masks`].
     pub uses_masks: bool,
+    /// See [`Replica::set_allows_redis_types`].
+    pub allows_redis_types: bool,
     /// The dot of the delta that is being built.
     pub dot: Dot,
-    table: &'a mut Table<S>,
+    pub table: &'a mut Table<S>,
     version: &'a VersionVector,
     /// The key's head row, as last saved. Most requests change it several times, so only `seal` writes it to the table.
     head: Record,
     is_head_dirty: bool,
     observed: Observed,
     savepoint: Savepoint,
-    /// The changed entries of the open delta. A later element supersedes an earlier one with the same storage key.
+    /// The changed entries of the open delta, below the head row.
+    /// A later element supersedes an earlier one with the same storage key.
     changes: Vec<(Bytes, Vec<Entry>)>,
     change_bytes: usize,
     written_bytes: usize,
@@ -72,6 +77,7 @@ impl<S: Read> Replica<S> {
             environment,
             clock: self.clock,
             uses_masks: self.uses_masks,
+            allows_redis_types: self.allows_redis_types,
             dot: first,
             savepoint: self.table.savepoint(bucket),
             table: &mut self.table,
@@ -97,12 +103,21 @@ impl<S: Read> Replica<S> {
             dot,
             deltas,
             observed,
+            savepoint,
             ..
         } = transaction;
         self.clock = clock;
         (first.seq..dot.seq).for_each(|seq| versions.record(Dot { seq, ..first }));
         if !deltas.is_empty() {
-            self.note_changed(hash);
+            match &mut self.journal {
+                Some(journal) => journal.push(Undo {
+                    savepoint,
+                    partition,
+                    first,
+                    hash,
+                }),
+                None => self.note_changed(hash),
+            }
         }
         Ok((result, deltas, observed.dots.unwrap_or_default()))
     }
@@ -113,9 +128,22 @@ impl<S: Read> Transaction<'_, S> {
         &self.head
     }
 
+    /// The head row, for a change in place. The key must have no expiry entries.
+    pub fn edit_head(&mut self) -> &mut Row {
+        self.is_head_dirty = true;
+        &mut self.head.row
+    }
+
+    /// The entries that the open delta has changed.
+    fn changed<'r>(&self, row: &'r Row) -> impl Iterator<Item = &'r Entry> {
+        row.entries
+            .iter()
+            .filter(|entry| entry.dots().any(|dot| dot == self.dot))
+    }
+
     /// Whether an earlier step has changed a row.
     pub fn has_changes(&self) -> bool {
-        !self.changes.is_empty() || !self.deltas.is_empty()
+        self.is_head_dirty || !self.changes.is_empty() || !self.deltas.is_empty()
     }
 
     pub fn reader(&mut self) -> Reader<'_, S> {
@@ -165,10 +193,6 @@ impl<S: Read> Transaction<'_, S> {
 
     /// Saves a changed row, and returns its approximate stored size.
     pub fn save(&mut self, record: &mut Record) -> usize {
-        let entries = record.row.entries.iter();
-        let changed = entries.filter(|entry| entry.dots().any(|dot| dot == self.dot));
-        self.changes
-            .push((record.key.clone(), changed.cloned().collect()));
         // The caller's copy of the head row may be older than the dependencies that `seal` stored.
         let bytes = if record.key == self.head.key {
             self.head.row.entries.clone_from(&record.row.entries);
@@ -176,6 +200,8 @@ impl<S: Read> Transaction<'_, S> {
             self.is_head_dirty = true;
             record.key.len() + estimated_bytes(&record.row.entries)
         } else {
+            let changed = self.changed(&record.row).cloned().collect();
+            self.changes.push((record.key.clone(), changed));
             let replaced = self.table.put(record);
             self.savepoint.replaced.push((record.key.clone(), replaced));
             record.stored_bytes()
@@ -192,7 +218,8 @@ impl<S: Read> Transaction<'_, S> {
     }
 
     fn seal(&mut self) {
-        if self.changes.is_empty() {
+        let has_head_changes = self.is_head_dirty;
+        if self.changes.is_empty() && !has_head_changes {
             return;
         }
         self.store_dependencies();
@@ -203,25 +230,33 @@ impl<S: Read> Transaction<'_, S> {
                 .push((self.head.key.clone(), replaced));
         }
         let none = Dependencies::default();
-        let dependencies = &self.head.row.dependencies;
-        if !dependencies.is_empty() {
-            self.changes.insert(0, (self.head.key.clone(), Vec::new()));
-        }
+
         self.changes.sort_by(|a, b| a.0.cmp(&b.0));
         let mut delta = start_delta(
             self.observed.partition,
             self.dot,
-            self.change_bytes.min(DELTA_BYTES),
+            self.change_bytes
+                .max(self.head.stored_bytes())
+                .min(DELTA_BYTES),
         );
+        let (key, row) = (&self.head.key, &self.head.row);
+        if has_head_changes || !row.dependencies.is_empty() {
+            match self
+                .head
+                .stored()
+                .filter(|_| self.changed(row).count() == row.entries.len())
+            {
+                Some(whole) => put_row(&mut delta, key, whole),
+                None => {
+                    let entries: Vec<_> = self.changed(row).cloned().collect();
+                    put_row(&mut delta, key, &encode_row(&entries, &row.dependencies).0);
+                }
+            }
+        }
         let mut changes = self.changes.drain(..).peekable();
         while let Some((key, entries)) = changes.next() {
             if changes.peek().is_none_or(|(next, _)| *next != key) {
-                let dependencies = if keys::is_head(&key) {
-                    dependencies
-                } else {
-                    &none
-                };
-                put_row(&mut delta, &key, &encode_row(&entries, dependencies).0);
+                put_row(&mut delta, &key, &encode_row(&entries, &none).0);
             }
         }
         // Deltas wait in hint queues, which count their length.
@@ -236,6 +271,9 @@ impl<S: Read> Transaction<'_, S> {
 
     /// Adds the session and what it has just observed to the head row's dependencies, and drops the stable ones.
     fn store_dependencies(&mut self) {
+        if self.environment.session.is_none() && self.head.row.dependencies.is_empty() {
+            return;
+        }
         let mut dependencies = self.head.row.dependencies.clone();
         let own = (self.observed.partition, self.dot.actor);
         for source in self

@@ -1,7 +1,5 @@
 //! The checks of a request that need no stored data: size limits, types that fit their operation, and client timestamps.
 
-use bytes::Bytes;
-
 use super::entry::Kind;
 use super::value::{is_register, is_set};
 use crate::api::{
@@ -12,7 +10,7 @@ use crate::api::{
 const MAX_CONTEXT_SIBLINGS: usize = 4096;
 
 /// Checks the steps on a key. `latest_ms` is the latest acceptable client timestamp.
-pub fn validate(key: &Bytes, steps: &[Step], latest_ms: u64) -> Result<(), Error> {
+pub fn validate(key: &[u8], steps: &[Step], latest_ms: u64) -> Result<(), Error> {
     let mut bytes = names([key])?;
     for Step { path, operation } in steps {
         at_most(path.len(), MAX_DEPTH, "the depth of nested maps")?;
@@ -68,18 +66,23 @@ pub fn validate(key: &Bytes, steps: &[Step], latest_ms: u64) -> Result<(), Error
                         "the timestamp {timestamp_ms} is too far in the future; this member accepts up to {latest_ms}"
                     )));
                 }
-                at_most(value.len(), MAX_VALUE_BYTES, "the size of a value in bytes")?
+                check_value(value)?
             }
         };
     }
     at_most(bytes, MAX_REQUEST_BYTES, "the size of a request in bytes").map(drop)
 }
 
+/// The length of a value.
+pub fn check_value(value: &[u8]) -> Result<usize, Error> {
+    at_most(value.len(), MAX_VALUE_BYTES, "the size of a value in bytes")
+}
+
 /// The total length of some names.
-fn names<'a>(names: impl IntoIterator<Item = &'a Bytes>) -> Result<usize, Error> {
-    let length = |name: &Bytes| {
+pub fn names<N: AsRef<[u8]>>(names: impl IntoIterator<Item = N>) -> Result<usize, Error> {
+    let length = |name: N| {
         at_most(
-            name.len(),
+            name.as_ref().len(),
             MAX_NAME_BYTES,
             "the size of a key, field or element in bytes",
         )

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use strum::VariantArray;
 
 use super::entry::{Entry, Kind};
+use super::float;
 use super::row::Row;
 use crate::api::{DataType, Error};
 
@@ -25,7 +26,9 @@ impl Types {
     pub fn of(row: &Row) -> Self {
         let types = row.all_live().filter_map(|entry| entry.id.kind.data_type());
         let types = Self(types.fold(0, |all, data_type| all | Self::only(data_type).0));
-        if types.contains(DataType::PnCounter) && base(row).is_some() {
+        if types.contains(DataType::PnCounter)
+            && (base(row).is_some() || float::incremented(row).is_some())
+        {
             types.without(DataType::PnCounter)
         } else {
             types
@@ -85,6 +88,9 @@ pub fn winner(row: &Row, kind: Kind) -> Option<&Entry> {
 
 /// The integer in an LWW register, if it is written as Redis requires: in 64 bits, without a plus sign or leading zeros.
 pub fn base(row: &Row) -> Option<i64> {
+    if row.has(Kind::FloatCounter) {
+        return float::integer_base(row);
+    }
     let text = &winner(row, Kind::LWW)?.value[..];
     if !matches!(text, [b'0'] | [b'1'..=b'9', ..] | [b'-', b'1'..=b'9', ..]) || text.len() > 20 {
         return None;
@@ -102,6 +108,15 @@ pub fn counter(row: &Row, kind: Kind) -> i128 {
 
 /// The value of an LWW, max or min register.
 pub fn register(row: &Row, kind: Kind) -> Bytes {
+    if kind == Kind::LWW
+        && let Some(number) = float::incremented(row)
+    {
+        let text = base(row).map_or_else(
+            || number.to_string(),
+            |_| counter(row, Kind::PN_COUNTER).to_string(),
+        );
+        return text.into();
+    }
     if kind == Kind::LWW && row.has(Kind::PN_COUNTER) && base(row).is_some() {
         return counter(row, Kind::PN_COUNTER).to_string().into();
     }

@@ -78,6 +78,11 @@ impl Versions {
         self.unsaved.insert(actor);
     }
 
+    /// Takes back this process's updates from `first` on. They must not have left the replica.
+    pub fn truncate(&mut self, first: Dot) {
+        self.vector.truncate(first);
+    }
+
     /// Forgets all updates. If this process made any, it continues with a new actor.
     pub fn clear(&mut self, first: Actor) {
         let has_updates = self.next_dot(first).seq > 1;

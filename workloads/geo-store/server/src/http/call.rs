@@ -38,8 +38,16 @@ impl Call {
     /// Checks the head of a request that may have the `known` parameters.
     pub fn new(service: &Service, head: Parts, known: &[&str]) -> Result<Self, ApiError> {
         let parameters = Parameters::with_repeated(&head.uri, known, &["field"])?;
-        let write = level(&parameters, "write", "one, quorum or all")?;
-        let read = level(&parameters, "read", "one or quorum")?;
+        let write = level(
+            &parameters,
+            "write",
+            "one, quorum, all, majority-regions or all-regions",
+        )?;
+        let read = level(
+            &parameters,
+            "read",
+            "one, quorum, majority-regions or all-regions",
+        )?;
         let token = String::from_utf8_lossy(header(&head.headers, &SESSION)?.unwrap_or_default());
         let session = Session::resume(&service.handle, Protocol::Http, write, read, &token);
         let session = session.map_err(|error| from_error(error).field(SESSION.as_str()))?;

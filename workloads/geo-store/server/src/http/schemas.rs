@@ -36,18 +36,22 @@ impl PartialSchema for TypeName {
 }
 
 #[derive(ToSchema)]
-#[schema(rename_all = "lowercase")]
+#[schema(rename_all = "kebab-case")]
 pub enum ReadLevel {
     One,
     Quorum,
+    MajorityRegions,
+    AllRegions,
 }
 
 #[derive(ToSchema)]
-#[schema(rename_all = "lowercase")]
+#[schema(rename_all = "kebab-case")]
 pub enum WriteLevel {
     One,
     Quorum,
     All,
+    MajorityRegions,
+    AllRegions,
 }
 
 #[derive(IntoParams)]

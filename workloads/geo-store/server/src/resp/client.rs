@@ -1,131 +1,168 @@
-//! A Redis connection's settings, and the submission of its commands to the state machine.
+//! A Redis connection's settings, and the submission of its pipelines to the state machine.
 
-use std::collections::HashSet;
 use std::sync::Arc;
 
-use quorate_geo_store_core::api::{
-    Command, Error, Item, MAX_RESPONSE_BYTES, Outcome, ReadLevel, Request, Value, WriteLevel,
-};
+use quorate_geo_store_core::api::{Command, ReadLevel, Request, WriteLevel};
+use quorate_geo_store_core::redis::{Failure, Pipeline, RemoteKeyspace, Replies};
 use quorate_resp::Connection;
+use quorate_server_base::fault_hooks::unix_time;
+use tokio::sync::Semaphore;
 
-use super::cursors::Cursors;
-use super::plan::Results;
+use super::Result;
+use super::scripts::ScriptCache;
 use crate::handle::{Handle, Protocol};
 
-/// The batch limit of a new connection.
-const INITIAL_BATCH_LIMIT: usize = 16;
-/// The largest batch limit.
-const MAX_BATCH_LIMIT: usize = 512;
-/// The batch limit shrinks when a batch's results exceed this size.
-const TARGET_BATCH_BYTES: usize = 1 << 20;
+/// The most commands that run on a thread of their own, because they span members. Further ones wait.
+const MAX_THREADS: usize = 32;
+
+/// What the connections of a member share.
+pub struct Resources {
+    pub scripts: ScriptCache,
+    threads: Semaphore,
+}
+
+impl Default for Resources {
+    fn default() -> Self {
+        Self {
+            scripts: ScriptCache::default(),
+            threads: Semaphore::new(MAX_THREADS),
+        }
+    }
+}
 
 /// What commands can read and change of their connection.
 pub struct Client {
-    /// The protocol state.
     pub connection: Connection,
-    /// The handle to the replication state machine.
     pub handle: Handle,
-    /// The member's `SSCAN` and `HSCAN` cursors.
-    pub cursors: Arc<Cursors>,
-    /// The consistency level of its writes.
+    pub resources: Arc<Resources>,
     pub write: WriteLevel,
-    /// The consistency level of its reads.
     pub read: ReadLevel,
-    /// The most requests that are submitted together. A short pipeline can read gigabytes, so it follows the size of the results.
-    pub batch_limit: usize,
+    pub database: u32,
 }
 
 impl Client {
     /// Creates a client with the default levels.
-    pub fn new(connection: Connection, handle: Handle, cursors: Arc<Cursors>) -> Self {
+    pub fn new(connection: Connection, handle: Handle, resources: Arc<Resources>) -> Self {
         Self {
             connection,
             handle,
-            cursors,
+            resources,
             write: WriteLevel::default(),
             read: ReadLevel::default(),
-            batch_limit: INITIAL_BATCH_LIMIT,
+            database: 0,
         }
     }
 
-    /// Runs one command.
-    pub async fn call(&self, command: Command) -> Result<Vec<Outcome>, Error> {
-        let response = self.handle.call(Protocol::Resp, self.request(command));
-        Ok(response.await?.outcomes)
+    /// An empty pipeline with the connection's settings.
+    pub fn pipeline(&self) -> Pipeline {
+        Pipeline::new(
+            self.database,
+            self.connection.reply(&mut Vec::new()).version,
+        )
     }
 
-    /// Runs commands in order, one batch at a time. Only one Redis command with many keys exceeds a batch. If its results
-    /// grow too large, its remaining commands fail.
-    pub async fn run(&mut self, commands: Vec<Command>) -> Results {
-        let (count, mut total_bytes) = (commands.len(), 0);
-        let (mut commands, mut results) = (commands.into_iter(), Vec::with_capacity(count));
-        let is_one_batch = count <= self.batch_limit;
-        while results.len() < count && (is_one_batch || total_bytes <= MAX_RESPONSE_BYTES) {
-            let length = self.batch_length(commands.as_slice());
-            let batch = commands.by_ref().take(length);
-            let requests = batch.map(|command| self.request(command)).collect();
-            let responses = self.handle.submit(Protocol::Resp, requests).await;
-            let outcomes = responses.iter().flatten().flat_map(|it| &it.outcomes);
-            let bytes: usize = outcomes.map(outcome_bytes).sum();
-            let fitting = TARGET_BATCH_BYTES * responses.len() / bytes.max(1);
-            let grown = self
-                .batch_limit
-                .max(responses.len() * 4)
-                .min(MAX_BATCH_LIMIT);
-            self.batch_limit = fitting.clamp(1, grown);
-            total_bytes += bytes;
-            results.extend(responses.into_iter().map(|it| Ok(it?.outcomes)));
+    /// Submits pipelines together, and appends their replies. All but the last have one key.
+    pub async fn run(&self, pipelines: Vec<Pipeline>, output: &mut Vec<u8>) {
+        let results = self.submit(&pipelines).await;
+        for (mut pipeline, mut result) in pipelines.into_iter().zip(results) {
+            loop {
+                let replies = match result {
+                    Ok(replies) => replies,
+                    Err(failure) => {
+                        let count = if pipeline.is_transaction {
+                            1
+                        } else {
+                            pipeline.count()
+                        };
+                        (0..count).for_each(|_| self.connection.reply(output).error(&failure));
+                        break;
+                    }
+                };
+                output.extend_from_slice(&replies.output);
+                if !replies.is_remote && replies.count >= pipeline.count() {
+                    break;
+                }
+                if replies.count > 0 {
+                    pipeline = pipeline.skip(replies.count);
+                }
+                result = if replies.is_remote {
+                    self.run_remotely(pipeline.clone(), replies.has_release_4)
+                        .await
+                } else {
+                    self.submit(std::slice::from_ref(&pipeline)).await.remove(0)
+                };
+            }
         }
-        results.resize_with(count, || {
-            Err(Error::TooLarge(format!(
-                "the reply exceeds {MAX_RESPONSE_BYTES} bytes; read fewer keys"
-            )))
-        });
-        results
     }
 
-    /// How many of the commands can be submitted together. One that reads from other replicas can be overtaken, so its key may
-    /// not occur again.
-    fn batch_length(&self, commands: &[Command]) -> usize {
-        let mut waiting = HashSet::new();
-        let may_wait = |command: &Command| {
-            self.read == ReadLevel::Quorum
-                || self.write != WriteLevel::One && command.reads_before_writing()
-        };
-        let fits = |command: &Command| match command {
-            Command::Key { key, .. } if may_wait(command) => waiting.insert(key.clone()),
-            Command::Key { key, .. } => !waiting.contains(key),
-            Command::Scan { .. } => true,
-        };
-        let batch = commands.iter().take(self.batch_limit);
-        batch.map(fits).take_while(|fits| *fits).count()
+    /// Runs a command of the listener itself, and returns its RESP2 reply unless that is an error.
+    pub async fn call(&self, database: u32, words: &[&[u8]]) -> Result<Vec<u8>> {
+        let mut output = Vec::new();
+        self.run(
+            vec![Pipeline::new(database, quorate_resp::Version::Resp2).with(words)],
+            &mut output,
+        )
+        .await;
+        Failure::check(output)
     }
 
-    fn request(&self, command: Command) -> Request {
-        Request {
-            command,
+    /// Runs blocking work on one of a limited number of threads.
+    pub async fn blocking<T: Send + 'static>(
+        &self,
+        work: impl FnOnce() -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let _permit = self.resources.threads.acquire().await;
+        let result = tokio::task::spawn_blocking(work).await;
+        result.map_err(|_| "TIMEOUT the command was interrupted; a write may have taken effect")?
+    }
+
+    async fn submit(&self, pipelines: &[Pipeline]) -> Vec<Result<Replies>> {
+        let request = |it: &Pipeline| Request {
+            command: it.clone().into(),
             write: self.write,
             read: self.read,
             session: None,
-        }
+        };
+        let responses = self
+            .handle
+            .submit(Protocol::Resp, pipelines.iter().map(request).collect())
+            .await;
+        responses
+            .into_iter()
+            .map(|it| Replies::of(it?.outcomes))
+            .collect()
     }
-}
 
-fn outcome_bytes(outcome: &Outcome) -> usize {
-    match outcome {
-        Outcome::Value(Some(item)) => item_bytes(item),
-        _ => 0,
-    }
-}
-
-fn item_bytes(item: &Item) -> usize {
-    match &item.value {
-        Value::Counter(_) => 0,
-        Value::Register(value) => value.len(),
-        Value::Siblings(values, _) | Value::Set(values) => values.iter().map(|it| it.len()).sum(),
-        Value::Map(fields) => fields
-            .iter()
-            .map(|(field, item)| field.len() + item_bytes(item))
-            .sum(),
+    async fn run_remotely(&self, pipeline: Pipeline, has_release_4: bool) -> Result<Replies> {
+        let (handle, write, read) = (self.handle.clone(), self.write, self.read);
+        let request = move |command: Command| {
+            // A pipeline goes to the first replica at any level.
+            let names_first = !matches!(command, Command::Redis(_))
+                && (read == ReadLevel::One || read == ReadLevel::Quorum && command.overwrites());
+            Request {
+                command,
+                write,
+                read: if names_first { ReadLevel::First } else { read },
+                session: None,
+            }
+        };
+        let runtime = tokio::runtime::Handle::current();
+        self.blocking(move || {
+            let submit = &|commands: Vec<Command>| {
+                let responses = runtime.block_on(
+                    handle.submit(Protocol::Resp, commands.into_iter().map(request).collect()),
+                );
+                responses
+                    .into_iter()
+                    .map(|it| it.map(|it| it.outcomes))
+                    .collect()
+            };
+            RemoteKeyspace {
+                submit,
+                has_release_4,
+            }
+            .execute(&pipeline, handle.redis(), unix_time().as_millis() as u64)
+        })
+        .await
     }
 }

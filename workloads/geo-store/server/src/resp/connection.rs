@@ -1,13 +1,13 @@
 //! Commands about the connection and the server, including `CONSISTENCY`, which sets the connection's consistency levels.
 
+use std::ops::RangeInclusive;
 use std::str::FromStr;
 
-use bytes::Bytes;
-use quorate_resp::{Args, glob};
+use quorate_geo_store_core::redis::{Failure, database, quoted};
+use quorate_resp::{Args, Reply, glob};
 
+use super::Result;
 use super::client::Client;
-use super::plan::integer;
-use super::reply::{ErrorReply, Frame, OK, Response, quoted};
 
 /// The Redis version whose replies are imitated. Clients choose their commands by it.
 const REDIS_VERSION: &str = "7.0.15";
@@ -16,74 +16,153 @@ const PARAMETERS: [(&str, &str); 4] = [
     ("save", ""),
     ("appendonly", "yes"),
     ("appendfsync", "always"),
-    ("databases", "1"),
+    ("databases", "16"),
 ];
-const CONSISTENCY_USAGE: ErrorReply =
-    ErrorReply::of("ERR syntax error; use CONSISTENCY [WRITE one|quorum|all] [READ one|quorum]");
+const CONSISTENCY_USAGE: &str = "ERR syntax error; use CONSISTENCY [WRITE one|quorum|all|majority-regions|all-regions] \
+    [READ one|quorum|majority-regions|all-regions]";
 
-/// `CONSISTENCY [WRITE one|quorum|all] [READ one|quorum]`. Without arguments it returns the levels.
-pub fn consistency(client: &mut Client, args: Args<'_>) -> Response {
-    fn level<L: FromStr>(word: Option<&[u8]>) -> Result<L, ErrorReply> {
+/// A command that the listener handles, and not a replica.
+#[derive(Clone, Copy)]
+pub enum ListenerCommand {
+    Local(fn(&mut Client, Args<'_>, &mut Reply<'_>) -> Result),
+    /// By [`quorate_resp::Connection`].
+    Connection,
+    /// Likewise, and also inside a transaction.
+    Quit,
+    /// With the name of the command that takes the source.
+    EvalSha(&'static str),
+    Script,
+    Multi,
+    Exec,
+    Discard,
+    Watch,
+    Unwatch,
+}
+
+impl ListenerCommand {
+    /// A command's number of arguments, including its name, and its implementation.
+    pub fn of(name: &[u8], is_in_multi: bool) -> Option<(RangeInclusive<usize>, Self)> {
+        const ANY: usize = usize::MAX;
+        let mut lower = [0; 12];
+        for (lower, given) in lower.iter_mut().zip(name) {
+            *lower = given.to_ascii_lowercase();
+        }
+        Some(match lower.get(..name.len())? {
+            b"ping" | b"echo" | b"select" | b"unwatch" if is_in_multi => return None,
+            b"consistency" => (1..=5, Self::Local(consistency)),
+            b"client" => (2..=ANY, Self::Local(client)),
+            b"command" => (1..=ANY, Self::Local(command)),
+            b"config" => (2..=ANY, Self::Local(config)),
+            b"echo" => (2..=2, Self::Local(echo)),
+            b"info" => (1..=ANY, Self::Local(info)),
+            b"select" => (2..=2, Self::Local(select)),
+            b"ping" => (1..=2, Self::Connection),
+            b"hello" | b"auth" => (1..=ANY, Self::Connection),
+            b"quit" | b"post" | b"host:" => (1..=ANY, Self::Quit),
+            b"evalsha" => (3..=ANY, Self::EvalSha("eval")),
+            b"evalsha_ro" => (3..=ANY, Self::EvalSha("eval_ro")),
+            b"script" => (2..=ANY, Self::Script),
+            b"multi" => (1..=1, Self::Multi),
+            b"exec" => (1..=1, Self::Exec),
+            b"discard" => (1..=1, Self::Discard),
+            b"watch" => (2..=ANY, Self::Watch),
+            b"unwatch" => (1..=1, Self::Unwatch),
+            _ => return None,
+        })
+    }
+}
+
+/// `COMMAND` and `COMMAND DOCS`. For the other subcommands an empty reply would be wrong.
+fn command(_: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
+    if args
+        .get(1)
+        .is_some_and(|it| !it.eq_ignore_ascii_case(b"DOCS"))
+    {
+        return Err(unknown_subcommand(
+            args,
+            "COMMAND and COMMAND DOCS, which return nothing",
+        ));
+    }
+    reply.array(0);
+    Ok(())
+}
+
+fn reply_map(reply: &mut Reply<'_>, pairs: &[(&str, &str)]) -> Result {
+    reply.map(pairs.len());
+    for (name, value) in pairs {
+        reply.text(name);
+        reply.text(value);
+    }
+    Ok(())
+}
+
+/// `CONSISTENCY [WRITE level] [READ level]`. Without arguments it returns the levels.
+fn consistency(client: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
+    fn level<L: FromStr>(word: Option<&[u8]>) -> Result<L> {
         let word = quoted(word.unwrap_or_default()).to_ascii_lowercase();
-        word.parse().map_err(|_| CONSISTENCY_USAGE)
+        word.parse().map_err(|_| CONSISTENCY_USAGE.into())
     }
     let (mut write, mut read) = (client.write, client.read);
     if args.len() == 1 {
-        let levels = [("write", write.to_string()), ("read", read.to_string())];
-        return Ok(Frame::Map(
-            levels
-                .map(|(name, level)| (name.into(), level.into()))
-                .into(),
-        ));
+        return reply_map(
+            reply,
+            &[("write", &write.to_string()), ("read", &read.to_string())],
+        );
     }
     let mut words = args.from(1).iter();
     while let Some(word) = words.next() {
         match &word.to_ascii_uppercase()[..] {
             b"WRITE" => write = level(words.next())?,
             b"READ" => read = level(words.next())?,
-            _ => return Err(CONSISTENCY_USAGE),
+            _ => return Err(CONSISTENCY_USAGE.into()),
         }
     }
     (client.write, client.read) = (write, read);
-    Ok(OK)
+    reply.ok();
+    Ok(())
 }
 
 /// `ECHO message`
-pub fn echo(_: &mut Client, args: Args<'_>) -> Response {
-    Ok(Frame::Bulk(Bytes::copy_from_slice(&args[1])))
+fn echo(_: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
+    reply.bulk(&args[1]);
+    Ok(())
 }
 
-/// `SELECT 0`
-pub fn select(_: &mut Client, args: Args<'_>) -> Response {
-    match integer(&args[1])? {
-        0 => Ok(OK),
-        _ => Err(ErrorReply::of("ERR DB index is out of range")),
-    }
+/// `SELECT index`
+fn select(client: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
+    client.database = database::parse(&args[1])?;
+    reply.ok();
+    Ok(())
 }
 
 /// `CLIENT ID | GETNAME | SETNAME name`. Clients ignore the refusal of `CLIENT SETINFO`, which Redis 7.0 lacks too.
-pub fn client(client: &mut Client, args: Args<'_>) -> Response {
+fn client(client: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
     let connection = &mut client.connection;
     match (&args[1].to_ascii_uppercase()[..], args.len()) {
-        (b"ID", 2) => Ok(connection.id.map_or(Frame::Null, Frame::Integer)),
-        (b"GETNAME", 2) if connection.name.is_empty() => Ok(Frame::Null),
-        (b"GETNAME", 2) => Ok(Frame::Bulk(connection.name.clone().into())),
+        (b"ID", 2) => reply.integer(connection.id.expect("the listener numbers its connections")),
+        (b"GETNAME", 2) if connection.name.is_empty() => reply.null(),
+        (b"GETNAME", 2) => reply.bulk(&connection.name),
         (b"SETNAME", 3) if args[2].iter().all(u8::is_ascii_graphic) => {
             connection.name = args[2].to_vec();
-            Ok(OK)
+            reply.ok();
         }
-        (b"SETNAME", 3) => Err(ErrorReply::of(
-            "ERR Client names cannot contain spaces, newlines or special characters.",
-        )),
-        _ => Err(unknown_subcommand(
-            args,
-            "CLIENT ID, GETNAME and SETNAME name",
-        )),
+        (b"SETNAME", 3) => {
+            return Err(Failure::from(
+                "ERR Client names cannot contain spaces, newlines or special characters.",
+            ));
+        }
+        _ => {
+            return Err(unknown_subcommand(
+                args,
+                "CLIENT ID, GETNAME and SETNAME name",
+            ));
+        }
     }
+    Ok(())
 }
 
 /// `CONFIG GET pattern [pattern ...]`
-pub fn config(_: &mut Client, args: Args<'_>) -> Response {
+fn config(_: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
     if !args[1].eq_ignore_ascii_case(b"GET") || args.len() < 3 {
         return Err(unknown_subcommand(args, "CONFIG GET pattern"));
     }
@@ -92,15 +171,11 @@ pub fn config(_: &mut Client, args: Args<'_>) -> Response {
         patterns.any(|pattern| glob::matches(&pattern, name.as_bytes()))
     };
     let found = PARAMETERS.into_iter().filter(|(name, _)| is_wanted(name));
-    Ok(Frame::Map(
-        found
-            .map(|(name, value)| (name.into(), value.into()))
-            .collect(),
-    ))
+    reply_map(reply, &found.collect::<Vec<_>>())
 }
 
 /// `INFO [section ...]`. The figures are this member's.
-pub fn info(client: &mut Client, args: Args<'_>) -> Response {
+fn info(client: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
     let status = client.handle.status();
     let version = env!("CARGO_PKG_VERSION");
     let server = format!(
@@ -139,11 +214,12 @@ pub fn info(client: &mut Client, args: Args<'_>) -> Response {
     let texts: Vec<_> = wanted
         .map(|(name, lines)| format!("# {name}\r\n{lines}"))
         .collect();
-    Ok(Frame::Verbatim(texts.join("\r\n")))
+    reply.verbatim(&texts.join("\r\n"));
+    Ok(())
 }
 
 /// The error for a subcommand that is not one of the `supported` ones.
-pub fn unknown_subcommand(args: Args<'_>, supported: &str) -> ErrorReply {
+pub fn unknown_subcommand(args: Args<'_>, supported: &str) -> Failure {
     let name = quoted(&args[1]);
     format!(
         "ERR unknown subcommand or wrong number of arguments for '{name}'; supported: {supported}"

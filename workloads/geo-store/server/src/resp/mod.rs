@@ -1,22 +1,13 @@
-//! The Redis protocol front end. Strings are LWW registers, `INCR` uses PN-counters, sets are OR-sets and hashes are OR-maps.
-//!
-//! Most commands become a `plan`: requests for the state machine, and a function that turns their results into the reply. The
-//! `session` of a connection submits the plans of a pipeline together, so that they share an fsync.
+//! The Redis protocol front end. It keeps each connection's state, and sends its commands to the
+//! core's `redis` module in pipelines, which share an fsync.
 
 mod client;
-mod commands;
 mod connection;
-mod cursors;
-mod hashes;
-mod keys;
-mod plan;
-mod reply;
-mod scan;
+mod scripts;
 mod session;
-mod sets;
-mod strings;
 #[cfg(test)]
 mod tests;
+mod transaction;
 
 use std::sync::Arc;
 
@@ -27,9 +18,10 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::handle::Handle;
-use client::Client;
-use cursors::Cursors;
+use client::{Client, Resources};
 use session::Session;
+
+type Result<T = ()> = std::result::Result<T, quorate_geo_store_core::redis::Failure>;
 
 const SERVER: ServerInfo = ServerInfo {
     name: "quorate-geo-store",
@@ -40,7 +32,7 @@ const SERVER: ServerInfo = ServerInfo {
 pub struct Server {
     handle: Handle,
     password: Option<PasswordCheck>,
-    cursors: Arc<Cursors>,
+    resources: Arc<Resources>,
     last_client_id: i64,
 }
 
@@ -50,7 +42,7 @@ impl Server {
         Self {
             handle,
             password,
-            cursors: Arc::default(),
+            resources: Arc::default(),
             last_client_id: 0,
         }
     }
@@ -77,7 +69,7 @@ impl Server {
         let mut connection = Connection::new(SERVER, self.password.clone());
         self.last_client_id += 1;
         connection.id = Some(self.last_client_id);
-        let cursors = Arc::clone(&self.cursors);
-        Session::new(Client::new(connection, self.handle.clone(), cursors))
+        let resources = Arc::clone(&self.resources);
+        Session::new(Client::new(connection, self.handle.clone(), resources))
     }
 }

@@ -3,14 +3,15 @@
 use std::mem::take;
 use std::time::{Duration, Instant};
 
-use quorate_geo_store_core::api::{Command, Error, MAX_REQUEST_BYTES};
+use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
+use quorate_geo_store_core::redis::{Failure, Pipeline, lookup, quoted};
 use quorate_member_runtime::resp::Handler;
 use quorate_resp::{Args, Limits, Parser};
 
 use super::client::Client;
-use super::commands::{Run, lookup};
-use super::plan::{Plan, Results};
-use super::reply::{self, ErrorReply, OK, Response, quoted};
+use super::connection::ListenerCommand;
+use super::transaction::Transaction;
+use super::{Result, scripts};
 
 /// The limits after authentication. They exceed the state machine's, so that a request that is somewhat too large gets an error
 /// that names the limit, and keeps its connection.
@@ -23,25 +24,25 @@ const LIMITS: Limits = Limits {
 const MAX_OUTPUT_BYTES: usize = 256 << 10;
 /// Replies are also written after this long, so that a slow pipeline does not run into the client's read timeout.
 const MAX_OUTPUT_DELAY: Duration = Duration::from_millis(100);
-const NO_TRANSACTIONS: ErrorReply =
-    ErrorReply::of("ERR transactions are not supported; use a pipeline without MULTI");
+/// The batch limit of a new connection, and the largest one.
+const INITIAL_BATCH_LIMIT: usize = 16;
+const MAX_BATCH_LIMIT: usize = 512;
+/// The batch limit shrinks when a batch's replies exceed this size.
+const TARGET_BATCH_BYTES: usize = 1 << 20;
 
 /// A connection's state.
 pub struct Session {
     client: Client,
-    /// The commands of the plans that are not submitted yet.
-    commands: Vec<Command>,
-    /// Those plans, in order.
-    queued: Vec<Queued>,
-    /// Whether the connection is between `MULTI` and `EXEC`. Clients send a whole transaction before they read a reply, so
-    /// refusing only `MULTI` would execute its commands.
-    is_in_multi: bool,
-}
-
-/// A plan without its commands.
-struct Queued {
-    commands: usize,
-    reply: fn(Results) -> Response,
+    transaction: Transaction,
+    /// The batch that is not submitted yet: one pipeline if one replica has all keys, or else one per command.
+    queued: Vec<Pipeline>,
+    queued_commands: usize,
+    /// The most commands in a batch. A short pipeline can read gigabytes, so it follows the size of the replies.
+    batch_limit: usize,
+    /// The expected size of the next pipeline.
+    size_hint: usize,
+    must_flush: bool,
+    is_fully_replicated: bool,
 }
 
 impl Handler for Session {
@@ -81,82 +82,120 @@ impl Session {
     pub fn new(client: Client) -> Self {
         Self {
             client,
-            commands: Vec::new(),
+            transaction: Transaction::default(),
             queued: Vec::new(),
-            is_in_multi: false,
+            queued_commands: 0,
+            batch_limit: INITIAL_BATCH_LIMIT,
+            size_hint: 0,
+            must_flush: false,
+            is_fully_replicated: false,
         }
     }
 
     async fn execute(&mut self, args: Args<'_>, output: &mut Vec<u8>) {
-        let run = match args.is_empty() || !self.client.connection.is_authenticated() {
-            true => Ok(Run::Connection),
-            false => lookup(args),
+        if args.is_empty() || !self.client.connection.is_authenticated() {
+            _ = self.client.connection.execute(args, output);
+            return;
+        }
+        let result = match ListenerCommand::of(&args[0], self.transaction.is_open()) {
+            None => self.queue(args, output),
+            Some((arity, _)) if !arity.contains(&args.len()) => Err(Failure::arity(&args[0])),
+            Some((_, command)) => Box::pin(self.execute_here(command, args, output)).await,
         };
-        if self.is_in_multi || !matches!(run, Ok(Run::Plan(_))) {
+        if take(&mut self.must_flush) || result.is_err() {
             self.flush(output).await;
         }
-        let response = match run {
-            Err(error) => Err(error),
-            Ok(Run::EndMulti) => self.end_multi(&args[0]),
-            Ok(Run::Connection) if self.client.connection.execute(args, output) => return,
-            Ok(Run::Connection) => Err(reply::UNEXPECTED),
-            Ok(_) if self.is_in_multi => Err(NO_TRANSACTIONS),
-            Ok(Run::Multi) => {
-                self.is_in_multi = true;
-                Ok(OK)
+        if let Err(failure) = result {
+            self.transaction.fail();
+            self.client.connection.reply(output).error(failure);
+        }
+    }
+
+    async fn execute_here(
+        &mut self,
+        command: ListenerCommand,
+        args: Args<'_>,
+        output: &mut Vec<u8>,
+    ) -> Result {
+        use ListenerCommand::{
+            Connection, Discard, EvalSha, Exec, Local, Multi, Quit, Script, Unwatch, Watch,
+        };
+        if !matches!(command, EvalSha(_)) {
+            self.flush(output).await;
+        }
+        let (client, name) = (&mut self.client, || quoted(&args[0]).to_ascii_uppercase());
+        let mut reply = client.connection.reply(output);
+        match (command, self.transaction.is_open()) {
+            (EvalSha(name), _) => {
+                let request = scripts::resolve(client, name, args).await?;
+                self.queue(request.args(), output)?;
             }
-            Ok(Run::Local(run)) => run(&mut self.client, args),
-            Ok(Run::Paged(run)) => run(&mut self.client, args).await,
-            Ok(Run::Plan(plan)) => match plan(args) {
-                Ok(plan) => return self.queue(plan, output).await,
-                Err(error) => {
-                    self.flush(output).await;
-                    Err(error)
-                }
-            },
-        };
-        reply::write(response, self.client.connection.reply(output));
+            (Connection, false) | (Quit, _) => _ = client.connection.execute(args, output),
+            (Exec, true) => take(&mut self.transaction).execute(client, output).await?,
+            (Discard, true) | (Unwatch, _) => {
+                self.transaction = Transaction::default();
+                reply.ok();
+            }
+            // As in Redis 7.0, these two do not fail the transaction.
+            (Multi, true) => reply.error("ERR MULTI calls can not be nested"),
+            (Watch, true) => reply.error("ERR WATCH inside MULTI is not allowed"),
+            (_, true) => {
+                return Err(format!("ERR {} is not allowed inside a transaction", name()).into());
+            }
+            (Exec | Discard, false) => reply.error(format_args!("ERR {} without MULTI", name())),
+            (Multi, false) => {
+                self.transaction.open(client);
+                reply.ok();
+            }
+            (Watch, false) => {
+                self.transaction.watch(client, args).await?;
+                reply.ok();
+            }
+            (Script, false) => scripts::script(client, args, output).await?,
+            (Local(run), false) => run(client, args, &mut reply)?,
+        }
+        Ok(())
     }
 
-    fn end_multi(&mut self, command: &[u8]) -> Response {
-        let name = quoted(command).to_ascii_uppercase();
-        match (take(&mut self.is_in_multi), name.as_str()) {
-            (false, _) => Err(format!("ERR {name} without MULTI").into()),
-            (true, "DISCARD") => Ok(OK),
-            (true, _) => Err(ErrorReply::of(
-                "EXECABORT Transaction discarded because transactions are not supported.",
-            )),
+    /// Adds a command for a replica to the transaction or to the batch.
+    fn queue(&mut self, args: Args<'_>, output: &mut Vec<u8>) -> Result {
+        let spec = lookup(args)?;
+        if spec.name().starts_with(b"eval") {
+            self.client.resources.scripts.insert(&args[1]);
         }
-    }
-
-    async fn queue(&mut self, plan: Plan, output: &mut Vec<u8>) {
-        let is_full = self.commands.len() + plan.commands.len() > self.client.batch_limit;
-        if is_full || !plan.fallbacks.is_empty() {
-            self.flush(output).await;
+        if self.transaction.is_open() {
+            self.transaction.queue(spec, args)?;
+            self.client.connection.reply(output).simple("QUEUED");
+            return Ok(());
         }
-        if plan.fallbacks.is_empty() {
-            self.queued.push(Queued {
-                commands: plan.commands.len(),
-                reply: plan.reply,
+        if self.queued.is_empty() {
+            self.is_fully_replicated = self.client.handle.status().is_fully_replicated;
+        }
+        if self.queued.is_empty() || !self.is_fully_replicated {
+            self.queued.push(Pipeline {
+                commands: Vec::with_capacity(self.size_hint),
+                ..self.client.pipeline()
             });
-            return self.commands.extend(plan.commands);
         }
-        // Later commands must see a fallback's effect, so this plan runs alone.
-        let mut results = self.client.run(plan.commands).await;
-        for fallback in plan.fallbacks {
-            if let [Err(Error::WrongType(_) | Error::PreconditionFailed)] = results[..] {
-                results = vec![self.client.call(fallback).await];
-            }
-        }
-        reply::write((plan.reply)(results), self.client.connection.reply(output));
+        let pipeline = self.queued.last_mut().expect("it was just added");
+        pipeline.push(spec, args);
+        self.queued_commands += 1;
+        // A command that may need a second attempt ends the batch, so that no later one overtakes it.
+        self.must_flush = self.queued_commands >= self.batch_limit
+            || pipeline.commands.len() >= TARGET_BATCH_BYTES
+            || !self.is_fully_replicated && !spec.has_one_key(args);
+        Ok(())
     }
 
-    /// Submits the queued plans, and writes their replies.
+    /// Submits the batch, and writes its replies.
     async fn flush(&mut self, output: &mut Vec<u8>) {
-        let mut results = self.client.run(take(&mut self.commands)).await.into_iter();
-        for Queued { commands, reply } in self.queued.drain(..) {
-            let response = reply(results.by_ref().take(commands).collect());
-            reply::write(response, self.client.connection.reply(output));
+        let (count, start) = (take(&mut self.queued_commands), output.len());
+        if count == 0 {
+            return;
         }
+        self.size_hint = self.queued[0].commands.len().min(4096);
+        self.client.run(take(&mut self.queued), output).await;
+        let fitting = TARGET_BATCH_BYTES * count / (output.len() - start).max(1);
+        self.batch_limit = fitting.clamp(1, self.batch_limit.max(count * 4).min(MAX_BATCH_LIMIT));
     }
 }

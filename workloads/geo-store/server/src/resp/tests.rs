@@ -100,14 +100,26 @@ async fn what_cannot_be_honoured_is_refused_and_changes_nothing() {
     client
         .check(&[
             ("SET k v", "+OK"),
-            ("EXPIRE k 10 NX", "-ERR Unsupported option NX"),
+            ("KEYVERSION k", "-ERR unknown command"),
+            (
+                "EVAL \"redis.call('del', 'k') while true do end\" 0",
+                "-ERR Script ran for more than 1s",
+            ),
+            (
+                "EVAL_RO \"redis.call('del', 'k')\" 0",
+                "-ERR Write commands",
+            ),
+            ("SCRIPT LOAD (", "-ERR Error compiling"),
             ("CONFIG SET save 1", "-ERR unknown subcommand"),
             ("CLIENT REPLY OFF", "-ERR unknown subcommand"),
             ("COMMAND COUNT", "-ERR unknown subcommand"),
-            ("SELECT 1", "-ERR DB index"),
+            ("SELECT 255", "-ERR DB index"),
             ("SSCAN s 5", "-ERR invalid cursor"),
             ("SCAN 65536", "-ERR invalid cursor"),
-            ("MULTI\r\nDEL k", "+OK -ERR transactions are not supported"),
+            (
+                "MULTI\r\nDEL k\r\nINFO",
+                "+OK +QUEUED -ERR INFO is not allowed",
+            ),
             ("EXEC", "-EXECABORT"),
             ("CONSISTENCY WRITE all READ all", "-ERR syntax error"),
             ("CONSISTENCY", "*4 $5 write $6 quorum $4 read $3 one"),
@@ -128,6 +140,30 @@ async fn what_cannot_be_honoured_is_refused_and_changes_nothing() {
         );
     }
     assert_eq!(client.send("GET k\r\nTTL k").await, "$1 v :-1");
+}
+
+#[tokio::test]
+async fn a_loaded_script_is_stored_and_hkeys_ignores_the_size_of_values() {
+    let mut client = TestClient::connect(None).await;
+    let sha = client.send("SCRIPT LOAD return(7)").await.split_off(4);
+    client.session = Server::new(client.member.handle.clone(), None).session();
+    assert_eq!(
+        client
+            .send(&format!("DBSIZE\r\nFLUSHALL\r\nEVALSHA {sha} 0"))
+            .await,
+        ":0 +OK :7"
+    );
+    for field in 0..10 {
+        client
+            .send_bytes(&encode(&[
+                "HSET",
+                "h",
+                &field.to_string(),
+                &"x".repeat(MAX_VALUE_BYTES),
+            ]))
+            .await;
+    }
+    client.check(&[("HKEYS h", "*10 $1 0")]).await;
 }
 
 #[tokio::test]
@@ -195,7 +231,14 @@ async fn random_arguments_get_a_reply_and_keep_the_connection() {
         args.truncate(rng.usize(1..=args.len()));
         args.extend((0..rng.usize(..4)).map(|_| rng.choice(&words).unwrap()));
         let reply = client
-            .send_bytes(&[encode(&args), encode(&["ECHO", "end"])].concat())
+            .send_bytes(
+                &[
+                    encode(&args),
+                    encode(&["DISCARD"]),
+                    encode(&["ECHO", "end"]),
+                ]
+                .concat(),
+            )
             .await;
         assert!(
             reply.ends_with(" $3 end") && !reply.contains("unexpected"),

@@ -5,6 +5,7 @@ use quorate_geo_store_core::api::{
     Command, DataType, Error, Outcome, ReadLevel, Request, WriteLevel,
 };
 use quorate_geo_store_core::causal::Dependencies;
+use quorate_geo_store_core::redis::database;
 
 use crate::handle::{Handle, Protocol};
 
@@ -86,7 +87,10 @@ impl Session {
                 return Err(unexpected_outcome());
             };
             bytes += keys.iter().map(|(key, _)| key.len()).sum::<usize>();
-            page.extend(keys);
+            page.extend(
+                keys.into_iter()
+                    .filter(|(key, _)| database::split(key).0 == 0),
+            );
             cursor = next;
             if cursor == 0 || page.len() >= limit || bytes >= MAX_SCAN_BYTES {
                 return Ok((page, cursor));

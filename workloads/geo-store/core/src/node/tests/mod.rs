@@ -6,6 +6,8 @@ mod expiry;
 mod first_copy;
 mod forwarding;
 mod ordering;
+mod redis;
+mod regions;
 mod replication;
 mod status;
 

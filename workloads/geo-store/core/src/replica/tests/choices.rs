@@ -93,7 +93,9 @@ pub fn choose(
                 Action::WriteSibling { value, replaces },
             )
         }
-        DataType::OrMap => (Operation::Delete, Action::Delete),
+        DataType::OrMap | DataType::SortedSet | DataType::HyperLogLog | DataType::List => {
+            (Operation::Delete, Action::Delete)
+        }
         _ if choice >= 9 => (add_as(data_type, &name), Action::Add(data_type, name)),
         _ => {
             let found = read(at, None).map_or(data_type, |item| item.description.data_type);

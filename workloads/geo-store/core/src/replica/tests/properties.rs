@@ -18,7 +18,7 @@ fn schedules() -> impl Strategy<Value = Vec<Input>> {
         2 => Just(vec!["k/f", "k/f", "k/g", "k/f/x", "k"]),
     ];
     let types = prop_oneof![
-        4 => prop::collection::vec(select(DataType::VARIANTS), 1..=3),
+        4 => prop::collection::vec(select(&DataType::VARIANTS[..=DataType::OrMap as usize]), 1..=3),
         1 => Just(vec![DataType::PnCounter]),
         1 => Just(vec![DataType::PnCounter, DataType::LwwRegister]),
     ];

@@ -117,6 +117,7 @@ impl<'a> Specification<'a> {
             DataType::MvRegister => siblings(&actions),
             DataType::GSet | DataType::TwoPhaseSet | DataType::OrSet => set(&actions, data_type),
             DataType::OrMap => self.map(target),
+            DataType::SortedSet | DataType::HyperLogLog | DataType::List => None,
         }
     }
 

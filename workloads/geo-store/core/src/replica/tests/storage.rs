@@ -208,7 +208,7 @@ fn the_format_does_not_change() {
         .join(" ");
     assert_eq!(
         codes,
-        "g-counter pn-counter lww-register max-register min-register json-register mv-register g-set 2p-set or-set or-map"
+        "g-counter pn-counter lww-register max-register min-register json-register mv-register g-set 2p-set or-set or-map sorted-set hyperloglog list"
     );
     let mut a = Member::open(CountingStore::default(), config(0x0a, Layout::STANDARD));
     let steps = command("k/f", [set("1"), increment_once(-2, "i")]);

@@ -1,4 +1,4 @@
-//! Numeric cursors for `SSCAN` and `HSCAN`.
+//! Numeric cursors for `SSCAN`, `HSCAN` and `ZSCAN`.
 //!
 //! The state machine continues a collection after an element, but Redis clients parse a cursor as a number. So the member
 //! remembers the elements of its most recent cursors. They are shared by all connections, because clients use connection pools.
@@ -10,7 +10,7 @@ use bytes::Bytes;
 
 /// The oldest cursor is forgotten beyond this many.
 const MAX_CURSORS: usize = 1024;
-/// Cursors are random numbers below this bound, so that another member does not know them and JavaScript can represent them.
+/// A cursor is a hash of its element below this bound, so that JavaScript can represent it.
 const CURSOR_BOUND: u64 = 1 << 53;
 
 /// The open cursors, oldest first.
@@ -20,7 +20,10 @@ pub struct Cursors(Mutex<VecDeque<(u64, Bytes)>>);
 impl Cursors {
     /// Returns a new cursor that continues after this element. It is never 0.
     pub fn insert(&self, after: &[u8]) -> u64 {
-        let (cursor, mut cursors) = (fastrand::u64(1..CURSOR_BOUND), self.lock());
+        let (cursor, mut cursors) = (
+            (quorate_ring::hash(after) % CURSOR_BOUND).max(1),
+            self.lock(),
+        );
         if cursors.len() == MAX_CURSORS {
             cursors.pop_front();
         }

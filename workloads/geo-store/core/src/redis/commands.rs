@@ -1,0 +1,222 @@
+//! The table of the Redis commands that run on a replica.
+
+use std::ops::RangeInclusive;
+
+use quorate_resp::Args;
+
+use super::call::Call;
+use super::executor::Executor;
+use super::failure::{Failure, Result, quoted};
+use super::{
+    database, hashes, hyperloglog, keys, lists, scan, scripts, sets, sorted_sets, strings,
+};
+use crate::replica::KeyAccess;
+
+/// A length that no command name exceeds.
+const MAX_NAME_BYTES: usize = 16;
+/// No upper limit on the number of arguments.
+const ANY: usize = usize::MAX;
+const READ: bool = false;
+const WRITE: bool = true;
+
+pub type KeyCommand = fn(&mut dyn KeyAccess, &mut Call<'_>) -> Result;
+type GeneralCommand = fn(&mut Executor<'_>, &mut Call<'_>) -> Result;
+
+/// A command's implementation, by where its keys are.
+#[derive(Clone, Copy)]
+pub(super) enum Run {
+    Key(KeyCommand),
+    Keys(GeneralCommand),
+    NoKey(GeneralCommand),
+    Script(GeneralCommand),
+}
+
+/// What is known about a command before it runs.
+#[derive(Clone, Copy)]
+pub struct Spec {
+    pub(super) run: Run,
+    pub(super) writes: bool,
+    name: [u8; MAX_NAME_BYTES],
+    name_bytes: usize,
+}
+
+/// Finds a client's command and checks its number of arguments. `args` must not be empty.
+pub fn lookup(args: Args<'_>) -> Result<Spec> {
+    let spec = Spec::of(args)?;
+    if matches!(spec.name(), b"pfraise" | b"keyversion") {
+        return Err(unknown_command(args));
+    }
+    Ok(spec)
+}
+
+/// Redis's error for an unknown command.
+fn unknown_command(args: Args<'_>) -> Failure {
+    let first: String = args
+        .from(1)
+        .iter()
+        .take(4)
+        .map(|it| format!("'{}' ", quoted(it)))
+        .collect();
+    format!(
+        "ERR unknown command '{}', with args beginning with: {first}",
+        quoted(&args[0])
+    )
+    .into()
+}
+
+impl Spec {
+    /// Like [`lookup`], and includes the commands that only members send.
+    pub(super) fn of(args: Args<'_>) -> Result<Self> {
+        let (mut name, name_bytes) = ([0; MAX_NAME_BYTES], args[0].len());
+        for (lower, given) in name.iter_mut().zip(&args[0]) {
+            *lower = given.to_ascii_lowercase();
+        }
+        let (arity, writes, run) = name
+            .get(..name_bytes)
+            .and_then(entry)
+            .ok_or_else(|| unknown_command(args))?;
+        if !arity.contains(&args.len()) {
+            return Err(Failure::arity(&args[0]));
+        }
+        Ok(Self {
+            run,
+            writes,
+            name,
+            name_bytes,
+        })
+    }
+
+    /// The name in lower case.
+    pub fn name(&self) -> &[u8] {
+        &self.name[..self.name_bytes]
+    }
+
+    /// Whether it uses exactly one key, and so never needs a second member.
+    pub fn has_one_key(&self, args: Args<'_>) -> bool {
+        matches!((self.run, args.len()), (Run::Key(_), _) | (Run::Keys(_), 2))
+    }
+
+    pub(super) fn first_key<'a>(&self, args: Args<'a>) -> Option<&'a [u8]> {
+        match self.run {
+            Run::Key(_) | Run::Keys(_) => args.get(1),
+            Run::Script(_) => args.get(3),
+            Run::NoKey(_) => None,
+        }
+    }
+}
+
+/// A command's number of arguments, including its name, whether it may write, and its implementation.
+fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
+    use Run::{Key, Keys, NoKey, Script};
+    Some(match name {
+        b"get" => (2..=2, READ, Key(strings::get)),
+        b"strlen" => (2..=2, READ, Key(strings::strlen)),
+        b"getdel" => (2..=2, WRITE, Key(strings::getdel)),
+        b"getex" => (2..=ANY, WRITE, Key(strings::getex)),
+        b"getset" => (3..=3, WRITE, Key(strings::getset)),
+        b"set" => (3..=ANY, WRITE, Key(strings::set)),
+        b"setex" | b"psetex" => (4..=4, WRITE, Key(strings::setex)),
+        b"setnx" => (3..=3, WRITE, Key(strings::setnx)),
+        b"incr" | b"decr" => (2..=2, WRITE, Key(strings::increment)),
+        b"incrby" | b"decrby" => (3..=3, WRITE, Key(strings::increment)),
+        b"incrbyfloat" => (3..=3, WRITE, Key(strings::increment_float)),
+        b"hincrbyfloat" => (4..=4, WRITE, Key(strings::increment_float)),
+        b"mget" => (2..=ANY, READ, Keys(strings::mget)),
+        b"mset" => (3..=ANY, WRITE, Keys(strings::mset)),
+
+        b"sadd" | b"srem" => (3..=ANY, WRITE, Key(sets::update)),
+        b"scard" => (2..=2, READ, Key(sets::scard)),
+        b"smembers" => (2..=2, READ, Key(sets::smembers)),
+        b"sismember" => (3..=3, READ, Key(sets::contains)),
+        b"smismember" => (3..=ANY, READ, Key(sets::contains)),
+
+        b"hset" | b"hmset" => (4..=ANY, WRITE, Key(hashes::hset)),
+        b"hsetnx" => (4..=4, WRITE, Key(hashes::hsetnx)),
+        b"hincrby" => (4..=4, WRITE, Key(hashes::hincrby)),
+        b"hget" => (3..=3, READ, Key(hashes::hget)),
+        b"hmget" => (3..=ANY, READ, Key(hashes::hget)),
+        b"hdel" => (3..=ANY, WRITE, Key(hashes::hdel)),
+        b"hexists" => (3..=3, READ, Key(hashes::hexists)),
+        b"hlen" => (2..=2, READ, Key(hashes::hlen)),
+        b"hgetall" | b"hvals" => (2..=2, READ, Key(hashes::read_all)),
+        b"hkeys" => (2..=2, READ, Key(hashes::hkeys)),
+
+        b"zadd" => (4..=ANY, WRITE, Key(sorted_sets::add)),
+        b"zincrby" => (4..=4, WRITE, Key(sorted_sets::add)),
+        b"zrem" => (3..=ANY, WRITE, Key(sorted_sets::remove)),
+        b"zscore" => (3..=3, READ, Key(sorted_sets::scores)),
+        b"zmscore" => (3..=ANY, READ, Key(sorted_sets::scores)),
+        b"zcard" => (2..=2, READ, Key(sorted_sets::cardinality)),
+        b"zcount" | b"zlexcount" => (4..=4, READ, Key(sorted_sets::count)),
+        b"zrank" | b"zrevrank" => (3..=3, READ, Key(sorted_sets::rank)),
+        b"zrange" | b"zrevrange" | b"zrangebyscore" | b"zrevrangebyscore" | b"zrangebylex"
+        | b"zrevrangebylex" => (4..=ANY, READ, Key(sorted_sets::range)),
+        b"zremrangebyrank" | b"zremrangebyscore" | b"zremrangebylex" => {
+            (4..=4, WRITE, Key(sorted_sets::remove_range))
+        }
+        b"zpopmin" | b"zpopmax" => (2..=3, WRITE, Key(sorted_sets::pop)),
+
+        b"lpush" | b"rpush" => (3..=ANY, WRITE, Key(lists::push)),
+        b"lpop" | b"rpop" => (2..=3, WRITE, Key(lists::pop)),
+        b"llen" => (2..=2, READ, Key(lists::llen)),
+        b"lindex" => (3..=3, READ, Key(lists::lindex)),
+        b"lrange" => (4..=4, READ, Key(lists::lrange)),
+        b"ltrim" => (4..=4, WRITE, Key(lists::ltrim)),
+
+        b"pfadd" => (2..=ANY, WRITE, Key(hyperloglog::pfadd)),
+        b"pfcount" => (2..=ANY, READ, Keys(hyperloglog::pfcount)),
+        b"pfmerge" => (2..=ANY, WRITE, Keys(hyperloglog::pfmerge)),
+        b"pfraise" => (3..=3, WRITE, Key(hyperloglog::pfraise)),
+
+        b"del" | b"unlink" => (2..=ANY, WRITE, Keys(keys::del)),
+        b"exists" | b"touch" => (2..=ANY, READ, Keys(keys::exists)),
+        b"type" => (2..=2, READ, Key(keys::type_of)),
+        b"expire" | b"pexpire" | b"expireat" | b"pexpireat" => (3..=ANY, WRITE, Key(keys::expire)),
+        b"persist" => (2..=2, WRITE, Key(keys::persist)),
+        b"ttl" | b"pttl" | b"expiretime" | b"pexpiretime" => (2..=2, READ, Key(keys::ttl)),
+        b"rename" | b"renamenx" => (3..=3, WRITE, Keys(keys::rename)),
+        b"keyversion" => (2..=2, READ, Keys(keys::version)),
+
+        b"sscan" | b"hscan" | b"zscan" => (3..=ANY, READ, Key(scan::collection)),
+        b"scan" => (2..=ANY, READ, NoKey(scan::scan)),
+        b"keys" => (2..=2, READ, NoKey(scan::keys)),
+        b"dbsize" => (1..=1, READ, NoKey(scan::dbsize)),
+        b"flushdb" | b"flushall" => (1..=2, WRITE, NoKey(scan::flush)),
+
+        b"eval" => (3..=ANY, WRITE, Script(scripts::eval)),
+        b"eval_ro" => (3..=ANY, READ, Script(scripts::eval)),
+        b"ping" => (1..=2, READ, NoKey(echo)),
+        b"echo" => (2..=2, READ, NoKey(echo)),
+        b"time" => (1..=1, READ, NoKey(time)),
+        b"select" => (2..=2, READ, NoKey(select)),
+        b"unwatch" => (1..=1, READ, NoKey(unwatch)),
+
+        _ => return None,
+    })
+}
+
+fn echo(_: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    match call.args.get(1) {
+        Some(text) => call.reply.bulk(text),
+        None => call.reply.simple("PONG"),
+    }
+    Ok(())
+}
+
+fn time(_: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    call.reply.array(2);
+    call.reply.text(call.now_ms / 1000);
+    call.reply.text(call.now_ms % 1000 * 1000);
+    Ok(())
+}
+
+/// `SELECT` in a transaction or script.
+fn select(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    executor.database = database::parse(&call.args[1])?;
+    call.ok()
+}
+
+/// `UNWATCH` in a transaction, whose watches have been checked already.
+fn unwatch(_: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    call.ok()
+}

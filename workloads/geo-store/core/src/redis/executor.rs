@@ -1,0 +1,238 @@
+//! Runs pipelines and transactions on a key space.
+
+use std::time::Duration;
+
+use quorate_resp::{Args, Reply, Request, Version};
+use quorate_store::StateError;
+
+use super::call::Call;
+use super::commands::{KeyCommand, Run, Spec};
+use super::failure::{Failure, Result, check_reply_size};
+use super::{Pipeline, Replies, Shared};
+use crate::api::{Command, Item, Outcome, Value};
+
+/// A pipeline stops early at this size of replies, or once its scripts have run for this long.
+const MAX_OUTPUT_BYTES: usize = 1 << 20;
+const MAX_SCRIPT_SHARE: Duration = Duration::from_millis(20);
+
+/// Where a key space's commands run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Mode {
+    /// On this replica, isolated.
+    Local,
+    /// By one request per key.
+    Remote,
+    /// By the requests that release 4 knows.
+    Release4,
+}
+
+/// The keys of all databases.
+pub trait Keyspace {
+    fn mode(&self) -> Mode;
+    /// Whether the step has written as much as it may.
+    fn is_full(&self) -> bool {
+        false
+    }
+    /// Runs a command on its one key, atomically.
+    fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result;
+    /// Runs commands, and returns the last outcome of each.
+    fn run_all(&mut self, commands: Vec<Command>) -> Result<Vec<Outcome>>;
+    /// Runs `KEYVERSION`.
+    fn key_version(&mut self, call: &mut Call<'_>) -> Result;
+    /// Runs `body`. If it fails, a local key space undoes its writes.
+    fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result;
+}
+
+/// The state of a running pipeline.
+pub struct Executor<'a> {
+    pub keyspace: &'a mut dyn Keyspace,
+    pub database: u32,
+    /// When its first script started. The scripts of a transaction share one time limit.
+    pub scripts_since: Option<Duration>,
+    shared: &'a Shared,
+    now_ms: i64,
+}
+
+/// Runs a pipeline. A remote key space runs only the transaction or command that needed it.
+pub fn execute(
+    keyspace: &mut dyn Keyspace,
+    pipeline: &Pipeline,
+    shared: &Shared,
+    now_ms: u64,
+) -> std::result::Result<Replies, StateError> {
+    let mut executor = Executor {
+        keyspace,
+        database: pipeline.database,
+        scripts_since: None,
+        shared,
+        now_ms: now_ms as i64,
+    };
+    let mut replies = Replies::default();
+    let result = if pipeline.is_transaction {
+        let result = executor
+            .atomically(&mut |executor| executor.transaction(pipeline, &mut replies.output));
+        reply_on_error(result, &mut replies.output, 0).map(|()| replies.count = pipeline.count())
+    } else {
+        executor.pipeline(pipeline, &mut replies)
+    };
+    if let Err(Failure::Store(error)) = result {
+        return Err(error);
+    }
+    replies.is_remote = result.is_err();
+    Ok(replies)
+}
+
+/// Replaces the partial reply of a failed command with its error, if that is one for the client.
+pub fn reply_on_error(result: Result, out: &mut Vec<u8>, start: usize) -> Result {
+    let Err(failure) = result else { return Ok(()) };
+    out.truncate(start);
+    let Failure::Reply(text) = failure else {
+        return Err(failure);
+    };
+    Reply::new(out, Version::Resp2).error(text);
+    Ok(())
+}
+
+impl Executor<'_> {
+    fn pipeline(&mut self, pipeline: &Pipeline, replies: &mut Replies) -> Result {
+        let mut reader = pipeline.reader();
+        // Room for short values and for numbers.
+        replies.output.reserve(
+            (pipeline.reads as usize * 96 + pipeline.writes as usize * 8).min(MAX_OUTPUT_BYTES),
+        );
+        while let Some(args) = reader.read() {
+            self.reply_to(args, pipeline.version(), &mut replies.output)?;
+            replies.count += 1;
+            let is_slow = self
+                .scripts_since
+                .is_some_and(|it| (self.shared.stopwatch)() > it + MAX_SCRIPT_SHARE);
+            if is_slow
+                || self.keyspace.is_full()
+                || replies.output.len() >= MAX_OUTPUT_BYTES
+                || self.keyspace.mode() == Mode::Remote
+            {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn transaction(&mut self, pipeline: &Pipeline, out: &mut Vec<u8>) -> Result {
+        self.require_upgrade()?;
+        // Watches name stored keys.
+        self.database = 0;
+        for watch in &pipeline.watches {
+            if self.invoke(&Request::of([b"keyversion", &watch.key[..]]))? != watch.version {
+                Reply::new(out, pipeline.version()).null_array();
+                return Ok(());
+            }
+        }
+        self.database = pipeline.database;
+        Reply::new(out, pipeline.version()).array(pipeline.count() as usize);
+        let mut reader = pipeline.reader();
+        while let Some(args) = reader.read() {
+            self.reply_to(args, pipeline.version(), out)?;
+            check_reply_size(out.len())?;
+        }
+        Ok(())
+    }
+
+    pub fn require_upgrade(&self) -> Result {
+        if self.keyspace.mode() == Mode::Release4 {
+            return Err(super::remote::needs_upgrade().into());
+        }
+        Ok(())
+    }
+
+    fn reply_to(&mut self, args: Args<'_>, version: Version, out: &mut Vec<u8>) -> Result {
+        let start = out.len();
+        let result = Spec::of(args).and_then(|spec| self.run(&spec, args, version, out));
+        reply_on_error(result, out, start)
+    }
+
+    pub fn run(
+        &mut self,
+        spec: &Spec,
+        args: Args<'_>,
+        version: Version,
+        out: &mut Vec<u8>,
+    ) -> Result {
+        let name = str::from_utf8(spec.name()).expect("the table's names are ASCII");
+        let start = out.len();
+        let mut call = Call {
+            name,
+            args,
+            reply: Reply::new(out, version),
+            database: self.database,
+            now_ms: self.now_ms,
+            shared: self.shared,
+        };
+        match spec.run {
+            Run::Key(run) => self.keyspace.run_on_key(run, &mut call),
+            Run::Keys(run) | Run::NoKey(run) | Run::Script(run) => {
+                self.atomically(&mut |executor| {
+                    run(executor, &mut call)?;
+                    check_reply_size(call.reply.out.len() - start)
+                })
+            }
+        }
+    }
+
+    /// Runs a command as a part of another one, and returns its reply unless that is an error.
+    pub fn invoke(&mut self, request: &Request) -> Result<Vec<u8>> {
+        let mut out = Vec::new();
+        self.run(
+            &Spec::of(request.args())?,
+            request.args(),
+            Version::Resp2,
+            &mut out,
+        )?;
+        Failure::check(out)
+    }
+
+    fn atomically(&mut self, body: &mut dyn FnMut(&mut Executor<'_>) -> Result) -> Result {
+        self.keyspace.atomically(&mut |keyspace| {
+            let mut inner = Executor {
+                keyspace,
+                database: self.database,
+                scripts_since: self.scripts_since,
+                shared: self.shared,
+                now_ms: self.now_ms,
+            };
+            let result = body(&mut inner);
+            (self.database, self.scripts_since) = (inner.database, inner.scripts_since);
+            result
+        })
+    }
+}
+
+/// Checks the sizes in all commands first, so that an invalid one changes nothing.
+pub fn validate_all(commands: &[Command]) -> Result {
+    for command in commands {
+        if let Command::Key { key, steps } = command {
+            crate::replica::validate_steps(key, steps, 0)?;
+        }
+    }
+    Ok(())
+}
+
+/// The approximate size of what a command has read.
+pub fn outcome_bytes(outcome: &Outcome) -> usize {
+    fn item_bytes(item: &Item) -> usize {
+        match &item.value {
+            Value::Counter(_) => 0,
+            Value::Register(value) => value.len(),
+            Value::Siblings(values, _) | Value::Set(values) => {
+                values.iter().map(|it| it.len()).sum()
+            }
+            Value::Map(fields) => fields
+                .iter()
+                .map(|(field, item)| field.len() + item_bytes(item))
+                .sum(),
+        }
+    }
+    match outcome {
+        Outcome::Value(Some(item)) => item_bytes(item),
+        _ => 0,
+    }
+}

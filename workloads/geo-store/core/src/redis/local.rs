@@ -1,0 +1,113 @@
+//! The key space of the first replica, within one step of its node.
+
+use quorate_store::Read;
+
+use super::call::{Call, total};
+use super::commands::KeyCommand;
+use super::database::stored_key;
+use super::executor::{Keyspace, Mode, outcome_bytes};
+use super::failure::{Failure, Result, check_reply_size};
+use crate::api::{Command, Operation, Outcome};
+use crate::causal::{Dot, Partition};
+use crate::node::PartitionSet;
+use crate::replica::{Delta, Layout, Replica};
+
+/// After this many bytes of updates a pipeline stops early, and a script that goes on writing is undone.
+const MAX_DELTA_BYTES: usize = 16 << 20;
+
+pub struct LocalKeyspace<'a, S> {
+    pub replica: &'a mut Replica<S>,
+    pub layout: Layout,
+    pub is_stable: &'a dyn Fn(Partition, Dot) -> bool,
+    pub now_ms: u64,
+    /// The partitions of which this is the first replica.
+    pub allowed: PartitionSet,
+    /// The partitions that commands have used.
+    pub used: PartitionSet,
+    pub deltas: Vec<Delta>,
+    pub delta_bytes: usize,
+}
+
+impl<S: Read> LocalKeyspace<'_, S> {
+    fn enter(&mut self, partition: Partition) -> Result {
+        if !self.allowed.contains(partition) {
+            return Err(Failure::NotLocal);
+        }
+        self.used.insert(partition);
+        Ok(())
+    }
+
+    fn add(&mut self, deltas: Vec<Delta>) {
+        self.delta_bytes += deltas.iter().map(Delta::len).sum::<usize>();
+        self.deltas.extend(deltas);
+    }
+}
+
+impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
+    fn mode(&self) -> Mode {
+        Mode::Local
+    }
+
+    fn is_full(&self) -> bool {
+        self.delta_bytes > MAX_DELTA_BYTES
+    }
+
+    fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {
+        let (args, start) = (call.args, call.reply.out.len());
+        let key = stored_key(call.database, &args[1]);
+        self.enter(self.layout.partition_of(&key))?;
+        if call.name == "get"
+            && let Some(value) = self.replica.try_get(&key, self.now_ms)?
+        {
+            return call.optional(value.as_deref());
+        }
+        let deltas = self
+            .replica
+            .access(&key, self.is_stable, self.now_ms, |key| {
+                run(key, call)?;
+                check_reply_size(call.reply.out.len() - start)
+            })?;
+        self.add(deltas);
+        Ok(())
+    }
+
+    fn run_all(&mut self, commands: Vec<Command>) -> Result<Vec<Outcome>> {
+        let (mut outcomes, mut bytes) = (Vec::with_capacity(commands.len()), 0);
+        for command in commands {
+            self.enter(self.layout.locate(&command).0)?;
+            let mut executed = self
+                .replica
+                .execute(&command, None, self.is_stable, self.now_ms)?;
+            self.add(executed.deltas);
+            outcomes.extend(
+                executed
+                    .outcomes
+                    .pop()
+                    .inspect(|it| bytes += outcome_bytes(it)),
+            );
+            check_reply_size(bytes)?;
+        }
+        Ok(outcomes)
+    }
+
+    fn key_version(&mut self, call: &mut Call<'_>) -> Result {
+        // A key expires without a write.
+        let exists = total(&self.run_all(call.for_each_key(&Operation::Describe))?);
+        let version = self
+            .replica
+            .watch(&stored_key(call.database, &call.args[1]));
+        call.reply.text(format_args!("{version}/{exists}"));
+        Ok(())
+    }
+
+    fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result {
+        let (scope, deltas, bytes) = (self.replica.begin(), self.deltas.len(), self.delta_bytes);
+        let result = body(self);
+        self.replica.end(scope, result.is_err());
+        if result.is_err() {
+            self.deltas.truncate(deltas);
+            self.delta_bytes = bytes;
+        }
+        result
+    }
+}

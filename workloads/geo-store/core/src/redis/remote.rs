@@ -1,0 +1,126 @@
+//! The key space of a whole region, by blocking requests. Nothing is isolated or undone across keys.
+
+use super::call::Call;
+use super::commands::{KeyCommand, Spec};
+use super::database::stored_key;
+use super::executor::{Keyspace, Mode, execute, outcome_bytes, validate_all};
+use super::failure::{Result, check_reply_size};
+use super::{Pipeline, Replies, Shared};
+use crate::api::{Command, Error, Outcome, Step};
+use crate::replica::{Collections, KeyAccess, ReplicaError};
+
+/// The most commands that are submitted together. Each read can return a value of the largest size.
+const READ_BATCH: usize = 32;
+const WRITE_BATCH: usize = 512;
+
+type Response<T> = std::result::Result<T, Error>;
+type Submit<'a> = &'a dyn Fn(Vec<Command>) -> Vec<Response<Vec<Outcome>>>;
+
+/// Runs what a replica has returned as [`Replies::is_remote`].
+#[derive(Clone, Copy)]
+pub struct RemoteKeyspace<'a> {
+    /// Runs each command on its first replica, and waits for the results.
+    pub submit: Submit<'a>,
+    /// See [`Replies::has_release_4`].
+    pub has_release_4: bool,
+}
+
+pub fn needs_upgrade() -> Error {
+    Error::Unavailable(
+        "this command is available once all members of the region are upgraded".into(),
+    )
+}
+
+impl RemoteKeyspace<'_> {
+    /// Runs the transaction, or at least the first command of the pipeline.
+    pub fn execute(mut self, pipeline: &Pipeline, shared: &Shared, now_ms: u64) -> Result<Replies> {
+        Ok(execute(&mut self, pipeline, shared, now_ms)?)
+    }
+
+    fn call(&self, command: Command) -> Response<Vec<Outcome>> {
+        (self.submit)(vec![command])
+            .pop()
+            .expect("each command has a result")
+    }
+
+    /// Sends a command with one key to that key's first replica.
+    fn forward(&self, call: &mut Call<'_>) -> Result {
+        let mut pipeline = Pipeline::new(call.database, call.reply.version);
+        pipeline.push(Spec::of(call.args)?, call.args);
+        let replies = Replies::of(self.call(pipeline.into())?)?;
+        if replies.is_remote {
+            return Err(needs_upgrade().into());
+        }
+        call.reply.out.extend(replies.output);
+        Ok(())
+    }
+}
+
+impl Keyspace for RemoteKeyspace<'_> {
+    fn mode(&self) -> Mode {
+        if self.has_release_4 {
+            Mode::Release4
+        } else {
+            Mode::Remote
+        }
+    }
+
+    fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {
+        if !self.has_release_4 {
+            return self.forward(call);
+        }
+        let key = stored_key(call.database, &call.args[1]).into_owned().into();
+        run(
+            &mut RemoteKey {
+                keyspace: *self,
+                key,
+            },
+            call,
+        )
+    }
+
+    fn run_all(&mut self, commands: Vec<Command>) -> Result<Vec<Outcome>> {
+        validate_all(&commands)?;
+        let batch = if commands.iter().all(Command::is_write) {
+            WRITE_BATCH
+        } else {
+            READ_BATCH
+        };
+        let (mut outcomes, mut bytes) = (Vec::with_capacity(commands.len()), 0);
+        for result in commands
+            .chunks(batch)
+            .flat_map(|it| (self.submit)(it.to_vec()))
+        {
+            outcomes.extend(result?.pop().inspect(|it| bytes += outcome_bytes(it)));
+            check_reply_size(bytes)?;
+        }
+        Ok(outcomes)
+    }
+
+    fn key_version(&mut self, call: &mut Call<'_>) -> Result {
+        self.forward(call)
+    }
+
+    fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result {
+        body(self)
+    }
+}
+
+/// A key whose replica may run release 4.
+struct RemoteKey<'a> {
+    keyspace: RemoteKeyspace<'a>,
+    key: bytes::Bytes,
+}
+
+impl KeyAccess for RemoteKey<'_> {
+    fn steps(&mut self, steps: &[Step]) -> std::result::Result<Vec<Outcome>, ReplicaError> {
+        Ok(self.keyspace.call(Command::Key {
+            key: self.key.clone(),
+            steps: steps.to_vec(),
+        })?)
+    }
+
+    fn collections(&mut self) -> Response<&mut dyn Collections> {
+        Err(needs_upgrade())
+    }
+}

@@ -1,0 +1,264 @@
+//! String and counter commands. A string is an LWW register, and an incremented key is a PN-counter.
+
+use bytes::Bytes;
+use quorate_resp::double;
+
+use super::call::{Call, get_string, increment_by, integer, set_string, step, string};
+use super::executor::Executor;
+use super::failure::{Failure, Result, SYNTAX};
+use super::keys::invalid_expiry;
+use crate::api::{DataType, Operation, Outcome, Step};
+use crate::replica::KeyAccess;
+
+const NOT_A_FLOAT: &str = "ERR value is not a valid float";
+
+/// The options of `SET` and `GETEX`.
+#[derive(Default)]
+struct SetOptions {
+    /// `XX` or `NX`.
+    must_exist: Option<bool>,
+    /// `GET`.
+    returns_old: bool,
+    /// `KEEPTTL`.
+    keeps_expiry: bool,
+    /// `PERSIST`.
+    persists: bool,
+    expires_at_ms: Option<u64>,
+}
+
+fn read(key: &mut dyn KeyAccess) -> Result<Option<Bytes>> {
+    string(key.steps(&[step(get_string())])?.pop())
+}
+
+/// `GET key`
+pub fn get(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    call.optional(read(key)?.as_deref())
+}
+
+/// `STRLEN key`
+pub fn strlen(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    call.count(read(key)?.map_or(0, |it| it.len()))
+}
+
+/// `MGET key [key ...]`
+pub fn mget(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    let outcomes = executor
+        .keyspace
+        .run_all(call.for_each_key(&get_string()))?;
+    call.reply.array(outcomes.len());
+    outcomes
+        .into_iter()
+        .try_for_each(|it| call.optional(string(Some(it)).ok().flatten().as_deref()))
+}
+
+/// `GETDEL key`
+pub fn getdel(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    // A key on release 4 is not rolled back, so its type is checked first.
+    read(key)?;
+    let outcomes = key.steps(&[step(get_string()), step(Operation::Delete)])?;
+    call.optional(string(outcomes.into_iter().next())?.as_deref())
+}
+
+/// `GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]`
+pub fn getex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let options = SetOptions::parse(call)?;
+    get(key, call)?;
+    if options.persists || options.expires_at_ms.is_some() {
+        key.count(Operation::Expire(options.expires_at_ms))?;
+    }
+    Ok(())
+}
+
+/// `GETSET key value`
+pub fn getset(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    SetOptions {
+        returns_old: true,
+        ..SetOptions::default()
+    }
+    .apply(key, call)
+}
+
+/// `SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]`
+pub fn set(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    if call.args.len() == 3 && key.try_set(&call.args[2]).is_some() {
+        return call.ok();
+    }
+    SetOptions::parse(call)?.apply(key, call)
+}
+
+/// `SETEX key seconds value` and `PSETEX key milliseconds value`
+pub fn setex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let option = if call.name == "setex" { b"EX" } else { b"PX" };
+    let options = SetOptions {
+        expires_at_ms: Some(expiry(call, option, &call.args[2])?),
+        ..SetOptions::default()
+    };
+    key.steps(&options.steps(&call.args[3]))?;
+    call.ok()
+}
+
+/// `SETNX key value`
+pub fn setnx(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let options = SetOptions {
+        must_exist: Some(false),
+        ..SetOptions::default()
+    };
+    call.count(
+        key.steps_if(&options.steps(&call.args[2]))?
+            .is_some()
+            .into(),
+    )
+}
+
+/// `MSET key value [key value ...]`
+pub fn mset(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    let args = call.args;
+    if args.len().is_multiple_of(2) {
+        return Err(Failure::arity(&args[0]));
+    }
+    let command = |at: usize| call.command(&args[at], SetOptions::default().steps(&args[at + 1]));
+    executor
+        .keyspace
+        .run_all((1..args.len()).step_by(2).map(command).collect())?;
+    call.ok()
+}
+
+/// `INCR key`, `DECR key`, `INCRBY key amount` and `DECRBY key amount`
+pub fn increment(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let sign = if call.name.starts_with('d') { -1 } else { 1 };
+    let by = call
+        .args
+        .get(2)
+        .map_or(Ok(1), integer)?
+        .checked_mul(sign)
+        .ok_or("ERR decrement would overflow")?;
+    call.counter(match key.try_increment(by) {
+        Some(value) => Some(Outcome::Counter(value)),
+        None => key.steps(&[step(increment_by(by))])?.pop(),
+    })
+}
+
+/// `INCRBYFLOAT key amount` and `HINCRBYFLOAT key field amount`
+pub fn increment_float(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let last = call.args.len() - 1;
+    let by = double::parse(&call.args[last]).ok_or(NOT_A_FLOAT)?;
+    let path: Vec<_> = (2..last)
+        .map(|at| Bytes::copy_from_slice(&call.args[at]))
+        .collect();
+    let error = if path.is_empty() {
+        NOT_A_FLOAT
+    } else {
+        "ERR hash value is not a float"
+    };
+    let old = string(
+        key.steps(&[Step {
+            path: path.clone(),
+            operation: get_string(),
+        }])?
+        .pop(),
+    )?;
+    let new = decimal_sum(
+        old.map_or(Some(0.0), |it| double::parse(&it))
+            .ok_or(error)?,
+        by,
+    );
+    if !new.is_finite() {
+        return Err("ERR increment would produce NaN or Infinity".into());
+    }
+    key.collections()?.increment_to(&path, new)?;
+    call.reply.text(new);
+    Ok(())
+}
+
+/// Rounds a sum to its terms' decimal places. Redis adds with extended precision, so 0.1 + 0.2 is 0.3.
+fn decimal_sum(a: f64, b: f64) -> f64 {
+    let places = |term: f64| {
+        term.to_string()
+            .split_once('.')
+            .map_or(0, |(_, it)| it.len())
+    };
+    let rounded = format!("{:.*}", places(a).max(places(b)), a + b);
+    // Adding zero turns -0 into 0.
+    rounded.parse::<f64>().expect("a formatted number parses") + 0.0
+}
+
+/// The time of an option such as `EX`, whose amount must be positive.
+fn expiry(call: &Call<'_>, option: &[u8], amount: &[u8]) -> Result<u64> {
+    let unit_ms = if option.starts_with(b"P") { 1 } else { 1000 };
+    let from_ms = if option.ends_with(b"AT") {
+        0
+    } else {
+        call.now_ms
+    };
+    let amount_ms = integer(amount)?.checked_mul(unit_ms).filter(|it| *it > 0);
+    amount_ms
+        .and_then(|it| it.checked_add(from_ms))
+        .map(i64::unsigned_abs)
+        .ok_or_else(|| invalid_expiry(call))
+}
+
+impl SetOptions {
+    fn parse(call: &Call<'_>) -> Result<Self> {
+        let is_set = call.name == "set";
+        let (mut options, mut words) = (
+            Self::default(),
+            call.args.from(2 + usize::from(is_set)).iter(),
+        );
+        // The option and its argument. As in Redis, a syntax error takes precedence over an invalid time.
+        let mut timed: Option<(Vec<u8>, &[u8])> = None;
+        while let Some(word) = words.next() {
+            let word = word.to_ascii_uppercase();
+            let fits_timed = timed.as_ref().is_none_or(|(earlier, _)| *earlier == word)
+                && !options.keeps_expiry
+                && !options.persists;
+            match &word[..] {
+                b"NX" if is_set && options.must_exist != Some(true) => {
+                    options.must_exist = Some(false)
+                }
+                b"XX" if is_set && options.must_exist != Some(false) => {
+                    options.must_exist = Some(true)
+                }
+                b"GET" if is_set => options.returns_old = true,
+                b"KEEPTTL" if is_set && timed.is_none() => options.keeps_expiry = true,
+                b"PERSIST" if !is_set && timed.is_none() => options.persists = true,
+                b"EX" | b"PX" | b"EXAT" | b"PXAT" if fits_timed => {
+                    timed = Some((word, words.next().ok_or(SYNTAX)?))
+                }
+                _ => return Err(SYNTAX.into()),
+            }
+        }
+        options.expires_at_ms = timed
+            .map(|(word, amount)| expiry(call, &word, amount))
+            .transpose()?;
+        Ok(options)
+    }
+
+    fn apply(mut self, key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+        let old = if self.returns_old { read(key)? } else { None };
+        // Another type must be deleted, and its expiry with it.
+        if self.keeps_expiry
+            && let Some(found) = key
+                .describe()?
+                .filter(|it| it.data_type != DataType::LwwRegister)
+        {
+            (self.keeps_expiry, self.expires_at_ms) = (false, found.expires_at_ms);
+        }
+        let has_written = key.steps_if(&self.steps(&call.args[2]))?.is_some();
+        if has_written && !self.returns_old {
+            call.ok()
+        } else {
+            call.optional(old.as_deref())
+        }
+    }
+
+    /// As in Redis, the value replaces a key of any type, and its expiry.
+    fn steps(&self, value: &[u8]) -> Vec<Step> {
+        let operations = [
+            self.must_exist.map(|exists| Operation::Require { exists }),
+            (!self.keeps_expiry).then_some(Operation::Delete),
+            Some(set_string(value)),
+            self.expires_at_ms.map(|at| Operation::Expire(Some(at))),
+        ];
+        operations.into_iter().flatten().map(step).collect()
+    }
+}
