@@ -84,12 +84,9 @@ impl<G: GroupAccess> Api<G> {
     /// Sends a request to the group. A timeout yields `Reply::Unknown`. After a failure, also returns the leader's URL if known.
     async fn request(&self, request: Request) -> (Reply, Option<String>) {
         let timeout = self.settings.request_timeout() + TIMEOUT_GRACE;
-        let reply = tokio::time::timeout(
-            timeout,
-            self.group.request(self.replica.authorized(request)),
-        )
-        .await
-        .unwrap_or(Reply::Unknown);
+        let reply = tokio::time::timeout(timeout, self.group.request(auth::marked(request)))
+            .await
+            .unwrap_or(Reply::Unknown);
         let leader = match &reply {
             Reply::Refused(why) => self.leader_url(why),
             Reply::Unknown => self.leader_url(&Refused::NoLeader { hint: None }),

@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 use quorate_multi_raft::GroupAccess;
-use quorate_multi_raft_core::{Request, StateMachine, Txn, machine_prefix};
+use quorate_multi_raft_core::{StateMachine, Txn, machine_prefix};
 use quorate_raft_cluster_core::auth::{self, AuthState};
 use quorate_raft_cluster_core::{Change, Header, KeyValue, View};
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
@@ -72,16 +72,6 @@ impl Replica {
     /// Whether stored users exist, so that rights depend on replicated state.
     pub fn has_users(&self) -> bool {
         !lock(&self.auth).users.is_empty()
-    }
-
-    /// Prepares the request of an authorized client for the group.
-    pub fn authorized(&self, mut request: Request) -> Request {
-        if let Request::Write(write) = &mut request
-            && self.has_users()
-        {
-            write.command = auth::mark(&write.command);
-        }
-        request
     }
 
     /// The current snapshot; `None` while the member installs one from the leader.

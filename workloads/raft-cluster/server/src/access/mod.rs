@@ -14,8 +14,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_etcd_proto::EtcdError;
 use quorate_etcd_proto::permission::Type;
+use quorate_multi_raft_core::Request;
 use quorate_raft_cluster_core::Interval;
-use quorate_raft_cluster_core::auth::{AuthState, ROOT};
+use quorate_raft_cluster_core::auth::{AuthState, ROOT, mark};
 use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
 
 use self::password::Verifier;
@@ -159,6 +160,15 @@ impl Access {
             Rights::Of(name.clone(), state)
         })
     }
+}
+
+/// Marks a write as authorized. `knew_users` must date from the authorization, because the member may
+/// have caught up since.
+pub fn mark_if(knew_users: bool, mut request: Request) -> Request {
+    if knew_users && let Request::Write(write) = &mut request {
+        write.command = mark(&write.command);
+    }
+    request
 }
 
 impl Rights {

@@ -19,7 +19,7 @@ use tonic::Code;
 use super::error::{Error, Result};
 use super::methods::{Handler, Kind, Method, Needs};
 use super::server::{Availability, Server};
-use crate::access::{Identity, Rights};
+use crate::access::{Identity, Rights, mark_if};
 
 /// The delay before a request that found no leader is repeated.
 const RETRY_INTERVAL: Duration = Duration::from_millis(25);
@@ -49,6 +49,8 @@ pub struct CommonName(pub Option<Arc<str>>);
 pub struct Call {
     pub server: Arc<Server>,
     identity: Result<Identity, EtcdError>,
+    /// Whether the member knew any user when it authenticated the client.
+    knew_users: bool,
     token: Option<HeaderValue>,
     trace: Option<TraceContext>,
     /// Whether the client prefers an error to waiting on a member without a leader.
@@ -58,6 +60,7 @@ pub struct Call {
 impl Call {
     pub fn new(server: Arc<Server>, headers: &HeaderMap, name: CommonName) -> Self {
         let mut call = Self {
+            knew_users: server.access.has_users(),
             server,
             identity: Ok(name.0.map_or(Identity::Anonymous, Identity::Certificate)),
             token: None,
@@ -167,6 +170,10 @@ impl Call {
     async fn prepare(&mut self, needs: Needs) -> Result<()> {
         let server = self.server.clone();
         if !server.is_initialized.load(Relaxed) {
+            // After a crash the state is older than what this member has served. Without a quorum it
+            // serves that state anyway, so that the cluster can be inspected.
+            let timeout = Duration::from_millis(server.settings.election_timeout_ms);
+            _ = tokio::time::timeout(timeout, self.read_index()).await;
             if !server.snapshot()?.header.is_initialized() {
                 self.propose(Op::Initialize(Empty {})).await?;
                 self.read_index().await?;
@@ -186,6 +193,7 @@ impl Call {
             }
             self.identity = holder.ok_or(EtcdError::InvalidAuthToken);
         }
+        self.knew_users = server.access.has_users();
         if needs == Needs::Root {
             self.current_rights().await?.check_root()?;
         }
@@ -218,7 +226,7 @@ impl Call {
 
     /// The rights for a write.
     pub async fn current_rights(&self) -> Result<Rights> {
-        if !matches!(self.identity, Ok(Identity::Admin)) && self.server.access.has_users() {
+        if !matches!(self.identity, Ok(Identity::Admin)) && self.knew_users {
             self.read_index().await?;
         }
         Ok(self.rights()?)
@@ -245,7 +253,7 @@ impl Call {
 
     /// Commits an authorized operation.
     pub async fn propose(&self, op: Op) -> Result<(Option<ResponseHeader>, Output)> {
-        let (request, started) = (self.server.replica.authorized(op.into()), Instant::now());
+        let (request, started) = (mark_if(self.knew_users, op.into()), Instant::now());
         loop {
             match self.server.group.request(request.clone()).await {
                 Reply::Outcome {

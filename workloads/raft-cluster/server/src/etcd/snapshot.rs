@@ -34,6 +34,8 @@ pub async fn snapshot(call: &Call, _: Empty) -> Result<Response> {
     // With a quorum, the snapshot has every acknowledged write.
     _ = call.read_index().await;
     let (server, view) = (call.server.clone(), call.server.view()?);
+    // The view may be newer than the rights that admitted the call.
+    call.rights()?.check_root()?;
     let (sender, mut receiver) = mpsc::channel(2);
     let writer = tokio::task::spawn_blocking(move || {
         let _permit = permit;

@@ -8,17 +8,27 @@ use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
 use http::StatusCode;
 use quorate_multi_raft::{GroupAccess, GroupHandle};
-use quorate_multi_raft_core::Request::Read;
+use quorate_multi_raft_core::Request as GroupRequest;
 use quorate_server_base::auth::{Challenge, Credentials};
 use quorate_server_base::http::problem::ApiError;
 
 use super::outcome;
-use crate::access::{Access, Identity, Rights};
+use crate::access::{Access, Identity, Rights, mark_if};
 
 const USER_CHALLENGE: Challenge = Challenge {
     hint: "Authentication is enabled for the etcd API. Give a user with the role root, as in `curl -u root:PASSWORD`.",
     ..Challenge::PASSWORD
 };
+
+tokio::task_local! {
+    /// Whether the member knew any user when it authorized the current request.
+    static KNEW_USERS: bool;
+}
+
+/// Prepares a handler's request for the group.
+pub fn marked(request: GroupRequest) -> GroupRequest {
+    mark_if(KNEW_USERS.try_get().unwrap_or(false), request)
+}
 
 /// Applies the access policy to every route.
 pub fn authenticated(routes: Router, access: Arc<Access>, group: GroupHandle) -> Router {
@@ -31,17 +41,19 @@ async fn authenticate(
     next: Next,
 ) -> Response {
     let (access, group) = &*state;
+    let knows_users = access.has_users();
     let given = Credentials::from_headers(request.headers());
     if given
         .as_ref()
         .is_some_and(|it| access.is_admin(it.user.as_deref(), &it.secret))
     {
-        return next.run(request).await;
+        return KNEW_USERS.scope(knows_users, next.run(request)).await;
     }
     let is_read = request.method().is_safe();
     if !is_read
-        && access.has_users()
-        && let Err(error) = outcome::of_read(Box::pin(group.request(Read)).await, None)
+        && knows_users
+        && let Err(error) =
+            outcome::of_read(Box::pin(group.request(GroupRequest::Read)).await, None)
     {
         return error.into_response();
     }
@@ -53,7 +65,7 @@ async fn authenticate(
     if let Some(refusal) = refusal(access, &identity) {
         return refusal;
     }
-    let response = next.run(request).await;
+    let response = KNEW_USERS.scope(knows_users, next.run(request)).await;
     // The read's own ReadIndex may have brought newer rights along with newer data.
     if is_read {
         refusal(access, &identity).unwrap_or(response)
