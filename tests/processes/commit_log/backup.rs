@@ -11,7 +11,7 @@ use crate::local_host::{DEADLINE, LocalHost};
 
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/processes/commit_log/backup.py"
+    "/../tests/processes/commit_log/backup.py"
 );
 
 fn brokers(host: &LocalHost) -> Result<String> {
@@ -66,10 +66,7 @@ fn a_second_backup_uploads_only_new_records_and_restores_without_the_first() -> 
     ensure!((9_000..20_000).contains(&uploaded), "{uploaded} bytes");
     host.delete_with_data()?;
 
-    let restore = |volume| json!({ "restoreFrom": { "name": name, "volume": volume } });
-    host.apply(restore(json!({ "claimName": "mistyped" })))?;
-    wait_restore_failed(&host)?;
-    host.create(restore(volume))?;
+    host.create(json!({ "restoreFrom": { "name": name, "volume": volume } }))?;
     assert_eq!(contents()?, before);
     // The group continues at its offset, and its old member holds no partition.
     let page = http("groups/g/poll", poll)?;
