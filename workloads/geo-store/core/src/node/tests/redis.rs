@@ -194,6 +194,7 @@ fn sequential_increments_round_as_one_double_does() {
     let (mut cluster, mut rng, mut sum) =
         (Cluster::two_regions(), fastrand::Rng::with_seed(1), 100.0);
     cluster.redis(0, "zadd z 100 x");
+    cluster.wait(0);
     for _ in 0..200 {
         let by = f64::from(rng.i32(-999..999)) / 10.0;
         sum += by;
