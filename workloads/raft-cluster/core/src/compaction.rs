@@ -13,6 +13,9 @@ use crate::store::Store;
 /// The limits of one step, which bound how long it delays other commands.
 const MAX_STEP_ROWS: usize = if cfg!(test) { 6 } else { 16_384 };
 const MAX_STEP_BYTES: u64 = 8 << 20;
+/// Steps are this much larger while the history is far above its target. Otherwise large writes,
+/// many of which commit between two ticks, would outrun them.
+const CATCH_UP_FACTOR: usize = 16;
 /// Fewer rows are deleted one by one, because each range tombstone slows reads.
 const MIN_RANGE_DELETE_ROWS: usize = if cfg!(test) { 3 } else { 512 };
 
@@ -46,9 +49,12 @@ pub(crate) fn purge(store: &mut Store<'_>, target_bytes: u64) -> Result<(), Stat
     }
     let (mut deleted, mut stripped, mut index_entries) = (Vec::new(), Vec::new(), Vec::new());
     let (mut bytes, mut has_more) = (0, false);
+    let is_behind = header.history_bytes.saturating_sub(target_bytes) > target_bytes / 2;
+    let factor = if is_behind { CATCH_UP_FACTOR } else { 1 };
     let start = numbered_key(HISTORY, header.purged, &[]);
     table.try_scan(&start, &[HISTORY + 1], &mut |row_key, value| {
-        has_more = deleted.len() + stripped.len() >= MAX_STEP_ROWS || bytes >= MAX_STEP_BYTES;
+        has_more = deleted.len() + stripped.len() >= factor * MAX_STEP_ROWS
+            || bytes >= factor as u64 * MAX_STEP_BYTES;
         if has_more {
             return Ok(false);
         }

@@ -84,7 +84,7 @@ impl<G: GroupAccess> Api<G> {
     /// Sends a request to the group. A timeout yields `Reply::Unknown`. After a failure, also returns the leader's URL if known.
     async fn request(&self, request: Request) -> (Reply, Option<String>) {
         let timeout = self.settings.request_timeout() + TIMEOUT_GRACE;
-        let reply = tokio::time::timeout(timeout, self.group.request(auth::marked(request)))
+        let reply = tokio::time::timeout(timeout, self.submit(auth::marked(request)))
             .await
             .unwrap_or(Reply::Unknown);
         let leader = match &reply {

@@ -67,3 +67,18 @@ fn compacting_at_a_delete_frees_its_values() {
     assert_eq!(stored.replay(400).unwrap().len(), 10);
     assert_eq!(stored.replay(399), Err(Compacted(400)));
 }
+
+#[test]
+fn compaction_keeps_up_with_many_writes_per_tick() {
+    let mut stored = Stored::default();
+    for _ in 0..20 {
+        (0..50).for_each(|_| stored.set("a", "", 0));
+        stored
+            .run(Op::Tick(crate::Tick {
+                compact_to: 0,
+                target_bytes: Some(2000),
+            }))
+            .unwrap();
+        assert!(stored.header().history_bytes <= 3000);
+    }
+}

@@ -21,6 +21,7 @@ use quorate_server_base::http::problem::{ApiError, bad_request, too_large};
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
+use super::keys::check_ttl;
 use super::outcome::WriteKind;
 use super::schemas::{SessionHeaders, WriteErrors};
 use super::{Api, REVISION, session};
@@ -58,6 +59,8 @@ enum OperationBody {
 struct PutBody {
     key: Base64,
     value: Base64,
+    /// Seconds until the key is deleted.
+    ttl: Option<u64>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -232,6 +235,10 @@ fn operation(
         OperationBody::Put(Object(put)) => Operation::Put {
             key: put.key.0,
             value: put.value.0,
+            ttl: put
+                .ttl
+                .map(|ttl| check_ttl(ttl, &format!("operations[{at}].put.ttl")))
+                .transpose()?,
         },
         OperationBody::Delete(Object(delete)) => Operation::Delete { key: delete.key.0 },
     };

@@ -7,16 +7,16 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, ETAG};
-use http::{HeaderMap, StatusCode, Uri};
+use http::{HeaderMap, HeaderName, StatusCode, Uri};
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft_core::{Request, Write};
-use quorate_raft_cluster_core::{Command, Condition, Operation};
+use quorate_raft_cluster_core::{Command, Condition, MAX_TTL_SECONDS, Operation};
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::etags::{Conditions, ReadOutcome};
 use quorate_server_base::http::keys::key;
 use quorate_server_base::http::openapi::{ConditionHeaders, RawBytes};
 use quorate_server_base::http::parameters::Parameters;
-use quorate_server_base::http::problem::ApiError;
+use quorate_server_base::http::problem::{ApiError, bad_request};
 
 use super::conditions::{self, tag};
 use super::outcome::{self, WriteKind, WriteResult};
@@ -28,11 +28,15 @@ type HandlerResult = Result<Response, ApiError>;
 
 /// The path prefix before a key.
 const KEY_PREFIX: &str = "/kv/";
+/// The header with the whole seconds until a key expires.
+const TTL: HeaderName = HeaderName::from_static("quorate-ttl");
 
 /// Writes a value.
 #[utoipa::path(
     put, path = "/kv/{*key}", operation_id = "put_key",
-    params(("key" = String, Path), ConditionHeaders, SessionHeaders),
+    params(("key" = String, Path),
+        ("ttl" = Option<u64>, Query, description = "Seconds until the key is deleted"),
+        ConditionHeaders, SessionHeaders),
     request_body(content((inline(RawBytes) = "application/octet-stream"))),
     responses(
         (status = 200, description = "Replaced",
@@ -50,7 +54,8 @@ pub async fn put<G: GroupAccess>(
     body: Body,
 ) -> HandlerResult {
     let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
-    Parameters::of(&uri, &[])?;
+    let ttl = Parameters::of(&uri, &["ttl"])?.number("ttl")?;
+    let ttl = ttl.map(|ttl| check_ttl(ttl as u64, "ttl")).transpose()?;
     let (names, conditions) = conditions_of(&key, &headers)?;
     let session = session::of_write(&headers)?;
     let (limit, limit_name) = (api.settings.max_value_bytes, "max-value-bytes");
@@ -59,7 +64,7 @@ pub async fn put<G: GroupAccess>(
         .admit(&usage, &headers, limit, "body", limit_name)?;
     let value = api.body(body, limit, limit_name).await?;
     admitted.shrink(value.len());
-    let command = Command::single(conditions, Operation::Put { key, value });
+    let command = Command::single(conditions, Operation::Put { key, value, ttl });
     let done = api.write(&WriteKind::Put(names), &command, session).await?;
     Ok((
         done.status,
@@ -111,7 +116,8 @@ pub async fn delete<G: GroupAccess>(
     responses(
         (status = 200, description = "The value",
             content((inline(RawBytes) = "application/octet-stream")),
-            headers(("ETag" = String), ("Quorate-Revision" = u64), ("Quorate-Max-Age-Ms" = u64))),
+            headers(("ETag" = String), ("Quorate-Revision" = u64), ("Quorate-Max-Age-Ms" = u64),
+                ("Quorate-Ttl" = u64))),
         (status = 304, description = "Not modified"),
         (status = 412, description = "A condition does not hold"),
         (status = 414, description = "A key is too long"),
@@ -126,12 +132,18 @@ pub async fn get<G: GroupAccess>(
     let key = key(&uri, KEY_PREFIX, api.settings.max_key_bytes)?;
     let consistency = read::Consistency::of(&Parameters::of(&uri, &[read::CONSISTENCY])?)?;
     let conditions = Conditions::of(&headers)?;
-    let read = api
+    let mut read = api
         .read(&usage, consistency, |view| {
-            Ok((view.revision()?, view.get(&key)?))
+            let record = view.get(&key)?;
+            let leased = record.as_ref().filter(|record| record.lease != 0);
+            let lease = leased.map(|record| view.time_to_live(record.lease, false));
+            Ok((view.revision()?, record, lease.transpose()?))
         })
         .await?;
-    let (revision, record) = read.value;
+    let (revision, record, lease) = read.value;
+    if let Some(lease) = lease {
+        read.age.insert(TTL, lease.ttl.max(0).into());
+    }
     // An error reflects the same state as a value would, so it carries the staleness header too.
     let refused = |age: HeaderMap, why: ApiError| (age, why).into_response();
     let Some(record) = record else {
@@ -157,6 +169,17 @@ pub async fn get<G: GroupAccess>(
             refused(read.age, condition_failed("if-match", record.mod_revision))
         }
     })
+}
+
+/// Checks a TTL in seconds.
+pub(super) fn check_ttl(ttl: u64, field: &str) -> Result<u64, ApiError> {
+    match ttl {
+        1..=MAX_TTL_SECONDS => Ok(ttl),
+        _ => Err(bad_request(
+            field,
+            format!("It must be 1 to {MAX_TTL_SECONDS} seconds."),
+        )),
+    }
 }
 
 fn conditions_of(

@@ -1,12 +1,13 @@
 //! Maps the Raft group's replies to the statuses and errors of RaftCluster's HTTP API. All functions are pure.
 
 use http::StatusCode;
+use quorate_etcd_proto::EtcdError;
 use quorate_multi_raft::problems::{read_timed_out, refused};
 use quorate_multi_raft_core::{Outcome, Reply};
-use quorate_raft_cluster_core::{CommandResponse, Failed, OperationResult, Verdict};
+use quorate_raft_cluster_core::{CommandResponse, Failed, OpResponse, OperationResult, Verdict};
 use quorate_server_base::http::problem::{ApiError, busy, internal};
 
-use super::problems::{condition_failed, no_such_key, outcome_unknown};
+use super::problems::{condition_failed, no_such_key, outcome_unknown, store_refused};
 
 /// The kind of write request.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,10 +57,30 @@ pub fn of_write(
     }
 }
 
+/// Maps the reply to a step of an import. Returns the store's revision.
+pub fn of_import(reply: Reply, leader: Option<String>) -> Result<u64, ApiError> {
+    match reply {
+        Reply::Outcome {
+            outcome: Outcome::Response(bytes),
+            ..
+        } => {
+            let response = OpResponse::from_bytes(bytes).map_err(|_| outcome_unknown())?;
+            let revision = response.revision;
+            response.into_result().map_err(store_refused)?;
+            Ok(revision)
+        }
+        Reply::Refused(why) => Err(refused(why, leader)),
+        _ => Err(outcome_unknown()),
+    }
+}
+
 fn of_verdict(kind: &WriteKind, revision: u64, verdict: Verdict) -> Result<WriteResult, ApiError> {
     match verdict {
         Verdict::Applied(applied) => done(kind, revision, applied.results),
         Verdict::Failed(failed) => Err(failed_condition(kind, &failed)),
+        Verdict::Refused(number) => Err(store_refused(
+            EtcdError::from_number(number).unwrap_or(EtcdError::NotCapable),
+        )),
         Verdict::Rejected(why) => Err(internal(format!(
             "The group rejected the command: {why}. Nothing was changed."
         ))),

@@ -2,6 +2,7 @@
 //! [`quorate_server_base::http::problem`] and [`quorate_multi_raft::problems`].
 
 use http::StatusCode;
+use quorate_etcd_proto::EtcdError;
 use quorate_server_base::http::problem::ApiError;
 
 /// 404: no such key.
@@ -31,6 +32,31 @@ pub fn condition_failed(what: &str, found: u64) -> ApiError {
         detail,
     )
     .field(what)
+}
+
+/// The state machine refused a write.
+pub fn store_refused(error: EtcdError) -> ApiError {
+    let alarm = (StatusCode::SERVICE_UNAVAILABLE, "alarm", "Alarm active");
+    let text = error.text().trim_start_matches("etcdserver: ");
+    let ((status, kind, title), why) = match error {
+        EtcdError::Corrupt => (
+            alarm,
+            "the members' data differs, and no majority agrees; restore a backup",
+        ),
+        EtcdError::NoSpace => (
+            alarm,
+            "a client has raised the NOSPACE alarm; run `etcdctl alarm disarm`",
+        ),
+        EtcdError::InvalidImport => (
+            (StatusCode::BAD_REQUEST, "invalid-import", "Invalid import"),
+            text,
+        ),
+        _ => (
+            (StatusCode::CONFLICT, "write-refused", "Write refused"),
+            text,
+        ),
+    };
+    ApiError::new(status, kind, title, format!("Nothing was changed: {why}."))
 }
 
 /// 504: the write may have been applied, or may be later.

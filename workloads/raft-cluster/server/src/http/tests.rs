@@ -187,6 +187,26 @@ async fn a_put_is_a_command() {
 }
 
 #[tokio::test]
+async fn a_ttl_is_refused_for_its_level_only_after_a_read_index() {
+    let too_new = || {
+        Reply::Refused(Refused::TooNew {
+            needed: 2,
+            level: 1,
+        })
+    };
+    for (replies, status) in [
+        (vec![too_new(), Reply::Ready, applied(&[0])], 201),
+        (vec![too_new(), Reply::Ready, too_new()], 409),
+        (vec![too_new(), Reply::Unknown], 503),
+    ] {
+        let (response, _, requests) = send(request("PUT", "/kv/a?ttl=9", &[], ""), replies).await;
+        assert_eq!(response.status(), status);
+        let operations = command(&requests[..1]).0.operations;
+        assert!(matches!(operations[0], Operation::Put { ttl: Some(9), .. }));
+    }
+}
+
+#[tokio::test]
 async fn a_delete_is_a_command() {
     let (response, _, requests) = send(
         request("DELETE", "/kv/a", &[("if-none-match", "*")], ""),
@@ -259,7 +279,7 @@ async fn invalid_requests_never_reach_the_group() {
     let table = [
         ("PUT", "/kv/", &[][..], "".into(), 400, "key"),
         ("PUT", "/kv/%zz", &[], "".into(), 400, "key"),
-        ("PUT", "/kv/a?ttl=1", &[], "".into(), 400, "ttl"),
+        ("PUT", "/kv/a?ttl=0", &[], "".into(), 400, "ttl"),
         (
             "PUT",
             "/kv/a",
