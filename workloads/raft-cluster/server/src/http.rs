@@ -95,6 +95,18 @@ impl<G: GroupAccess> Api<G> {
         (reply, leader)
     }
 
+    async fn submit(&self, request: Request) -> Reply {
+        let reply = self.group.request(request.clone()).await;
+        if !matches!(reply, Reply::Refused(Refused::TooNew { .. })) {
+            return reply;
+        }
+        // A restarted or lagging member may not have applied the entry that raised the level.
+        match self.group.request(Request::Read).await {
+            Reply::Ready => self.group.request(request).await,
+            _ => Reply::Refused(Refused::NoLeader { hint: None }),
+        }
+    }
+
     fn leader_url(&self, why: &Refused) -> Option<String> {
         let leader = self.group.leader(why)?;
         self.settings
