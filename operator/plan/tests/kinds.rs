@@ -357,8 +357,8 @@ fn the_example_says_what_the_defaults_are() {
         if example["spec"].get("allowedHosts").is_some() {
             defaults["allowedHosts"] = json!([]);
         }
-        // A job has no default.
-        for field in ["sql", "commitLog"] {
+        // A job has no default, and an example enables its kind's optional listener.
+        for field in ["sql", "commitLog", "etcd"] {
             if let Some(value) = example["spec"].get(field) {
                 defaults[field] = value.clone();
             }

@@ -13,10 +13,10 @@ equal() { [ "$1" = "$2" ] || fail "line ${BASH_LINENO[0]}: '${1::2000}' is not '
 
 # Repeats a shell command until it succeeds. The deadline only catches hangs.
 eventually() {
-  local deadline=$((SECONDS + 180))
+  local deadline=$((SECONDS + 120)) attempts=0
   until eval "$1" >"$work/attempt" 2>&1; do
     ((SECONDS < deadline)) || fail "never succeeded: $1: $(cat "$work/attempt")"
-    sleep 0.2
+    sleep "$((++attempts > 10)).2"
   done
 }
 

@@ -19,6 +19,6 @@ nemeses:
   - {fault: power-loss, nodes: all, awaitReady: true}
   - {fault: disk-corrupt, awaitReady: true}
   - {fault: cpu-pressure, nodes: leader, awaitReady: true}
-  - {fault: memory-pressure, nodes: leader}
+  - {fault: memory-pressure, nodes: leader, size: 32Mi}
   - {fault: scale, interval: 1s, awaitReady: true}
   - {fault: upgrade, interval: 1s, awaitReady: true}

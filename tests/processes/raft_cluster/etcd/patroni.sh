@@ -2,13 +2,9 @@
 . "$SOURCES/common.sh"
 up 'etcd: {}'
 PATH=$PATH:$(ls -d /usr/lib/postgresql/*/bin | tail -1)
-# PostgreSQL refuses to run as root.
-home=$(mktemp -d)
-cp -r python "$home"
-chmod a+x "$TMPDIR"
-chown nobody "$home"
-cd "$home"
-trap 'tail -n 20 ./*.log >&2' EXIT
+export PYTHONPATH=$PWD/python
+cd "$work"
+trap 'tail -n 20 1.log 2.log >&2' EXIT
 
 start_patroni() {
   cat >"$1.yaml" <<YAML
@@ -23,14 +19,14 @@ watchdog: {mode: "off"}
 postgresql:
   listen: 127.0.0.1:543$1
   connect_address: 127.0.0.1:543$1
-  data_dir: $home/data$1
-  pgpass: $home/pgpass$1
+  data_dir: $work/data$1
+  pgpass: $work/pgpass$1
   parameters: {unix_socket_directories: ""}
   basebackup: {checkpoint: fast}
   authentication: {superuser: {username: postgres}, replication: {username: replicator}}
 YAML
-  HOME=$home PYTHONPATH=$home/python setpriv --reuid nobody --regid nogroup --clear-groups \
-    python3 -m patroni "$1.yaml" >"$1.log" 2>&1 &
+  # PostgreSQL refuses to run with user ID 0.
+  unshare --map-user nobody --map-group nogroup python3 -m patroni "$1.yaml" >"$1.log" 2>&1 &
 }
 sql() { psql -h 127.0.0.1 -p "543$1" -U postgres -Atqc "$2"; }
 leader_key() { etcdctl get /service/demo/leader -w json | jq -ce '.kvs[0] | select(.) | [.value, .create_revision]'; }
