@@ -62,6 +62,8 @@ def restart() -> None:
         for _ in range(20):
             count += 1
             client.set(count, str(count).ljust(60_000), ex=9999)
+    # A full cache would evict the accounts, which are too small for the tier.
+    client.delete(*range(2, count + 1, 2))
     kept = [number for number in range(1, count + 1) if client.exists(number)]
     writer = threads.submit(transfer, client)
     eventually(lambda: int(client.get("count") or 0) > 20)
@@ -69,9 +71,7 @@ def restart() -> None:
     acknowledged, client = writer.result(), connect()
     assert audit(client) >= acknowledged
     assert client.exists(*kept) == len(kept) and client.ttl(kept[0]) > 9000
-    # Reading demotes other values, which a slow disk would lose.
-    client.delete(*kept[::2])
-    assert all(int(client.get(number)) == number for number in kept[1::2])
+    assert all(int(client.get(number)) == number for number in kept)
     assert client.info()["tier_promotions"] > 50
 
 
@@ -88,6 +88,7 @@ def crashes() -> None:
     for number in range(1000):
         client.set(number, random.randbytes(40_000))
     for _ in range(3):
+        quorate("wait", "cache/demo", "--for", "condition=Ready", "--timeout", "90s")
         writer = threads.submit(transfer, client)
         saved = client.xlen("log")
         name = quorate("backup", "create", "cache/demo").strip()

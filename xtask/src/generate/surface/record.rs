@@ -27,12 +27,10 @@ const WITHDRAWN: [&str; 10] = [
 ];
 
 /// Prefixes of further entries that no release served. They stay in [`FILE`].
-const RESERVED: [&str; 11] = [
-    "metric cache quorate_backup_",
+const RESERVED: [&str; 9] = [
     "metric commit-log quorate_backup_",
     "metric geo-store quorate_group_",
     "metric rate-limiter quorate_backup_",
-    "route cache POST /admin/backup",
     "route cache POST /admin/restore",
     "route commit-log POST /admin/backup",
     "route commit-log POST /admin/restore",

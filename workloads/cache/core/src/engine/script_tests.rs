@@ -226,3 +226,18 @@ fn a_script_sees_nothing_that_an_earlier_one_left_in_its_arguments() {
         ]);
     }
 }
+
+/// BullMQ adds a flow as one transaction with a script per job, and does not check their replies.
+#[test]
+fn each_script_of_a_transaction_has_its_own_time_limit() {
+    let mut client = Client::new(Settings {
+        stopwatch,
+        ..Settings::default()
+    });
+    client.request("config set lua-time-limit 20");
+    for (scripts, is_aborted) in [(100, false), (10_000, true)] {
+        client.request("multi");
+        (0..scripts).for_each(|_| drop(eval(&mut client, "redis.call('incr', 'a')")));
+        assert_eq!(client.request("exec").contains("time limit"), is_aborted);
+    }
+}

@@ -17,12 +17,14 @@ use crate::{Session, Settings, slot};
 const HEAP_DIVISOR: u64 = 16;
 /// One Lua instruction can copy half of the heap, so a larger one would let a script overrun its time limit by seconds.
 const MAX_HEAP_BYTES: u64 = 64 << 20;
+/// The limit for all scripts of a transaction together. It is well below the time after which a member counts as hung.
+const MAX_REQUEST_TIME: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
 pub(super) struct Scripting {
     /// Started by the first script.
     pub interpreter: Option<Rc<Interpreter>>,
-    /// When the scripts of the current request must end. Those of a transaction share the time limit.
+    /// When the scripts of the current request must end.
     pub deadline: Option<Duration>,
     pub is_running: bool,
     stopwatch: Stopwatch,
@@ -97,10 +99,12 @@ impl Engine {
             .reserve_transient(args.from(3).iter().map(<[u8]>::len).sum())?;
         self.keyspace.release_transient();
         self.publish_events(None);
-        let deadline = *self
+        let started = (self.scripting.stopwatch)();
+        let request_deadline = *self
             .scripting
             .deadline
-            .get_or_insert_with(|| (self.scripting.stopwatch)() + self.config.script_time_limit);
+            .get_or_insert(started + MAX_REQUEST_TIME);
+        let deadline = request_deadline.min(started + self.config.script_time_limit);
         let sent = (
             self.services.outbox.pushes.len(),
             self.services.outbox.publications.len(),
@@ -144,6 +148,10 @@ impl Engine {
             session.database,
         ) = saved;
         self.scripting.is_running = false;
+        if ran == Err(Abort::Time) {
+            // A transaction of endless scripts must not take the time limit once for each.
+            self.scripting.deadline = Some(deadline);
+        }
         match ran {
             Ok(()) => self.keyspace.commit(),
             Err(_) => self.undo_script(sent),
