@@ -95,7 +95,10 @@ mod tests {
     #[test]
     fn only_complete_requests_are_prefetched() {
         let (mut prefetcher, engine) = (Prefetcher::default(), Engine::new(Settings::default()));
-        let mut prefetch = |input: &[u8]| prefetcher.prefetch(&engine, &Session::new(1), input);
+        let mut prefetch = |input: &[u8]| {
+            prefetcher.prefetch(&engine, &Session::new(1), Limits::default(), input);
+            prefetcher.lengths.iter().sum::<usize>()
+        };
         let get = b"*2\r\n$3\r\nGET\r\n$1\r\nk\r\n";
         assert_eq!(prefetch(&get.repeat(3)), 3 * get.len());
         assert_eq!(prefetch(&get.repeat(BATCH + 3)), BATCH * get.len());

@@ -198,3 +198,47 @@ impl SnapshotReceiver {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use quorate_cache_core::{Session, Settings};
+    use quorate_resp::Request;
+
+    use super::*;
+    use crate::data::requests::must_wait;
+    use crate::data::{Limits, Metrics};
+
+    #[test]
+    fn writes_wait_for_a_slow_disk_but_not_for_a_stalled_one() {
+        let limits = Limits {
+            clients: 1,
+            key: 99,
+            value: 99,
+            request: 999,
+            output: 999,
+        };
+        let metrics = Metrics::new(&Default::default()).unwrap();
+        let server = &mut Server::new(
+            Settings::default(),
+            limits,
+            ([127, 0, 0, 1], 0).into(),
+            metrics,
+        );
+        let (write, read) = (Request::of(["incr", "a"]), Request::of(["get", "a"]));
+        let fall_behind = |server: &mut Server| {
+            assert!(!must_wait(server, write.args()));
+            server
+                .engine
+                .execute(&mut Session::new(1), write.args(), 1, &mut Vec::new());
+            assert!(must_wait(server, write.args()) && !must_wait(server, read.args()));
+        };
+        server.snapshots.phase = Phase::Serving;
+        server.snapshots.current = Some((server.engine.begin_save(), Instant::now()));
+        fall_behind(server);
+        server.next_chunk().unwrap();
+        fall_behind(server);
+        server.snapshots.current.as_mut().unwrap().1 -= 2 * STALL_TIMEOUT;
+        server.tick(1);
+        assert!(!must_wait(server, write.args()) && server.next_chunk().is_err());
+    }
+}
