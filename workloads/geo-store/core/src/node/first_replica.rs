@@ -80,7 +80,7 @@ impl<S: Read> Node<S> {
                 if self
                     .peers
                     .iter()
-                    .any(|it| it.is_release_4() && self.is_local(it)) =>
+                    .any(|it| it.lacks_redis_commands() && self.is_local(it)) =>
             {
                 self.respond(accepted.origin, Ok(Replies::mixed_releases().into()));
                 return None;

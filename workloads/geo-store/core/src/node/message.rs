@@ -160,7 +160,7 @@ pub(super) struct Report {
     /// The partitions of which it has no complete copy.
     #[prost(fixed64, tag = "14")]
     pub uncopied: u64,
-    /// Present if it runs Redis commands and barriers, which release 4 does not. True once it knows
+    /// Present if it runs Redis commands and barriers, which release 3 does not. True once it knows
     /// that all members do.
     #[prost(bool, optional, tag = "15")]
     pub allows_redis_types: Option<bool>,

@@ -53,14 +53,14 @@ impl<S: Read> Node<S> {
         (0..self.peers.len()).for_each(|index| self.send_report(index));
     }
 
-    /// Allows the types that release 4 lacks once every member has reported a later one. The result
+    /// Allows the types that release 3 lacks once every member has reported a later one. The result
     /// is stored and passed on, so that it outlasts a restart while a region is unreachable.
     fn update_features(&mut self) {
         let reported = || self.peers.iter().map(|peer| peer.report.allows_redis_types);
         let is_known = self.allows_redis_types
             || reported().any(|it| it == Some(true))
             || reported().all(|it| it.is_some()) && !self.has_unknown_replicas();
-        let allows = is_known && !self.peers.iter().any(Peer::is_release_4);
+        let allows = is_known && !self.peers.iter().any(Peer::lacks_redis_commands);
         self.replica.set_allows_redis_types(allows);
         if std::mem::replace(&mut self.allows_redis_types, allows) != allows {
             self.save_state();

@@ -52,7 +52,7 @@ pub struct Node<S> {
     pub(super) needs_repair: bool,
     pub(super) is_disk_full: bool,
     pub(super) is_draining: bool,
-    /// Whether all members can store the types that release 4 lacks.
+    /// Whether all members can store the types that release 3 lacks.
     pub(super) allows_redis_types: bool,
     pub(super) redis: Arc<redis::Shared>,
     /// The most recent processes of other regions.

@@ -22,8 +22,8 @@ pub enum Mode {
     Local,
     /// By one request per key.
     Remote,
-    /// By the requests that release 4 knows.
-    Release4,
+    /// By the requests that release 3 knows.
+    OldMembers,
 }
 
 /// The keys of all databases.
@@ -138,7 +138,7 @@ impl Executor<'_> {
     }
 
     pub fn require_upgrade(&self) -> Result {
-        if self.keyspace.mode() == Mode::Release4 {
+        if self.keyspace.mode() == Mode::OldMembers {
             return Err(super::remote::needs_upgrade().into());
         }
         Ok(())

@@ -83,7 +83,7 @@ pub fn hkeys(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     call.strings(&hash.field_names()?.ok_or_else(|| too_large("HSCAN"))?)
 }
 
-/// `HGETALL key`, `HVALS key`, and `HKEYS key` on release 4
+/// `HGETALL key`, `HVALS key`, and `HKEYS key` on release 3
 pub fn read_all(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     let page = key.page(None, usize::MAX)?;
     if page.as_ref().is_some_and(|it| it.next.is_some()) {

@@ -61,9 +61,9 @@ pub struct Replies {
     /// Whether the next command, or the transaction, needs a [`super::RemoteKeyspace`].
     #[prost(bool, tag = "3")]
     pub is_remote: bool,
-    /// Whether that is because a member of the region runs release 4.
+    /// Whether that is because a member of the region runs release 3.
     #[prost(bool, tag = "4")]
-    pub has_release_4: bool,
+    pub has_old_members: bool,
 }
 
 impl Pipeline {
@@ -168,7 +168,7 @@ impl Replies {
     pub(crate) fn mixed_releases() -> Self {
         Self {
             is_remote: true,
-            has_release_4: true,
+            has_old_members: true,
             ..Self::default()
         }
     }

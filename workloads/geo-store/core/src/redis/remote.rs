@@ -21,8 +21,8 @@ type Submit<'a> = &'a dyn Fn(Vec<Command>) -> Vec<Response<Vec<Outcome>>>;
 pub struct RemoteKeyspace<'a> {
     /// Runs each command on its first replica, and waits for the results.
     pub submit: Submit<'a>,
-    /// See [`Replies::has_release_4`].
-    pub has_release_4: bool,
+    /// See [`Replies::has_old_members`].
+    pub has_old_members: bool,
 }
 
 pub fn needs_upgrade() -> Error {
@@ -58,15 +58,15 @@ impl RemoteKeyspace<'_> {
 
 impl Keyspace for RemoteKeyspace<'_> {
     fn mode(&self) -> Mode {
-        if self.has_release_4 {
-            Mode::Release4
+        if self.has_old_members {
+            Mode::OldMembers
         } else {
             Mode::Remote
         }
     }
 
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {
-        if !self.has_release_4 {
+        if !self.has_old_members {
             return self.forward(call);
         }
         let key = stored_key(call.database, &call.args[1]).into_owned().into();
@@ -106,7 +106,7 @@ impl Keyspace for RemoteKeyspace<'_> {
     }
 }
 
-/// A key whose replica may run release 4.
+/// A key whose replica may run release 3.
 struct RemoteKey<'a> {
     keyspace: RemoteKeyspace<'a>,
     key: bytes::Bytes,

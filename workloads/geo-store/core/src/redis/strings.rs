@@ -53,7 +53,7 @@ pub fn mget(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
 
 /// `GETDEL key`
 pub fn getdel(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    // A key on release 4 is not rolled back, so its type is checked first.
+    // A key on release 3 is not rolled back, so its type is checked first.
     read(key)?;
     let outcomes = key.steps(&[step(get_string()), step(Operation::Delete)])?;
     call.optional(string(outcomes.into_iter().next())?.as_deref())

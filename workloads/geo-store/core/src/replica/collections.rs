@@ -252,7 +252,7 @@ impl<S: Read> Transaction<'_, S> {
         if self.allows_redis_types {
             return Ok(());
         }
-        let message = "this data type is available once every member of every region has reported a release after 0.4";
+        let message = "this data type is available once every member of every region is upgraded, and has been reached once";
         Err(Error::Unavailable(message.into()).into())
     }
 }

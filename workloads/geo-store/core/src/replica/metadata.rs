@@ -26,14 +26,14 @@ fn versions_range(partition: Partition) -> (Bytes, Bytes) {
     (start, end)
 }
 
-/// Follows the format once the store has a row that release 4 would take for corruption.
+/// Follows the format once the store has a row that release 3 would take for corruption.
 const REDIS_TYPES: &[u8] = &[2];
 
 fn format_of(layout: Layout) -> [u8; 3] {
     [VERSION, layout.partition_bits as u8, layout.leaf_bits as u8]
 }
 
-/// Makes release 4 refuse the store as one of a newer version.
+/// Makes release 3 refuse the store as one of a newer version.
 pub fn mark_redis_types<S: Read>(buffer: &mut WriteBuffer<S>, layout: Layout) {
     buffer.write(
         key(&[FORMAT]),

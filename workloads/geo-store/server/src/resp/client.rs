@@ -86,7 +86,7 @@ impl Client {
                     pipeline = pipeline.skip(replies.count);
                 }
                 result = if replies.is_remote {
-                    self.run_remotely(pipeline.clone(), replies.has_release_4)
+                    self.run_remotely(pipeline.clone(), replies.has_old_members)
                         .await
                 } else {
                     self.submit(std::slice::from_ref(&pipeline)).await.remove(0)
@@ -133,7 +133,7 @@ impl Client {
             .collect()
     }
 
-    async fn run_remotely(&self, pipeline: Pipeline, has_release_4: bool) -> Result<Replies> {
+    async fn run_remotely(&self, pipeline: Pipeline, has_old_members: bool) -> Result<Replies> {
         let (handle, write, read) = (self.handle.clone(), self.write, self.read);
         let request = move |command: Command| {
             // A pipeline goes to the first replica at any level.
@@ -159,7 +159,7 @@ impl Client {
             };
             RemoteKeyspace {
                 submit,
-                has_release_4,
+                has_old_members,
             }
             .execute(&pipeline, handle.redis(), unix_time().as_millis() as u64)
         })
