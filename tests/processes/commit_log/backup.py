@@ -9,6 +9,7 @@ import os
 import sys
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
+from threading import Barrier
 
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition, admin
 
@@ -21,10 +22,12 @@ BROKERS = {
     "sasl.password": "alice",
 }
 WRITERS, PARTITIONS = "abcd", 6
+all_started = Barrier(len(WRITERS))
 
 
 def start(writer):
-    producer = Producer({**BROKERS, "transactional.id": writer, "linger.ms": 0, "retry.backoff.ms": 10})
+    settings = {"linger.ms": 0, "retry.backoff.ms": 10, "enable.sparse.connections": False}
+    producer = Producer({**BROKERS, **settings, "transactional.id": writer, "transaction.timeout.ms": 600_000})
     producer.init_transactions(60)
     return producer, Consumer({**BROKERS, "group.id": writer})
 
@@ -39,6 +42,7 @@ def write(writer):
         producer.send_offsets_to_transaction([TopicPartition("events", 0, number)], consumer.consumer_group_metadata())
         producer.commit_transaction(60)
         if number == 20:
+            all_started.wait(90)
             Path("started").touch()
 
 
