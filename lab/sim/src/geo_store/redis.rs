@@ -21,7 +21,7 @@ const COMMANDS: [&str; 12] = [
     "incr",
     "set 1",
     "del",
-    "pexpire 300",
+    "pexpireat",
     "rename any-0",
 ];
 
@@ -48,6 +48,8 @@ impl World {
             return None;
         }
         let (tag, mut pipeline) = (self.kind.next_number(), Pipeline::default());
+        // A relative time would count from a clock that may be hours ahead.
+        let expiry = (self.unix_ms() + 300).to_string();
         let (tags, rng) = (&mut self.kind.redis_tags, &mut self.rng);
         if rng.bool() {
             tags.pending.insert(client, (tag, tags.acknowledged.len()));
@@ -62,6 +64,7 @@ impl World {
                     .map(str::as_bytes)
                     .collect();
                 words.insert(1, rng.choice(UNTYPED_KEYS)?.as_bytes());
+                words.extend((words[0] == b"pexpireat").then_some(expiry.as_bytes()));
                 pipeline = pipeline.with(&words);
             }
         }
