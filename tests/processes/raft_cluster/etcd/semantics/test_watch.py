@@ -20,7 +20,8 @@ class Watches(Case):
         call("kv/compaction", revision=last, physical=True)
         response = next(self.watch("a", start_revision=last - 1))
         self.assertEqual((response["canceled"], response["compact_revision"]), (True, last))
-        self.assertEqual(next(events(self.watch("a", start_revision=last)))["type"], "DELETE")
+        event = next(events(self.watch("a", start_revision=last, prev_kv=True)))
+        self.assertEqual(event, dict(type="DELETE", kv=dict(key="a", mod_revision=last)))
 
     def test_invalid_watches_are_created_and_canceled(self):
         for request, reason in [

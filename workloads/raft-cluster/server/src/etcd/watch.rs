@@ -12,7 +12,7 @@ use quorate_etcd_proto::watch_create_request::FilterType;
 use quorate_etcd_proto::watch_request::RequestUnion;
 use quorate_etcd_proto::{EtcdError, WatchCreateRequest, WatchRequest, WatchResponse};
 use quorate_raft_cluster_core::watch::WatchId;
-use quorate_raft_cluster_core::{Change, Compacted, Interval};
+use quorate_raft_cluster_core::{Change, Compacted, Header, Interval};
 use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tonic::Code;
 
@@ -47,6 +47,9 @@ struct Watcher {
     request: WatchCreateRequest,
     /// The lowest revision that may be reported as its progress.
     min_progress: u64,
+    /// The compacted revision at its creation. As in etcd, that revision has no previous pairs, even
+    /// if the feed still does.
+    compacted: u64,
     /// Whether it got events since the last tick.
     had_events: bool,
 }
@@ -119,7 +122,7 @@ impl WatchStream {
             created: true,
             ..self.response(NO_WATCH, header.revision)
         };
-        match self.add(request, header.revision) {
+        match self.add(request, &header) {
             Ok(id) => response.watch_id = id,
             Err(reason) => (response.canceled, response.cancel_reason) = (true, reason),
         }
@@ -131,12 +134,12 @@ impl WatchStream {
     }
 
     /// Adds a watcher, or returns the reason in etcd's words.
-    fn add(&mut self, mut request: WatchCreateRequest, revision: u64) -> Result<WatchId, String> {
+    fn add(&mut self, mut request: WatchCreateRequest, header: &Header) -> Result<WatchId, String> {
         if request.key.is_empty() {
             request.key = Bytes::from_static(&[0]);
         }
         let (after, min_progress) = match u64::try_from(request.start_revision) {
-            Ok(0) => (revision, revision),
+            Ok(0) => (header.revision, header.revision),
             Ok(start) => (start - 1, start),
             Err(_) => return Err(EtcdError::Compacted.text().into()),
         };
@@ -170,6 +173,7 @@ impl WatchStream {
             Watcher {
                 request,
                 min_progress,
+                compacted: header.compacted,
                 had_events: false,
             },
         );
@@ -253,13 +257,16 @@ impl WatchStream {
         let Some(Watcher {
             request,
             had_events,
+            compacted,
             ..
         }) = self.watchers.get_mut(&id)
         else {
             return;
         };
         changes.retain_mut(|change| {
-            change.previous.take_if(|_| !request.prev_kv);
+            change
+                .previous
+                .take_if(|_| !request.prev_kv || change.revision <= *compacted);
             let filter = if change.stored.is_some() {
                 FilterType::Noput
             } else {
