@@ -37,7 +37,7 @@ pub struct BuildImage {
     /// Use this file in place of a binary, for tests of broken images.
     #[arg(long, value_name = "BINARY=PATH", value_parser = replacement)]
     bin: Vec<(String, PathBuf)>,
-    /// Include only the binaries that --bin names, which loads much faster.
+    /// Include only BusyBox and the binaries that --bin names, which loads much faster.
     #[arg(long, requires = "bin")]
     alone: bool,
     /// Leave out BusyBox, which only the jobs on JobQueue workers need.
@@ -164,7 +164,7 @@ impl BuildImage {
             layers,
             ..Image::default()
         };
-        if !self.no_shell && !self.alone {
+        if !self.no_shell {
             busybox::add_to(&mut image)?;
         }
         Ok(image)
@@ -241,7 +241,13 @@ mod tests {
         assert!(image.links.is_empty());
         assert!(image.entrypoint.is_empty());
 
-        assert_eq!(made(&["--alone", arguments[0]]).unwrap().layers.len(), 2);
+        assert_eq!(
+            made(&["--alone", "--no-shell", arguments[0]])
+                .unwrap()
+                .layers
+                .len(),
+            2
+        );
 
         let folder = tempfile::tempdir().unwrap();
         lay_out(&image, &folder.path().join("root")).unwrap();
