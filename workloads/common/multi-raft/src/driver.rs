@@ -32,6 +32,10 @@ use crate::writer::{Job, Writer};
 /// Maximum number of events, and of calls, per round. Keeps a round far shorter than a heartbeat interval.
 const MAX_ROUND: usize = 1024;
 const MAX_ROUND_FRAMES: usize = 16;
+/// With fewer requests in flight, latency matters more than the size of a batch.
+const BATCH_MIN_PENDING: usize = 4;
+/// A larger batch saves little more.
+const BATCH_FULL: usize = 128;
 /// Longer than any deadline of the groups.
 const IDLE: Duration = Duration::from_secs(3600);
 
@@ -55,6 +59,7 @@ pub(crate) struct Driver {
     pub(crate) groups: Groups,
     pub(crate) origin: Instant,
     pub(crate) inbox: Inbox,
+    pub(crate) batch_delay: Duration,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) writer: Option<Writer>,
     pub(crate) workers: Workers,
@@ -75,6 +80,8 @@ pub(crate) struct DriverState {
     durable: WriteId,
     logged: WriteId,
     tasks: usize,
+    /// When calls were last taken from their queue.
+    calls_taken: Now,
     spans: Spans,
     latencies: Latencies,
     shutdown: Option<Shutdown>,
@@ -114,10 +121,16 @@ impl Driver {
     /// Waits for an input or a deadline, then drains the queues, so that one flush and one fsync serve the whole batch.
     async fn gather(&mut self, inputs: &mut InputBatch) {
         let leave = self.state.shutdown.as_ref().map(|shutdown| shutdown.until);
-        let deadline = [self.groups.deadline(), self.publisher.deadline(), leave]
-            .into_iter()
-            .flatten()
-            .min();
+        let calls_due = self.calls_due();
+        let deadline = [
+            self.groups.deadline(),
+            self.publisher.deadline(),
+            leave,
+            calls_due,
+        ]
+        .into_iter()
+        .flatten()
+        .min();
         let wake = tokio::time::Instant::from_std(
             self.origin + deadline.unwrap_or(self.origin.elapsed() + IDLE),
         );
@@ -129,7 +142,7 @@ impl Driver {
             biased;
             _ = inbox.events.recv_many(&mut inputs.events, MAX_ROUND) => {}
             _ = inbox.deliveries.recv_many(&mut inputs.deliveries, MAX_ROUND_FRAMES) => {}
-            _ = inbox.calls.recv_many(&mut inputs.calls, MAX_ROUND) => {}
+            _ = inbox.calls.recv_many(&mut inputs.calls, MAX_ROUND), if calls_due.is_none() => {}
             () = &mut self.timer => {}
         }
         // tokio runs a woken task right after its waker, so each request would otherwise get a round of its own.
@@ -140,7 +153,21 @@ impl Driver {
         fill(&mut inputs.deliveries, MAX_ROUND_FRAMES, || {
             inbox.deliveries.try_recv().ok()
         });
-        fill(&mut inputs.calls, MAX_ROUND, || inbox.calls.try_recv().ok());
+        if self.calls_due().is_none() {
+            fill(&mut inputs.calls, MAX_ROUND, || {
+                self.inbox.calls.try_recv().ok()
+            });
+        }
+    }
+
+    /// The time until which new calls wait, if they do. As in Nagle's algorithm, they collect into
+    /// one batch while earlier ones are in flight, and do not wait otherwise.
+    fn calls_due(&self) -> Option<Now> {
+        let due = self.state.calls_taken + self.batch_delay;
+        let waits = self.state.pending.len() >= BATCH_MIN_PENDING
+            && self.inbox.calls.len() < BATCH_FULL
+            && self.origin.elapsed() < due;
+        waits.then_some(due)
     }
 
     fn step_batch(
@@ -156,6 +183,7 @@ impl Driver {
             self.handle_delivery(delivery, now, effects);
         }
         for call in inputs.calls.drain(..) {
+            self.state.calls_taken = now;
             self.handle_call(call, now, effects);
         }
         if self

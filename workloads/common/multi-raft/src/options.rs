@@ -24,6 +24,8 @@ pub struct Options {
     pub tls: Option<Arc<Tls>>,
     /// Client writes are refused below this many free bytes; 0 disables the check.
     pub free_space_reserve_bytes: u64,
+    /// How long new requests may wait to form a batch while several others are in flight.
+    pub batch_delay: Duration,
     /// Limits of the peer connections.
     pub transport: TransportLimits,
 }
@@ -42,6 +44,7 @@ impl Options {
             resolver: Arc::default(),
             tls: None,
             free_space_reserve_bytes: FREE_SPACE_RESERVE_BYTES.default as u64,
+            batch_delay: Duration::ZERO,
             transport: TransportLimits::default(),
         }
     }

@@ -127,6 +127,7 @@ pub async fn start(
     let driver = Driver {
         groups: recovered.groups,
         origin,
+        batch_delay: options.batch_delay,
         inbox: Inbox {
             events: inbox_events,
             deliveries,

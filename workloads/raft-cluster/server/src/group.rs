@@ -23,6 +23,16 @@ use crate::settings::MemberSettings;
 /// A write reads the record that it replaces. This cache saves that lookup for frequently written keys.
 const ROW_CACHE_BYTES: usize = 8 << 20;
 
+/// A batch costs every member an fsync and several wake-ups, far more than one more request in it.
+const BATCH_DELAY: Duration = Duration::from_millis(1);
+
+const WRITE_BUFFER_BYTES: usize = 8 << 20;
+/// Each truncation of the Raft log flushes a small table, and each L0 compaction rewrites the level
+/// below. So L0 collects more tables, and that level stays small. With small tables, old history
+/// shares few of them with current keys and is rarely rewritten.
+const COMPACTION_OPTIONS: &str =
+    "level0_file_num_compaction_trigger=8;max_bytes_for_level_base=64M;target_file_size_base=16M";
+
 /// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
 
@@ -116,6 +126,7 @@ fn open_data(
 ) -> anyhow::Result<(Data, Option<StoreSpace>)> {
     let options = RocksOptions {
         max_open_files: i32::try_from(fd_budget.tables)?,
+        write_buffer_bytes: WRITE_BUFFER_BYTES,
         ..RocksOptions::default()
     };
     let (cluster, name) = (&settings.common.cluster, &settings.common.name);
@@ -124,7 +135,7 @@ fn open_data(
     }
     let mut space = None;
     let data = data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
-        let store = RocksStore::open(dir, &options)?;
+        let store = RocksStore::open_tuned(dir, &options, COMPACTION_OPTIONS)?;
         space = Some(store.space());
         replica.observe(Box::new(CachedStore::new(store, ROW_CACHE_BYTES)))
     })?;
@@ -163,6 +174,7 @@ fn options(
         resolver: Arc::clone(&member.resolver),
         tls: member.info.tls.clone(),
         free_space_reserve_bytes: settings.free_space_reserve_bytes,
+        batch_delay: BATCH_DELAY,
         transport: TransportLimits {
             incoming_connections: fd_budget.peers,
             ..TransportLimits::default()
