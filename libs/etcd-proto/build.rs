@@ -10,7 +10,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         [
             "auth.proto",
             "election.proto",
-            "lock.proto",
+            "import.proto", "lock.proto",
             "maintenance.proto",
         ],
         ["proto"],

@@ -84,6 +84,13 @@ errors! {
     37 Timeout UNAVAILABLE "request timed out",
     38 Corrupt DATA_LOSS "corrupt cluster",
     39 BadLeaderTransferee FAILED_PRECONDITION "bad leader transferee",
+    // etcd has none of the following.
+    100 ResponseTooLarge RESOURCE_EXHAUSTED "response is too large; set a limit, or read outside the txn",
+    101 DeleteTooLarge RESOURCE_EXHAUSTED "too much data to delete in one revision; delete smaller ranges",
+    102 Importing FAILED_PRECONDITION "an import is unfinished; writes resume when `quorate kv import` completes",
+    103 ImportNotEmpty FAILED_PRECONDITION "the cluster has keys or leases; import into an empty cluster",
+    104 ImportSuperseded FAILED_PRECONDITION "this step does not continue the current import; start the import again",
+    105 InvalidImport INVALID_ARGUMENT "the import has an invalid ID, key, revision or lease",
 }
 
 impl std::fmt::Display for EtcdError {

@@ -42,7 +42,7 @@ impl Default for Build {
     fn default() -> Self {
         Self {
             version: VERSION,
-            feature_level: 1,
+            feature_level: quorate_raft_cluster_core::MVCC_LEVEL,
             wrap_disk: |disk| disk,
             wrap_routes: |routes| routes,
             unready: None,
