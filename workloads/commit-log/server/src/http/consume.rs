@@ -96,7 +96,10 @@ struct ConsumedRecord {
     post, path = "/groups/{group}/poll", operation_id = "poll_group",
     params(("group" = String, Path)),
     request_body = PollBody,
-    responses((status = 200, description = "Records of the member's partitions", body = Polled)),
+    responses(
+        (status = 200, description = "Records of the member's partitions", body = Polled),
+        (status = 409, description = "The member has expired, or cannot join the group or decode a batch"),
+    ),
 )]
 pub async fn poll(
     State(api): State<Arc<Api>>,
@@ -178,7 +181,10 @@ pub async fn poll(
     post, path = "/groups/{group}/leave", operation_id = "leave_group",
     params(("group" = String, Path)),
     request_body = LeaveBody,
-    responses((status = 204, description = "The member has left")),
+    responses(
+        (status = 204, description = "The member has left"),
+        (status = 409, description = "The member has expired, and nothing was committed"),
+    ),
 )]
 pub async fn leave(
     State(api): State<Arc<Api>>,

@@ -49,7 +49,10 @@ pub struct CreatedTopic {
 #[utoipa::path(
     post, path = "/topics", operation_id = "create_topic",
     request_body = Body,
-    responses((status = 201, description = "The topic exists", body = CreatedTopic)),
+    responses(
+        (status = 201, description = "The topic exists", body = CreatedTopic),
+        (status = 409, description = "A topic has this name"),
+    ),
 )]
 pub async fn create(
     State(api): State<Arc<Api>>,
@@ -154,7 +157,10 @@ pub async fn delete(
 #[utoipa::path(
     post, path = "/topics/{topic}/compact", operation_id = "compact_topic",
     params(("topic" = String, Path, example = "orders")),
-    responses((status = 202, description = "The compaction is scheduled")),
+    responses(
+        (status = 202, description = "The compaction is scheduled"),
+        (status = 409, description = "The topic is not compacted"),
+    ),
 )]
 pub async fn compact(
     State(api): State<Arc<Api>>,
