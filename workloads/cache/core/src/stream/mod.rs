@@ -187,6 +187,7 @@ impl<'a> Stream<'a> {
         let read = self
             .valid_entries_read(group)
             .or_else(|| self.entries_up_to(group.last_delivered))?;
-        Some(metadata.entries_added.saturating_sub(read))
+        // As in Redis 7, an `ENTRIESREAD` above the number of entries gives a negative reply.
+        Some(metadata.entries_added.wrapping_sub(read))
     }
 }
