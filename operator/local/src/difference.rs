@@ -82,6 +82,7 @@ impl Difference {
         let count = |object: &Value| object.pointer(&pointer).and_then(Value::as_i64);
         if let (Some(old), Some(new)) = (count(before), count(after))
             && new < old
+            && resource.custom.is_none_or(|kind| kind.has_members())
         {
             let data = match after.pointer("/spec/storage/retention/whenScaled") {
                 Some(policy) if policy == "Delete" => "with their data",

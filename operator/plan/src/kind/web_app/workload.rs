@@ -46,7 +46,7 @@ pub(super) fn objects(
     argo: &Argo,
 ) -> Vec<Object> {
     let (mut metadata, mut objects) = (app.meta(), Vec::new());
-    metadata.annotations = Some([(REVISION.into(), revision.into())].into());
+
     let mut spec = json!({
         "replicas": replicas(app, live),
         "selector": { "matchLabels": app.owner.selector(APP) },
@@ -71,16 +71,18 @@ pub(super) fn objects(
             rollout.min_requests,
             prometheus,
         );
-        objects.push(object("AnalysisTemplate", app.meta(), analysis));
+        // A controller with an instance ID sees only the Rollouts and templates with that label.
+        let label = instance.clone().map(|id| (INSTANCE_ID.to_owned(), id));
+        metadata.labels.get_or_insert_default().extend(label);
+        objects.push(object("AnalysisTemplate", metadata.clone(), analysis));
         spec["strategy"] = strategy(rollout, &app.owner.base_name());
         // Pods that never become ready reach no analysis.
         spec["progressDeadlineAbort"] = json!(true);
         spec["rollbackWindow"] = json!({ "revisions": 1 });
-        let label = instance.clone().map(|id| (INSTANCE_ID.to_owned(), id));
-        metadata.labels.get_or_insert_default().extend(label);
     } else {
         spec["strategy"] = json!({ "type": "RollingUpdate", "rollingUpdate": surge() });
     }
+    metadata.annotations = Some([(REVISION.into(), revision.into())].into());
     objects.push(object(kind(app), metadata, spec));
     objects.extend(autoscaler(app));
     objects
