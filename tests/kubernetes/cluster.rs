@@ -166,7 +166,10 @@ impl RunningCluster {
     }
 
     fn start(options: &[&str]) -> Result<Self> {
-        let up = [&["up", "--node-grace", NODE_GRACE], options].concat();
+        let mut up = [&["up"], options].concat();
+        if !options.contains(&"--node-grace") {
+            up.extend(["--node-grace", NODE_GRACE]);
+        }
         let printed = run(cluster(&up))?;
         let value = |before: &str, after: &str| -> Result<String> {
             let line = printed.lines().find_map(|line| line.strip_prefix(before));

@@ -28,7 +28,7 @@ fn the_shop_is_deployed_scaled_rolled_back_and_promoted() -> Result<()> {
         quorate_cluster::binary(path("").as_ref(), program)?;
     }
     images::rootfs("python")?;
-    let cluster = RunningCluster::up()?;
+    let cluster = RunningCluster::up_with(&["--node-grace", "120"])?;
     install_crds(&cluster)?;
     install_argo_rollouts()?;
     run(cluster_command(&["metrics-server"]))?;
