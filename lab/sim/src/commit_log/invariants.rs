@@ -172,7 +172,7 @@ impl World {
     pub(super) fn check_feature_level(&mut self, metadata: &ClusterMetadata) {
         if self.now() < self.kind.parameters.upgrade_at {
             assert!(
-                metadata.moving_partitions() == 0 && !metadata.has_transactions,
+                !metadata.allows_mixed_groups,
                 "upgrade: the metadata uses a feature level that is not enabled"
             );
             self.counters.add("metadata checked before an upgrade");

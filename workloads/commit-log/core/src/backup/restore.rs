@@ -46,9 +46,10 @@ pub fn restore(
     settings: &Settings,
     backup: &BackupIndex,
     read: ReadChunk<'_>,
-    now: Millis,
+    clock: fn() -> Millis,
 ) -> Result<()> {
-    let metadata = initial_metadata(&backup.metadata, settings);
+    let now = clock();
+    let mut metadata = initial_metadata(&backup.metadata, settings);
     let partitions: usize = metadata.topics.values().map(|it| it.partitions.len()).sum();
     if partitions > settings.max_partitions {
         return Err(format!(
@@ -90,6 +91,10 @@ pub fn restore(
         };
         document::write(&**disk, &topic_dir(topic.id).join(MANIFEST_FILE), &manifest)?;
     }
+    // Loading may have taken hours.
+    for topic in metadata.topics.values_mut() {
+        topic.restored_at = clock();
+    }
     Ok(document::write_as(
         metadata.format(),
         &**disk,
@@ -106,6 +111,7 @@ fn initial_metadata(original: &ClusterMetadata, settings: &Settings) -> ClusterM
         brokers: Default::default(),
         size: Default::default(),
         rebalance: Default::default(),
+        allows_mixed_groups: false,
         ..original.clone()
     };
     for topic in metadata.topics.values_mut() {

@@ -256,6 +256,10 @@ impl Controller {
         if self.level >= 5 && commands.is_empty() {
             commands = self.state.rebalance_commands(self.rebalances);
         }
+        // A standalone broker needs no record, and keeps a format that the last release can read.
+        if self.level >= 6 && self.state.brokers.len() > 1 && !self.state.allows_mixed_groups {
+            commands.push(Command::EnableMixedGroups(Default::default()));
+        }
         if commands.is_empty() {
             return;
         }
@@ -450,6 +454,19 @@ mod tests {
         world.step(Input::Level(FEATURE_LEVEL));
         let outcome = world.request(1, elect());
         assert_eq!(outcome.error, ErrorCode::UNKNOWN_TOPIC_OR_PARTITION);
+    }
+
+    #[test]
+    fn mixed_groups_and_their_format_wait_for_level_6() {
+        let mut world = World::new();
+        for (level, expected) in [(5, (false, 4)), (6, (true, 5))] {
+            world.step(Input::Level(level));
+            world.heartbeat(0);
+            assert_eq!(
+                (world.state.allows_mixed_groups, world.state.format()),
+                expected
+            );
+        }
     }
 
     #[test]

@@ -52,7 +52,7 @@ impl Summary {
                 .iter()
                 .any(|one| one.transactional_offset >= 0);
         let format = if has_transactions {
-            document::LATEST_FORMAT
+            document::LEVEL_5_FORMAT
         } else {
             document::FORMAT
         };

@@ -6,6 +6,10 @@ use crate::cluster::PartitionId;
 
 /// Each roll creates a file on the event loop, which must keep sending heartbeats.
 const MAX_ROLLS_PER_TICK: usize = 16;
+/// Bounds on how long `retention.ms` is suspended after a restore. The user needs time to read or
+/// keep the records of an old backup, but the topic grows meanwhile.
+const MIN_RESTORE_GRACE: Millis = 3_600_000;
+const MAX_RESTORE_GRACE: Millis = 24 * MIN_RESTORE_GRACE;
 
 impl ReplicaManager {
     /// Applies retention to all local partitions.
@@ -14,10 +18,16 @@ impl ReplicaManager {
             let Ok(settings) = self.settings.topic.with_overrides(&topic.settings) else {
                 continue;
             };
+            let mut retention = settings.effective_retention();
+            if topic.restored_at > 0 {
+                retention.age = retention.age.filter(|&age| {
+                    now >= topic.restored_at + age.clamp(MIN_RESTORE_GRACE, MAX_RESTORE_GRACE)
+                });
+            }
             let of_topic = self.partitions.range_mut(PartitionId::all_of(topic.id));
             for (id, partition) in of_topic {
                 self.to_roll.insert(*id);
-                partition.delete_old_segments(settings.effective_retention(), now);
+                partition.delete_old_segments(retention, now);
                 if partition.needs_flush() {
                     self.dirty.insert(*id);
                 }

@@ -94,7 +94,7 @@ pub async fn restore(member: &Member, backups: &Backups, disk: Disk, settings: S
         let index = BackupIndex::decode(source.index()?.data.into())
             .context("its index cannot be decoded; it may have a newer format")?;
         let read = |name: &str| Ok(source.chunk(name)?);
-        backup::restore(&disk, &settings, &index, &read, now()).map_err(anyhow::Error::from_boxed)
+        backup::restore(&disk, &settings, &index, &read, now).map_err(anyhow::Error::from_boxed)
     };
     let mut restoring = std::pin::pin!(backups.restore(load));
     while tokio::time::timeout(Duration::from_secs(1), &mut restoring)

@@ -17,6 +17,22 @@ impl Harness {
         self.broker.pause(&request, self.now).drained.len() == 8
     }
 
+    /// A backup of the first partition, in one chunk.
+    fn backup_index(&self) -> BackupIndex {
+        let metadata = (**self.broker.cluster_metadata()).clone();
+        let copy = LogBackup {
+            start: 0,
+            chunks: vec![Chunk {
+                log_end: self.describe_log(vec![]).committed,
+                ..Default::default()
+            }],
+        };
+        BackupIndex {
+            logs: [(metadata.topics["t"].id, [(0, copy)].into())].into(),
+            metadata,
+        }
+    }
+
     fn settle(&mut self) {
         for _ in 0..4 {
             self.flush();
@@ -164,24 +180,13 @@ fn a_restore_aborts_open_transactions_and_is_durable_only_when_complete() {
         },
     ];
     assert_eq!(lab.describe_log(ends.clone()).diverged, ends[1..]);
-    let metadata = (**lab.broker.cluster_metadata()).clone();
-    let copy = LogBackup {
-        start: 0,
-        chunks: vec![Chunk {
-            log_end,
-            ..Default::default()
-        }],
-    };
-    let index = BackupIndex {
-        logs: [(metadata.topics["t"].id, [(0, copy)].into())].into(),
-        metadata,
-    };
+    let index = lab.backup_index();
     for seed in 0..10 {
         let memory = MemFs::default();
         let disk: Disk = Arc::new(memory.clone());
         for missing in [1, 0] {
             let read = |_: &str| Ok(batches[..batches.len() - missing].to_vec());
-            let result = restore(&disk, &Harness::settings(), &index, &read, 0);
+            let result = restore(&disk, &Harness::settings(), &index, &read, || 0);
             memory.crash(&mut fastrand::Rng::with_seed(seed));
             assert_eq!(
                 [result.is_err(), is_unused(&disk).unwrap()],
@@ -193,5 +198,38 @@ fn a_restore_aborts_open_transactions_and_is_durable_only_when_complete() {
         lab.write(&mut next, "next");
         lab.end(&mut next, true);
         assert_eq!(lab.committed(), ["done", "next"]);
+    }
+}
+
+#[test]
+fn expired_records_stay_for_a_grace_period_after_a_restore() {
+    const HOUR: Millis = 3_600_000;
+    const RESTORED_AT: Millis = 1000 * HOUR;
+    let (mut lab, client) = Harness::with_topic();
+    let mut producer = lab.init("a");
+    lab.write(&mut producer, "old");
+    lab.end(&mut producer, true);
+    let (batches, index) = (lab.fetch(client, 0).records.unwrap(), lab.backup_index());
+    for (age, grace) in [(1000, HOUR), (5 * HOUR, 5 * HOUR), (168 * HOUR, 24 * HOUR)] {
+        let memory = MemFs::default();
+        let disk: Disk = Arc::new(memory.clone());
+        let settings = edited(Harness::settings(), |it| it.topic.retention.age = Some(age));
+        restore(&disk, &settings, &index, &|_| Ok(batches.to_vec()), || {
+            RESTORED_AT
+        })
+        .unwrap();
+        let interval = settings.retention_check_interval;
+        let mut lab = Harness::with(
+            &memory,
+            &memory,
+            settings,
+            RESTORED_AT + grace - 2 * interval,
+        );
+        lab.settle();
+        for start in [0, 2] {
+            lab.advance(interval);
+            lab.settle();
+            assert_eq!(lab.describe_log(vec![]).start, start, "retention.ms={age}");
+        }
     }
 }

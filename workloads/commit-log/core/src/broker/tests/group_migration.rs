@@ -186,3 +186,41 @@ fn a_group_whose_assignor_has_its_own_data_is_left_alone() {
     assert_eq!(lab.error(&join(0)), ErrorCode::GROUP_ID_NOT_FOUND);
     assert_eq!(classic.heartbeat(&mut lab), ErrorCode::NONE);
 }
+
+#[test]
+fn a_member_with_the_other_protocol_waits_while_an_older_broker_may_coordinate() {
+    let join_as = |lab: &mut Harness, is_classic| {
+        if !is_classic {
+            return lab.call(1, &join(0)).error;
+        }
+        let client = lab.begin(3, &Classic::default().join_request());
+        lab.advance(100);
+        lab.flush();
+        lab.next_response::<JoinGroupRequest>(client, 3)
+            .unwrap()
+            .error
+    };
+    for is_classic in [false, true] {
+        let settings = Settings {
+            brokers: 3,
+            broker: 0,
+            ..Harness::settings()
+        };
+        let mut lab = Harness::with(&MemFs::default(), &MemFs::default(), settings, 0);
+        lab.call(
+            3,
+            &FindCoordinatorRequest {
+                key: "g".into(),
+                ..Default::default()
+            },
+        );
+        lab.advance(100);
+        assert_eq!(join_as(&mut lab, is_classic), ErrorCode::NONE);
+        assert_eq!(
+            join_as(&mut lab, !is_classic),
+            ErrorCode::COORDINATOR_LOAD_IN_PROGRESS
+        );
+        lab.publish(|it| it.allows_mixed_groups = true);
+        assert_eq!(join_as(&mut lab, !is_classic), ErrorCode::NONE);
+    }
+}

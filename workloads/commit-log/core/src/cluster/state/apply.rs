@@ -62,6 +62,8 @@ choice! {
         21 CreateAssigned(CreateAssigned),
         /// Adds partitions with given replicas.
         22 AddAssigned(AddAssigned),
+        /// Allows groups whose members use both group protocols.
+        23 EnableMixedGroups(EnableMixedGroups),
     }
 }
 
@@ -152,6 +154,9 @@ quorate_kafka::message! {
 
     /// Allocates a block of ids for idempotent producers.
     struct AllocateProducerIds {}
+
+    /// Records that all brokers support feature level 6.
+    struct EnableMixedGroups {}
 }
 
 quorate_kafka::message! {
@@ -221,6 +226,10 @@ impl ClusterMetadata {
             Command::Reassign(reassign) => self.reassign(reassign),
             Command::SetRebalance(progress) => {
                 self.rebalance = progress;
+                Ok(0)
+            }
+            Command::EnableMixedGroups(_) => {
+                self.allows_mixed_groups = true;
                 Ok(0)
             }
             Command::ElectPreferred(elect) => self.elect_preferred(&elect),
@@ -374,6 +383,7 @@ impl ClusterMetadata {
             min_isr: create.min_isr.clamp(1, replicas),
             target_min_isr: create.min_isr.clamp(1, create.replicas),
             settings: create.settings,
+            restored_at: 0,
         };
         self.topics.insert(create.name, topic);
         self.elect_leaders();

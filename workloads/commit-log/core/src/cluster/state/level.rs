@@ -5,11 +5,11 @@
 use quorate_kafka::ErrorCode;
 
 use super::{AlterTopic, ClusterMetadata, Command, CreateTopic, Outcome};
-use crate::document::{FORMAT, LATEST_FORMAT};
+use crate::document::{FORMAT, LATEST_FORMAT, LEVEL_5_FORMAT};
 use crate::topic_configs::{APPEND_TIME, UNFLUSHED, needs_level_4};
 
 /// The highest feature level that this build knows.
-pub const FEATURE_LEVEL: u32 = 5;
+pub const FEATURE_LEVEL: u32 = 6;
 
 impl Command {
     /// The feature level that the command requires; 0 if every build supports it.
@@ -48,6 +48,7 @@ impl Command {
             | Self::SetRebalance(_)
             | Self::CreateAssigned(_)
             | Self::AddAssigned(_) => 5,
+            Self::EnableMixedGroups(_) => 6,
         }
     }
 }
@@ -60,12 +61,15 @@ pub fn level_of(commands: &[Command]) -> u32 {
 impl ClusterMetadata {
     /// The oldest format that holds all of this metadata.
     pub(crate) fn format(&self) -> u32 {
-        let is_latest = self.has_transactions
+        if self.allows_mixed_groups || self.topics.values().any(|it| it.restored_at > 0) {
+            return LATEST_FORMAT;
+        }
+        let uses_level_5 = self.has_transactions
             || !self.acls.by_name.is_empty()
             || !self.quotas.is_empty()
             || self.has_level_5()
             || self.moving_partitions() > 0;
-        if is_latest { LATEST_FORMAT } else { FORMAT }
+        if uses_level_5 { LEVEL_5_FORMAT } else { FORMAT }
     }
 }
 

@@ -63,6 +63,8 @@ quorate_kafka::message! {
         quotas: quotas::Quotas [4..],
         /// The progress of rebalancing.
         rebalance: Rebalance [4..],
+        /// Whether every broker can coordinate a group whose members use both group protocols.
+        allows_mixed_groups: bool [5..],
     }
 
     /// A broker's registration.
@@ -95,6 +97,8 @@ quorate_kafka::message! {
         target_min_isr: i32 = 1,
         /// The topic configs.
         settings: Vec<ConfigEntry>,
+        /// When it was restored from a backup; 0 if it was not.
+        restored_at: i64 [5..],
     }
 }
 
