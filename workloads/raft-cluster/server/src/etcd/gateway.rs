@@ -1,4 +1,4 @@
-//! The HTTP routes of the etcd port: the JSON gateway, `/version`, `/health` and `/metrics`.
+//! The HTTP routes of the etcd port: the JSON gateway, health checks, `/version` and `/metrics`.
 
 use std::sync::Arc;
 
@@ -35,6 +35,8 @@ pub fn table() -> anyhow::Result<RouteTable<Arc<Server>>> {
             Json(json!({ "etcdserver": VERSION, "etcdcluster": VERSION, "storage": VERSION }))
         })
         .get("/health", health)
+        .get("/livez", livez)
+        .get("/readyz", readyz)
         .get("/metrics", metrics);
     for method in METHODS {
         let (service, name) = method.names();
@@ -52,7 +54,10 @@ pub fn table() -> anyhow::Result<RouteTable<Arc<Server>>> {
             )
         };
         for path in method.json_paths {
-            table = table.post(&format!("/v3/{path}"), handler.clone());
+            // etcd 3.6 still serves the prefix of 3.3, which many clients have built in.
+            for prefix in ["v3", "v3beta"] {
+                table = table.post(&format!("/{prefix}/{path}"), handler.clone());
+            }
         }
     }
     Ok(table)
@@ -194,32 +199,63 @@ fn describe(Error(status): &Error) -> Value {
 
 /// `GET /health?serializable=true&exclude=ALARM`
 async fn health(State(server): State<Arc<Server>>, uri: Uri) -> HttpResponse {
-    let has = |parameter: &str| {
-        uri.query()
-            .unwrap_or("")
-            .split('&')
-            .any(|it| it == parameter)
-    };
-    let check = async {
-        if !has("serializable=true") {
-            Call::new(server.clone(), &HeaderMap::new(), CommonName(None))
-                .read_index()
-                .await?;
-        }
-        let (_, alarms) = server.read(|view| Ok(view.alarms()?))?;
-        let mut names = alarms.iter().map(|it| it.alarm().as_str_name());
-        match names.find(|name| !has(&format!("exclude={name}"))) {
-            Some(name) => Err(Error::new(Code::Unavailable, format!("ALARM {name}"))),
-            None => Ok(()),
-        }
-    };
-    match check.await {
+    let linearizable = !has_parameter(&uri, "serializable=true");
+    let fails_on = |alarm: &str| !has_parameter(&uri, &format!("exclude={alarm}"));
+    match check(&server, linearizable, fails_on).await {
         Ok(()) => Json(json!({ "health": "true", "reason": "" })).into_response(),
         Err(Error(status)) => {
             let body = json!({ "health": "false", "reason": status.message() });
             (StatusCode::SERVICE_UNAVAILABLE, Json(body)).into_response()
         }
     }
+}
+
+/// `GET /livez`: needs no quorum.
+async fn livez(State(server): State<Arc<Server>>) -> HttpResponse {
+    probe_response(check(&server, false, |_| false).await)
+}
+
+/// `GET /readyz?exclude=CHECK`. A member with a full disk stays ready, because it serves reads.
+async fn readyz(State(server): State<Arc<Server>>, uri: Uri) -> HttpResponse {
+    let linearizable = !has_parameter(&uri, "exclude=linearizable_read");
+    let fails_on =
+        |alarm: &str| alarm == "CORRUPT" && !has_parameter(&uri, "exclude=data_corruption");
+    probe_response(check(&server, linearizable, fails_on).await)
+}
+
+/// Reads the alarms, and fails if `fails_on` selects one.
+async fn check(
+    server: &Arc<Server>,
+    linearizable: bool,
+    fails_on: impl Fn(&str) -> bool,
+) -> Result<()> {
+    if linearizable {
+        Call::new(server.clone(), &HeaderMap::new(), CommonName(None))
+            .read_index()
+            .await?;
+    }
+    let (_, alarms) = server.read(|view| Ok(view.alarms()?))?;
+    let mut names = alarms.iter().map(|it| it.alarm().as_str_name());
+    match names.find(|name| fails_on(name)) {
+        Some(name) => Err(Error::new(Code::Unavailable, format!("ALARM {name}"))),
+        None => Ok(()),
+    }
+}
+
+fn probe_response(result: Result<()>) -> HttpResponse {
+    match result {
+        Ok(()) => "ok\n".into_response(),
+        Err(Error(status)) => (
+            StatusCode::SERVICE_UNAVAILABLE,
+            format!("{}\n", status.message()),
+        )
+            .into_response(),
+    }
+}
+
+fn has_parameter(uri: &Uri, parameter: &str) -> bool {
+    uri.query()
+        .is_some_and(|query| query.split('&').any(|it| it == parameter))
 }
 
 async fn metrics(State(server): State<Arc<Server>>) -> HttpResponse {
