@@ -33,6 +33,7 @@ impl Alarms {
         let has = |kind| alarms.raised.iter().any(|it| it.alarm() == kind);
         store.header.is_corrupt = has(AlarmType::Corrupt);
         store.header.has_no_space = has(AlarmType::Nospace);
+        store.header.has_full_disk = !alarms.full_disks.is_empty();
         save(store.table, ALARMS, &alarms);
         Ok(())
     }

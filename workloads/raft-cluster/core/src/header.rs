@@ -47,6 +47,9 @@ pub struct Header {
     /// Whether a client has activated a NOSPACE alarm.
     #[prost(bool, tag = "11")]
     pub(crate) has_no_space: bool,
+    /// Whether any voter has reported a full disk.
+    #[prost(bool, tag = "13")]
+    pub(crate) has_full_disk: bool,
     #[prost(bool, tag = "12")]
     pub(crate) is_initialized: bool,
     /// A copy of [`crate::auth::AuthState::enabled`].

@@ -70,8 +70,14 @@ pub(crate) fn append(
     let row = HistoryRow {
         position,
         is_delete: change.stored.is_none(),
-        previous: change.previous.as_deref(),
+        previous: change
+            .previous
+            .as_deref()
+            .filter(|_| change.revision > store.header.compacted),
     };
+    if let (None, Some(dropped)) = (row.previous, &change.previous) {
+        store.header.purged_bytes += dropped.len() as u64;
+    }
     if row.is_indexed()? {
         store
             .table

@@ -16,10 +16,13 @@ use crate::record::{Record, RecordMeta};
 use crate::store::Store;
 use crate::table::{Rows, TryVisit};
 use crate::versions::{self, Source};
-use crate::{history, lease};
+use crate::{compaction, history, lease};
 
 /// The most data that one revision deletes. Every member holds it in memory at the same time.
 pub(crate) const MAX_DELETE_BYTES: usize = if cfg!(test) { 8 << 10 } else { 256 << 20 };
+
+/// While a disk is full, a revision that deletes more than this is compacted at once.
+const MAX_FULL_DISK_UNDO_BYTES: usize = if cfg!(test) { 1000 } else { 1 << 20 };
 
 /// The store as a transaction sees it.
 pub(crate) struct Staged<'a> {
@@ -167,6 +170,13 @@ impl<'a> Staged<'a> {
 /// Writes the changes as the next revision, if there are any.
 pub(crate) fn commit(store: &mut Store<'_>, changes: Vec<Change>) -> Result<(), StateError> {
     store.header.revision += u64::from(!changes.is_empty());
+    let deleted = changes.iter().filter(|change| change.stored.is_none());
+    // Copying the deleted values into the history would take the space that is left.
+    if store.header.has_full_disk
+        && deleted.map(Change::size).sum::<usize>() > MAX_FULL_DISK_UNDO_BYTES
+    {
+        compaction::advance(&mut store.header, u64::MAX);
+    }
     for (position, change) in (0..).zip(&changes) {
         assert_eq!(change.revision, store.header.revision);
         if store.entry.level >= MVCC_LEVEL {

@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 
 use crate::GROUP;
 use crate::build_variant::Build;
+use crate::headroom::WithHeadroom;
 use crate::replica::Replica;
 use crate::settings::MemberSettings;
 
@@ -85,10 +86,13 @@ pub async fn start(
             .await??;
     let info = &member.info;
     tracing::info!(version = info.version, name = info.name, cluster = info.cluster, incarnation = %data.disks.identity.id, "starting");
-    let (options, disks) = (
+    let (options, mut disks) = (
         options(member, settings, build, fd_budget),
         data.disks.clone(),
     );
+    if let Some(space) = &space {
+        disks.disk = Arc::new(WithHeadroom(disks.disk, space.clone()));
+    }
     let started = quorate_multi_raft::start(options, disks, replica, listener, &member.registry);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();

@@ -7,6 +7,7 @@ mod background;
 mod build_variant;
 mod etcd;
 mod group;
+mod headroom;
 mod http;
 mod keep_alive;
 mod member;

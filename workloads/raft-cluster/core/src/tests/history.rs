@@ -82,3 +82,25 @@ fn compaction_keeps_up_with_many_writes_per_tick() {
         assert!(stored.header().history_bytes <= 3000);
     }
 }
+
+#[test]
+fn a_large_delete_on_a_full_disk_copies_no_value() {
+    let mut stored = Stored::default();
+    stored.set("a", &"v".repeat(2000), 0);
+    stored
+        .run(Op::ReportDisk(crate::DiskReport {
+            member: 1,
+            is_full: true,
+        }))
+        .unwrap();
+    stored.run(Op::DeleteRange(delete("a", ""))).unwrap();
+    assert!(stored.bytes_in(HISTORY, VERSIONS) < 100 && stored.header().purged_bytes > 2000);
+    assert_eq!(stored.replay(1).unwrap()[0].stored, None);
+    assert_eq!(
+        stored.range(RangeRequest {
+            revision: 1,
+            ..all()
+        }),
+        Err(EtcdError::Compacted)
+    );
+}
