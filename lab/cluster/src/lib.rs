@@ -230,7 +230,11 @@ fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result
     )?;
     process::wait("the default service account", 20, || {
         Ok(kubectl.run(&["get", "serviceaccount", "default"]).is_ok())
-    })
+    })?;
+    if options.on_quorate {
+        storage::start_killer(paths)?;
+    }
+    Ok(())
 }
 
 /// Kills everything, since no state is kept. Processes that would restart others are killed first.

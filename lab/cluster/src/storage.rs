@@ -17,7 +17,7 @@ const NAME: &str = "kubernetes";
 const KILLER: &str = "leader-killer";
 const KILL_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Starts the members, kills the first leader, and returns the etcd URLs.
+/// Starts the members, and returns the etcd URLs.
 pub fn start(paths: &ClusterPaths) -> Result<String> {
     let (manifest, state) = (paths.state().join("storage.json"), state_dir(paths));
     let resource = json!({
@@ -34,14 +34,18 @@ pub fn start(paths: &ClusterPaths) -> Result<String> {
     process::wait("the RaftCluster", 60, || Ok(ready_status(&state).is_ok()))?;
     let urls: Vec<String> =
         serde_json::from_value(ready_status(&state)?["endpoints"]["etcd"].take())?;
+    Ok(urls.join(","))
+}
+
+/// Returns after the first kill. The API server must be ready: it exits if its startup is delayed.
+pub fn start_killer(paths: &ClusterPaths) -> Result<()> {
     let arguments = [
         "cluster".into(),
         "kill-leaders".into(),
-        state.display().to_string(),
+        state_dir(paths).display().to_string(),
     ];
     process::start(paths, KILLER, &std::env::current_exe()?, &arguments)?;
-    process::wait("the first kill of a leader", 60, || Ok(kills(paths) > 0))?;
-    Ok(urls.join(","))
+    process::wait("the first kill of a leader", 60, || Ok(kills(paths) > 0))
 }
 
 /// Kills the members, which do not inherit the cluster's marker. `quorate up` must be dead.
