@@ -189,7 +189,7 @@ fn a_group_whose_assignor_has_its_own_data_is_left_alone() {
 
 #[test]
 fn a_member_with_the_other_protocol_waits_while_an_older_broker_may_coordinate() {
-    let join_as = |lab: &mut Harness, is_classic| {
+    let join_as = |lab: &mut Harness, is_classic: bool| {
         if !is_classic {
             return lab.call(1, &join(0)).error;
         }
