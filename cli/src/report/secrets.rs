@@ -35,8 +35,14 @@ pub(super) async fn redactor(
         })
     });
     let secrets: Vec<_> = reads.buffer_unordered(MAX_CONCURRENT_READS).collect().await;
-    for (_, value) in secrets.into_iter().flatten().flatten() {
-        redactor.learn_secret(&String::from_utf8_lossy(&value));
+    for mut data in secrets.into_iter().flatten() {
+        // The rest of a Service Binding is addresses and words such as `quorate`.
+        if data.get("provider").is_some_and(|it| it == b"quorate") {
+            data.retain(|key, value| key == "password" || value.contains(&b'@'));
+        }
+        for value in data.values() {
+            redactor.learn_secret(&String::from_utf8_lossy(value));
+        }
     }
     if let Some(token) = snapshot
         .prometheus
