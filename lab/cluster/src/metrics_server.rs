@@ -36,7 +36,14 @@ pub fn install(root: &Path, paths: &ClusterPaths) -> Result<()> {
         {
             "apiVersion": "v1", "kind": "Service",
             "metadata": { "name": NAME, "namespace": "kube-system" },
-            "spec": { "type": "ExternalName", "externalName": HOST.to_string() },
+            "spec": { "ports": [{ "name": "https", "port": PORT }] },
+        },
+        {
+            "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+            "metadata": { "name": NAME, "namespace": "kube-system", "labels": { "kubernetes.io/service-name": NAME } },
+            "addressType": "IPv4",
+            "ports": [{ "name": "https", "port": PORT }],
+            "endpoints": [{ "addresses": [HOST.to_string()], "conditions": { "ready": true } }],
         },
         {
             "apiVersion": "apiregistration.k8s.io/v1", "kind": "APIService",
