@@ -19,10 +19,9 @@ const IDENTITY: &str = "identity";
 /// The folder of the store.
 pub const STATE: &str = "state";
 /// The size of a memtable. Up to three exist at a time.
-const WRITE_BUFFER_BYTES: usize = 8 << 20;
-/// Small blocks for point reads, and no compression of the tables that are soon rewritten.
-const TUNING: &str = "compression_per_level=kNoCompression:kLZ4Compression;\
-    block_based_table_factory={block_size=2048;block_restart_interval=8}";
+const WRITE_BUFFER_BYTES: usize = 16 << 20;
+/// Fewer index and filter partitions, which a point read finds with fewer cache misses.
+const TUNING: &str = "block_based_table_factory={metadata_block_size=16384}";
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
 /// The advice for a volume that cannot be used.
