@@ -12,7 +12,7 @@ use crate::test_lock::lock_machine;
 
 const SOURCES: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/processes/geo_store/suites/applications"
+    "/../tests/processes/geo_store/suites/applications"
 );
 const INSTALL: &str = "python3 -m pip install --quiet --no-compile --target python django==5.2.20 django-redis==7.0.0 limits==5.8.0 redis==8.2.1
 npm install --silent --ignore-scripts --prefix . ioredis@6.2.0 redis@6.4.0 keyv@5.6.0 @keyv/redis@5.1.6 rate-limiter-flexible@11.7.1";
