@@ -1,6 +1,7 @@
 //! The operator's support for WebApp resources. It builds standard objects, and leaves scaling and
 //! rollouts to their controllers.
 
+mod config_sources;
 mod decide;
 mod monitoring;
 mod network;

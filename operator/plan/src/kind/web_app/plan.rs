@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use super::uses::Connection;
-use super::validate::{ConfigSource, ValidWebApp};
-use super::{monitoring, network, pod, workload};
+use super::validate::ValidWebApp;
+use super::{config_sources, monitoring, network, pod, workload};
 use crate::digest::short;
 use crate::pool::check_error_budget;
 use crate::{
@@ -38,6 +38,8 @@ pub(super) struct Plan<'a> {
     pub retained: Vec<String>,
     pub connections: Vec<Connection<'a>>,
     template: Value,
+    /// The template to apply instead during a hold.
+    held: Value,
 }
 
 impl<'a> Plan<'a> {
@@ -56,11 +58,15 @@ impl<'a> Plan<'a> {
             retained: app.status.binding_secrets.clone(),
             connections: Vec::new(),
             template: Value::Null,
+            held: Value::Null,
         };
         plan.connect(reader);
         plan.build_template(reader);
         if plan.hold.is_none() {
             plan.hold = plan.budget_refusal().map(Hold::Budget);
+        }
+        if plan.hold.is_some() {
+            plan.held = plan.held_template(reader);
         }
         plan
     }
@@ -96,30 +102,28 @@ impl<'a> Plan<'a> {
     /// The template carries a digest of itself and of all that its pods read, so a change rolls them.
     fn build_template(&mut self, reader: &mut DependencyReader<'_>) {
         self.template = pod::template(self.app, &self.connections);
-        let mut digest = Sha256::new_with_prefix(self.template.to_string());
-        let bindings = self.connections.iter().map(|it| ConfigSource {
-            plural: "secrets",
-            name: &it.secret,
-            is_optional: false,
-        });
-        for ConfigSource {
-            plural,
-            name,
-            is_optional,
-        } in bindings.chain(self.app.config_sources())
-        {
-            match reader.get(plural, name) {
-                // The UID is a salt: a reader of pods must not be able to test guessed passwords.
-                Some(it) => digest.update(
-                    json!([it["metadata"]["uid"], it["data"], it["binaryData"]]).to_string(),
-                ),
-                None if is_optional => {}
-                None => {
-                    self.hold = Some(Hold::Dependency(format!("{plural}/{name} does not exist")))
-                }
+        let own = short(Sha256::new_with_prefix(self.template.to_string()));
+        match config_sources::digest(&self.template, reader) {
+            Ok(data) => {
+                self.template["metadata"]["annotations"][CONFIG_HASH] =
+                    json!(format!("{own}-{data}"))
             }
+            Err(cause) => self.hold = Some(Hold::Dependency(cause)),
         }
-        self.template["metadata"]["annotations"][CONFIG_HASH] = json!(short(digest));
+    }
+
+    /// The live template. Its pods still follow their Secrets, because a store refuses an old password.
+    fn held_template(&self, reader: &mut DependencyReader<'_>) -> Value {
+        let live = &self.live["spec"]["template"];
+        let mut template = live.clone();
+        if let Some((own, _)) = live["metadata"]["annotations"][CONFIG_HASH]
+            .as_str()
+            .and_then(|hash| hash.split_once('-'))
+            && let Ok(data) = config_sources::digest(live, reader)
+        {
+            template["metadata"]["annotations"][CONFIG_HASH] = json!(format!("{own}-{data}"));
+        }
+        template
     }
 
     /// The error budget holds up a new revision, but nothing that may be the fix: a changed Secret,
@@ -187,7 +191,7 @@ impl<'a> Plan<'a> {
         let mut objects = vec![network::service(app, observed)];
         let (template, revision) = match self.hold {
             None => (&self.template, self.revision.as_str()),
-            Some(_) => (&self.live["spec"]["template"], self.live_revision()),
+            Some(_) => (&self.held, self.live_revision()),
         };
         if !template.is_null() {
             objects.extend(workload::objects(

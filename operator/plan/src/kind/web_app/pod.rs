@@ -88,8 +88,15 @@ fn pod_spec(app: &ValidWebApp, connections: &[Connection<'_>]) -> PodSpec {
     }
     // The user's variables come last, so that they can refer to the others as `$(NAME)`.
     let env = pod.containers[0].env.get_or_insert_default();
-    env.retain(|generated| spec.env.iter().all(|own| own.name != generated.name));
-    env.extend_from_slice(&spec.env);
+    for mut own in spec.env.iter().cloned() {
+        // Names must be unique, so an overridden variable stays available under another name.
+        if let Some(generated) = env.iter_mut().find(|it| it.name == own.name) {
+            generated.name.insert_str(0, "QUORATE_DEFAULT_");
+            let [from, to] = [&own.name, &generated.name].map(|name| format!("$({name})"));
+            own.value = own.value.map(|text| text.replace(&from, &to));
+        }
+        env.push(own);
+    }
     pod
 }
 

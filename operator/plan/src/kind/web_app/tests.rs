@@ -317,6 +317,10 @@ fn a_burning_budget_holds_only_new_revisions() {
     it.app["spec"]["replicas"] = json!(7);
     assert_eq!(deploy(&mut it, "three", "BudgetBurns"), "two");
     assert_eq!(it.object("Deployment", "shop-web")["spec"]["replicas"], 7);
+    let held = it.template();
+    it.secret("s", &[("A", "rotated again")]);
+    assert_eq!(deploy(&mut it, "three", "BudgetBurns"), "two");
+    assert_ne!(it.template(), held);
     it.app["spec"]["replicas"] = json!(0);
     assert_eq!(deploy(&mut it, "one", "AsSpecified"), "one");
     it.app["metadata"]["annotations"][IGNORE_BLOCKERS] = json!("true");
@@ -359,4 +363,21 @@ fn what_the_cluster_lacks_is_refused_with_the_reason() {
     it.observed.argo = Argo::of(true, Some("http://prometheus".into()), None);
     it.expect("AsSpecified");
     assert!(it.object("Rollout", "shop-web").is_object());
+}
+
+#[test]
+fn a_variable_can_extend_the_one_that_it_overrides() {
+    let mut it = using("Cache");
+    it.store("caches", json!({}));
+    it.app["spec"]["env"] = json!([{ "name": "REDIS_URL", "value": "$(REDIS_URL)/0" }]);
+    it.settle();
+    assert_eq!(
+        it.variable("QUORATE_DEFAULT_REDIS_URL"),
+        "redis://s-che-client.n.svc:6379"
+    );
+    assert!(
+        it.template()
+            .to_string()
+            .contains("$(QUORATE_DEFAULT_REDIS_URL)/0")
+    );
 }

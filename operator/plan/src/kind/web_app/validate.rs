@@ -7,7 +7,7 @@ use quorate_api::web_app::{
 use quorate_api::{NetworkPolicy, Pods, Resources};
 use serde_json::{Value, json};
 
-use super::uses;
+use super::{config_sources, uses};
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::endpoint::EndpointHost;
 use crate::common::tracing::Tracing;
@@ -37,13 +37,6 @@ pub(super) struct ValidWebApp {
     pub pods: Checked<Pods>,
     pub resources: Checked<Resources>,
     pub tracing: Option<Tracing>,
-}
-
-/// A Secret or ConfigMap that the pods read.
-pub(super) struct ConfigSource<'a> {
-    pub plural: &'static str,
-    pub name: &'a str,
-    pub is_optional: bool,
 }
 
 impl ValidWebApp {
@@ -118,53 +111,6 @@ impl ValidWebApp {
             .filter(|port| *port != self.spec.port)
     }
 
-    pub fn config_sources(&self) -> Vec<ConfigSource<'_>> {
-        let (mut secrets, mut maps) = (Vec::new(), Vec::new());
-        for source in self.spec.env.iter().filter_map(|it| it.value_from.as_ref()) {
-            secrets.extend(
-                source
-                    .secret_key_ref
-                    .iter()
-                    .map(|it| (&it.name, it.optional)),
-            );
-            maps.extend(
-                source
-                    .config_map_key_ref
-                    .iter()
-                    .map(|it| (&it.name, it.optional)),
-            );
-        }
-        for source in &self.spec.env_from {
-            secrets.extend(source.secret_ref.iter().map(|it| (&it.name, it.optional)));
-            maps.extend(
-                source
-                    .config_map_ref
-                    .iter()
-                    .map(|it| (&it.name, it.optional)),
-            );
-        }
-        for volume in &self.spec.volumes {
-            secrets.extend(volume.secret_name.iter().map(|name| (name, None)));
-            maps.extend(volume.config_map_name.iter().map(|name| (name, None)));
-        }
-        if let Some(tracing) = &self.spec.tracing {
-            let names = tracing
-                .headers_secret_name
-                .iter()
-                .chain(&tracing.ca_secret_name);
-            secrets.extend(names.map(|name| (name, None)));
-        }
-        let mut sources = Vec::new();
-        for (plural, named) in [("secrets", secrets), ("configmaps", maps)] {
-            sources.extend(named.into_iter().map(|(name, optional)| ConfigSource {
-                plural,
-                name,
-                is_optional: optional == Some(true),
-            }));
-        }
-        sources
-    }
-
     /// The metadata of an object named `NAME-web`.
     pub fn meta(&self) -> ObjectMeta {
         self.owner.meta(self.owner.base_name(), APP)
@@ -215,7 +161,16 @@ impl ValidWebApp {
         } else if !self.is_local() && spec.image.is_none() {
             errors.add("spec.image", "is required on Kubernetes");
         }
-        for ConfigSource { name, .. } in self.config_sources() {
+        let variables = json!([spec.env, spec.env_from]);
+        let mounted = spec
+            .volumes
+            .iter()
+            .filter_map(|it| it.secret_name.as_deref().or(it.config_map_name.as_deref()));
+        for name in config_sources::find(&variables)
+            .into_iter()
+            .map(|it| it.name)
+            .chain(mounted)
+        {
             if !is_dns_subdomain(name) {
                 errors.add(
                     "spec",
