@@ -29,6 +29,4 @@ quorate_planted::bugs! {
     ReassertsExpiry,
     /// A write that needs several regions is acknowledged by its own.
     SkipsOtherRegions,
-    /// Redis commands run without the writes that other replicas have acknowledged.
-    SkipsBarrier,
 }

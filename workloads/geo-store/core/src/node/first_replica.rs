@@ -15,7 +15,6 @@ use super::placement::PartitionSet;
 use super::state::Node;
 use crate::api::{Command, ReadLevel};
 use crate::causal::Partition;
-use crate::planted::planted;
 use crate::redis::{self, LocalKeyspace, Replies};
 
 /// A member that disagrees about the first replica relays a request once, and then returns it.
@@ -155,7 +154,7 @@ impl<S: Read> Node<S> {
         };
         let current = usize::from(self.owned.contains(partition))
             + self.other_replicas(partition).filter(is_current).count();
-        let is_behind = current.max(1) < copies && !planted!(SkipsBarrier);
+        let is_behind = current.max(1) < copies;
         if is_behind || self.is_taking_over(partition, allowed) {
             self.want_barriers(Scope::Region, accepted.last_id);
             self.block(accepted, "this key's replica has not caught up with the others; retry, or use a lower consistency level");
