@@ -549,3 +549,9 @@
 - case: too frequent hash checks
   spec: { timing: { hashCheckIntervalMs: 999 } }
   error: timing.hashCheckIntervalMs must be 1000
+- case: a negative history size
+  spec: { history: { maxBytes: -1 } }
+  error: history.maxBytes must be at least 0
+- case: too short a token lifetime
+  spec: { etcd: { authTokenTtlMs: 999 } }
+  error: etcd.authTokenTtlMs must be 1000
