@@ -8,17 +8,24 @@ use prometheus::IntGauge;
 use quorate_store::Disk;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// Within this distance of the reserve, a fast writer could use it up between two regular polls.
+const NEAR_RESERVE_BYTES: u64 = 1 << 30;
+const NEAR_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Updates `free_bytes`, and tells `on_change` whether the disk is now below the reserve. Runs until it is aborted.
 pub async fn watch(disk: Disk, reserve: u64, free_bytes: IntGauge, on_change: impl Fn(bool)) {
     let mut below = false;
     let mut failed = false;
     loop {
+        let mut interval = POLL_INTERVAL;
         let polled_disk = Arc::clone(&disk);
         match tokio::task::spawn_blocking(move || polled_disk.available()).await {
             Ok(Ok(free)) => {
                 failed = false;
                 free_bytes.set(i64::try_from(free).unwrap_or(i64::MAX));
+                if reserve > 0 && free.saturating_sub(reserve) < NEAR_RESERVE_BYTES {
+                    interval = NEAR_POLL_INTERVAL;
+                }
                 let now = is_below(below, free, reserve);
                 if now != below {
                     below = now;
@@ -32,7 +39,7 @@ pub async fn watch(disk: Disk, reserve: u64, free_bytes: IntGauge, on_change: im
             }
             _ => {}
         }
-        tokio::time::sleep(POLL_INTERVAL).await;
+        tokio::time::sleep(interval).await;
     }
 }
 
