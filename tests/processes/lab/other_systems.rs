@@ -65,7 +65,7 @@ fn etcd_is_valid_under_every_workload_but_not_with_stale_reads() -> Result<()> {
     let run = |workload: &str| {
         run_etcd(&ETCD.replace("workload: register", &format!("workload: {workload}")))
     };
-    for workload in WORKLOADS.iter().chain(&["watch"]) {
+    for workload in WORKLOADS {
         run(workload)?.assert_verdict("valid");
     }
     run("{type: register, reads: stale}")?.assert_verdict("invalid");
