@@ -13,9 +13,6 @@ tests:
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 14256+14256x14 228960+15120x14 440640+0x74
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 857440+857440x14 13710400+848800x14 26593600+1000000x74
   alert_rule_test:
@@ -245,9 +242,6 @@ tests:
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 5940+5940x14 95400+6300x14 183600+0x74
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 940600+940600x14 15046000+937000x14 29164000+1000000x74
   alert_rule_test:
@@ -411,9 +405,6 @@ tests:
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 2970+2970x14 47700+3150x14 91800+0x74
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 970300+970300x14 15523000+968500x14 30082000+1000000x74
   alert_rule_test:
@@ -509,9 +500,6 @@ tests:
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 990+990x14 15900+1050x14 30600+0x74
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x14 16000000+1000000x14 31000000+1000000x74
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 990100+990100x14 15841000+989500x14 30694000+1000000x74
   alert_rule_test:
@@ -562,11 +550,6 @@ tests:
   - series: >-
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 0+0x899 20000+20000x54 1100000+0x4 1120000+20000x79 2700000+0x4 2700000+0x29
-  - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: >-
-      0 1000000+1000000x899 901000000+1000000x54 956000000+1000000x4
-      961000000+1000000x79 1041000000+1000000x4 1046000000+1000000x29
   - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: >-
@@ -815,9 +798,6 @@ tests:
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 1+1x8 9+0x0 10+1x0 10+0x3
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1+1x8 9+0x0 10+1x0 10+0x3
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 0+0x8 0+0x0 0+0x0 0+0x3
   alert_rule_test:
@@ -926,9 +906,6 @@ tests:
       http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 1000000+1000000x19
   - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x19
-  - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 1000000+1000000x19
   promql_expr_test:
@@ -969,9 +946,6 @@ tests:
   - series: >-
       http_server_request_duration_seconds_count{http_response_status_code="500",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 250+250x19
-  - series: >-
-      http_server_request_duration_seconds_count{namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
-    values: 0 1000000+1000000x19
   - series: >-
       http_server_request_duration_seconds_bucket{le="0.5",namespace="default",pod="demo-web-7d9f6b8c5d-x2x4z"}
     values: 0 997500+997500x19

@@ -10,7 +10,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         [
             "auth.proto",
             "election.proto",
-            "import.proto", "lock.proto",
+            "import.proto",
+            "lock.proto",
             "maintenance.proto",
         ],
         ["proto"],

@@ -159,8 +159,12 @@ fn existing(root: &Path) -> Result<Files> {
                 folders.push(path);
                 continue;
             }
-            let text = fs::read_to_string(entry.path())
+            let bytes = fs::read(entry.path())
                 .with_context(|| format!("cannot read {}", path.display()))?;
+            // Running an example leaves binary files, such as Python's bytecode.
+            let Ok(text) = String::from_utf8(bytes) else {
+                continue;
+            };
             if text
                 .lines()
                 .take(2)

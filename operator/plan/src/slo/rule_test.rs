@@ -201,7 +201,10 @@ fn inputs(
         }
     };
     let inputs = objectives.iter().flat_map(of_objective);
-    inputs.flatten().collect()
+    // An application's objectives share one request counter, whose first input excludes the errors.
+    let mut seen = std::collections::BTreeSet::new();
+    let is_new = |input: &Input| seen.insert(input.series.clone());
+    inputs.flatten().filter(is_new).collect()
 }
 
 /// Tests the remaining budget at a constant burn rate, in thousandths.
