@@ -28,6 +28,7 @@ const RUNBOOKS: &[(&str, &str)] = runbooks![
     "QuorateDiskFills",
     // A volume is almost out of free space.
     "QuorateDiskFull",
+    "QuorateHashMismatch",
     "QuorateLoadShed",
     // A Raft follower lags far behind the leader.
     "QuorateMemberLags",
