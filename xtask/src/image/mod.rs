@@ -241,13 +241,7 @@ mod tests {
         assert!(image.links.is_empty());
         assert!(image.entrypoint.is_empty());
 
-        assert_eq!(
-            made(&["--alone", "--no-shell", arguments[0]])
-                .unwrap()
-                .layers
-                .len(),
-            2
-        );
+        assert_eq!(made(&["--alone", arguments[0]]).unwrap().layers.len(), 2);
 
         let folder = tempfile::tempdir().unwrap();
         lay_out(&image, &folder.path().join("root")).unwrap();

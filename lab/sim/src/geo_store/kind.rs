@@ -74,6 +74,16 @@ impl Kind for GeoStore {
         ),
         ("`read=one`", "lacks {tag}, which operation", "quorum reads"),
         (
+            "`write=majority-regions`",
+            "misses tag {tag} of region",
+            "Redis scripts checked",
+        ),
+        (
+            "`read=majority-regions`",
+            "misses tag {tag} of region",
+            "Redis scripts checked",
+        ),
+        (
             "Puts",
             "which was removed as of operation",
             "quorum overwrites",
