@@ -16,6 +16,9 @@ use super::process;
 const NAME: &str = "kubernetes";
 const KILLER: &str = "leader-killer";
 const KILL_INTERVAL: Duration = Duration::from_secs(30);
+const COMMANDS: [&str; 3] = ["helm", "kubectl", "quorate"];
+const WRITING_VERBS: &str = "annotate apply cordon create delete drain install label patch replace \
+                             restart scale taint test uncordon uninstall upgrade";
 
 /// Starts the members, and returns the etcd URLs.
 pub fn start(paths: &ClusterPaths) -> Result<String> {
@@ -78,8 +81,25 @@ fn kill_leader(state: &Path) -> Result<String> {
     let pod = get(state, "pod", leader)?;
     let pid = pod["metadata"]["annotations"]["quorate.dev/pid"].as_str();
     let pid = pid.and_then(|pid| Pid::from_raw(pid.parse().ok()?));
+    // As with etcd, a write in flight fails when the leader dies. Controllers, kubelets and the
+    // operator repeat theirs, but a command does not.
+    while is_a_command_writing()? {
+        std::thread::sleep(Duration::from_millis(200));
+    }
     kill_process(pid.context("the leader has no process")?, Signal::KILL)?;
     Ok(leader.to_owned())
+}
+
+fn is_a_command_writing() -> Result<bool> {
+    Ok(std::fs::read_dir("/proc")?.flatten().any(|entry| {
+        std::fs::read_to_string(entry.path().join("cmdline")).is_ok_and(|line| {
+            let mut words = line.split('\0');
+            words
+                .next()
+                .is_some_and(|program| COMMANDS.iter().any(|it| program.ends_with(it)))
+                && words.any(|word| WRITING_VERBS.split(' ').any(|verb| verb == word))
+        })
+    }))
 }
 
 fn kills(paths: &ClusterPaths) -> usize {
