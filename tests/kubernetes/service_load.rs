@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context, Result, ensure};
 
-use crate::cluster::{Cluster, skipped};
+use crate::cluster::{Cluster, run, skipped, wait};
 
 /// Only the nodes have kube-proxy's rules.
 const NODE_NETWORK: &str = "--net=/run/netns/quorate-node1";
@@ -24,6 +24,12 @@ pub fn fails_no_request(
     let spec = cluster.get(&["service", service])?["spec"].take();
     let address = spec["clusterIP"].as_str().context("no cluster IP")?;
     let url = format!("http://{address}:{}", spec["ports"][0]["port"]);
+    // kube-proxy lags up to a second behind a resource that has only just become Ready.
+    wait("the Service answers", || {
+        let mut request = curl();
+        request.args(["--max-time", "2", &url]);
+        run(request).map(Some)
+    })?;
     let is_done = &AtomicBool::new(false);
     std::thread::scope(|scope| {
         let mut running = Vec::new();
@@ -41,11 +47,16 @@ pub fn fails_no_request(
     })
 }
 
+fn curl() -> Command {
+    let mut command = Command::new("nsenter");
+    command.args([NODE_NETWORK, "curl", "-s", "--noproxy", "*"]);
+    command
+}
+
 fn repeat(url: &str, options: &[&str], is_done: &AtomicBool) -> Result<()> {
     let (mut total, mut failed) = (0, 0);
     while !is_done.load(Ordering::Relaxed) {
-        let output = Command::new("nsenter")
-            .args([NODE_NETWORK, "curl", "-s", "--noproxy", "*"])
+        let output = curl()
             .args(["--max-time", "30", "--rate", "10/s"])
             .args(["--write-out", "%{errormsg} status %{http_code}\n"])
             .args(options)
@@ -57,7 +68,7 @@ fn repeat(url: &str, options: &[&str], is_done: &AtomicBool) -> Result<()> {
             total += 1;
             if !result.ends_with("status 200") && !result.ends_with("status 204") {
                 failed += 1;
-                println!("{url}: {result}");
+                println!("{url}, request {total}: {result}");
             }
         }
     }
