@@ -143,7 +143,7 @@ impl Runner {
 
 /// Sets `KEYS` and `ARGV`, calls the script that is its argument, and writes the result.
 unsafe extern "C-unwind" fn enter(state: *mut lua_State) -> c_int {
-    // SAFETY: A C function starts with 20 free slots. The invocation is borrowed anew after the script.
+    // SAFETY: A C function starts with 20 free slots. The invocation is borrowed again after the script.
     unsafe {
         let Invocation { keys, args, .. } = *current();
         for (name, first, count) in [(2, 0, keys), (3, keys, args.len() - keys)] {

@@ -30,7 +30,7 @@ const KIND: Kind = Kind {
 /// How long a stopping member waits for peers to acknowledge its hints. Anti-entropy delivers the rest after the restart.
 const HINT_DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long it keeps relaying Redis commands after it has told its peers that it stops.
+/// How long it keeps relaying Redis commands after it has notified its peers that it stops.
 const DRAIN_NOTICE: Duration = Duration::from_millis(200);
 
 /// Runs the member until shutdown.

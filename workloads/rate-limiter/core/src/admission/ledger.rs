@@ -75,7 +75,7 @@ impl Ledger {
         self.holders.values().any(|it| now > it.heard_at + 5 * TICK)
     }
 
-    /// Reclaims the shares of silent members and divides the limit anew.
+    /// Reclaims the shares of silent members and redistributes the limit.
     pub fn rebalance(&mut self, limit: u32, now: Micros) {
         self.holders
             .retain(|_, it| now < it.heard_at + RECLAIM_AFTER);

@@ -46,7 +46,7 @@ impl Classic {
         })
     }
 
-    /// Commits, and rejoins a converted group if it is told to.
+    /// Commits, and rejoins a converted group if the coordinator requires it.
     fn poll(&mut self, lab: &mut Harness) {
         if !self.id.is_empty() {
             lab.succeed(&offset_commit(&self.id, self.generation));
