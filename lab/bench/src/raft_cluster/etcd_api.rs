@@ -86,7 +86,7 @@ pub fn compare(
     out: &mut Output,
 ) -> Result<()> {
     let tool = quorate_cluster::binary(root, "etcd-benchmark")?;
-    out.line("system  case  clients  per second  CPU µs each  RSS MiB")?;
+    out.line("system  case  clients  per second  CPU µs each  RSS MiB  failed")?;
     {
         let up = cluster::start(
             binaries,
@@ -132,25 +132,28 @@ struct Target {
 impl Target {
     fn run(&self, cases: &[Case], out: &mut Output) -> Result<()> {
         // The first requests wait for the election.
-        self.rate(&Case::requests("warm-up", 3, 30, "put"))?;
+        self.measure(&Case::requests("warm-up", 3, 30, "put"))?;
         for case in cases {
             let before = usage::cpu(&self.pids)?;
-            let rate = self.rate(case)?;
+            let Summary { rate, errors } = self.measure(case)?;
+            let failed: u64 = errors.iter().map(|(count, _)| count).sum();
             let cpu = usage::cpu(&self.pids)? - before;
             out.line(&format!(
-                "{:7} {:5} {:7} {rate:11.0} {:12.1} {:8}",
+                "{:7} {:5} {:7} {rate:11.0} {:12.1} {:8} {failed:7}",
                 self.name,
                 case.name,
                 case.clients,
-                cpu.as_secs_f64() * 1e6 / case.operations as f64,
+                cpu.as_secs_f64() * 1e6 / (case.operations - failed) as f64,
                 usage::rss_max(&self.pids)? >> 20
             ))?;
+            for (count, error) in errors {
+                out.line(&format!("        {count} times: {error}"))?;
+            }
         }
         Ok(())
     }
 
-    /// Runs one case, and returns the operations per second that the tool reports last.
-    fn rate(&self, case: &Case) -> Result<f64> {
+    fn measure(&self, case: &Case) -> Result<Summary> {
         let endpoints: Vec<_> = self
             .hosts
             .iter()
@@ -169,16 +172,54 @@ impl Target {
             .output()?;
         let report = String::from_utf8_lossy(&output.stdout);
         ensure!(
-            output.status.success() && !report.contains("Error distribution"),
+            output.status.success(),
             "{} failed on {}: {}{report}",
             case.name,
             self.name,
             String::from_utf8_lossy(&output.stderr)
         );
+        Summary::parse(&report)
+    }
+}
+
+/// What the tool reports for a case.
+struct Summary {
+    /// Successful operations per second. A watch reports its events last.
+    rate: f64,
+    /// Each error message with its count.
+    errors: Vec<(u64, String)>,
+}
+
+impl Summary {
+    fn parse(report: &str) -> Result<Self> {
         let rate = report
             .lines()
             .rev()
-            .find_map(|line| line.trim().strip_prefix("Requests/sec:"));
-        Ok(rate.context("the report has no rate")?.trim().parse()?)
+            .find_map(|line| line.trim().strip_prefix("Requests/sec:"))
+            .with_context(|| format!("the report has no rate: {report}"))?;
+        let errors = report
+            .lines()
+            .skip_while(|line| !line.starts_with("Error distribution"))
+            .filter_map(|line| {
+                let (count, error) = line.trim().strip_prefix('[')?.split_once(']')?;
+                Some((count.parse().ok()?, error.trim().to_owned()))
+            });
+        Ok(Self {
+            rate: rate.trim().parse()?,
+            errors: errors.collect(),
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn failed_requests_are_counted() {
+        let report = "  Requests/sec:\t812.5\n  0.0012 [7]\t|\n\nError distribution:\n  [170]\ttoo many requests\n";
+        let summary = Summary::parse(report).unwrap();
+        assert_eq!(summary.rate, 812.5);
+        assert_eq!(summary.errors, [(170, "too many requests".to_owned())]);
     }
 }
