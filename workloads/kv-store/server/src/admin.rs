@@ -5,20 +5,16 @@ use std::time::Duration;
 use axum::Json;
 use axum::extract::{Request, State};
 use http::StatusCode;
-use quorate_kv_store_core::node::{Context, Input, Node, Route};
-use quorate_kv_store_core::range::RangeView;
-use quorate_kv_store_core::{api, keys};
-use quorate_multi_raft_core::{GroupId, read_state};
-use quorate_raft::MemberId;
+use quorate_kv_store_core::api;
+use quorate_kv_store_core::node::{Input, Node};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, bad_request, internal};
 use quorate_server_base::http::route_table::RouteTable;
-use quorate_store::StateError;
 use quorate_wire::kv_store::{MAX_MEMBERS, Resize};
-use serde::Serialize;
 use serde_json::{Value, json};
 
 use crate::handle::Handle;
+use crate::range_list::RangeList;
 
 /// The timeout of a request's body, and of a change to the metadata group.
 pub const TIMEOUT: Duration = Duration::from_secs(10);
@@ -53,60 +49,12 @@ async fn resize(State(node): State<Handle>, request: Request) -> Result<Json<Res
     Ok(Json(resize))
 }
 
-/// A range as this member knows it.
-#[derive(Serialize)]
-struct RangeEntry {
-    id: GroupId,
-    start: String,
-    end: String,
-    generation: u64,
-    leader: Option<String>,
-    replicas: Vec<String>,
-    /// Known only if this member has a replica.
-    bytes: Option<u64>,
-}
-
-impl RangeEntry {
-    fn read(route: &Route, ctx: &Context) -> Result<Self, StateError> {
-        let name = |id: MemberId| {
-            let address = if id == ctx.me {
-                Some(&ctx.address)
-            } else {
-                ctx.peers.address(id)
-            };
-            address.map_or_else(|| id.to_string(), |address| address.name.clone())
-        };
-        let range = &route.descriptor;
-        let mut replicas: Vec<_> = route.voters.iter().copied().map(name).collect();
-        replicas.sort();
-        let bytes = match read_state(&*ctx.state, range.id)? {
-            Some(state) => RangeView::open(&*state, range.id)?.map(|view| view.state.bytes),
-            None => None,
-        };
-        Ok(Self {
-            id: range.id,
-            start: keys::display(&range.start),
-            end: keys::display(&range.end),
-            generation: range.generation,
-            leader: route.leader.map(name),
-            replicas,
-            bytes,
-        })
-    }
-}
-
-async fn ranges(State(node): State<Handle>) -> Result<Json<Value>, ApiError> {
-    let read = |node: &Node| -> Result<Vec<_>, _> {
-        let ctx = node.context();
-        ctx.routes
-            .iter()
-            .map(|route| RangeEntry::read(route, ctx))
-            .collect()
-    };
+async fn ranges(State(node): State<Handle>) -> Result<Json<RangeList>, ApiError> {
+    let read = |node: &Node| RangeList::read(node, 0, usize::MAX);
     let ranges = node.inspect(read).await.map_err(unavailable)?;
-    Ok(Json(
-        json!({ "ranges": ranges.map_err(|error| internal(error.to_string()))? }),
-    ))
+    ranges
+        .map(Json)
+        .map_err(|error| internal(error.to_string()))
 }
 
 async fn repairs(State(node): State<Handle>) -> Result<Json<Value>, ApiError> {

@@ -13,6 +13,7 @@ mod http;
 mod member;
 mod metrics;
 mod node_metrics;
+mod range_list;
 mod settings;
 mod status;
 mod storage;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use ::http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use axum::body::Body;
@@ -14,6 +14,7 @@ use quorate_rate_limiter_core::{Action, DecisionMode, Descriptor, OnPartition, S
 use quorate_server_base::http::admission::ConnectionUsage;
 use quorate_server_base::http::body::Object;
 use quorate_server_base::http::openapi::{self, Security};
+use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, bad_request, method_not_allowed, no_such_path};
 use quorate_server_base::http::route_table::RouteTable;
 use serde::{Deserialize, Serialize};
@@ -23,6 +24,7 @@ use utoipa_axum::routes;
 
 use crate::api::Api;
 use crate::headers::{Headers, LEGACY_HEADERS, POLICY, RATE_LIMIT, legacy_values};
+use crate::limited_keys::LimitedKeyList;
 use crate::limiter::MAX_CONCURRENT_CHECKS;
 use crate::verdict::{RuleResult, Verdict};
 
@@ -120,6 +122,7 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(check))
         .routes(routes!(batch))
         .routes(routes!(explain))
+        .routes(routes!(list_limited_keys))
         .merge(crate::admission::http::table());
     // The policy routes are served apart, because they take another password.
     api.get_openapi_mut()
@@ -135,7 +138,7 @@ impl Api {
             .fallback(|uri: Uri| async move {
                 no_such_path(
                     uri.path(),
-                    "/api/v1/check, /api/v1/check:batch, /api/v1/explain, /api/v1/permits, /api/v1/services and Envoy's gRPC",
+                    "/api/v1/check, /api/v1/check:batch, /api/v1/explain, /api/v1/limited-keys, /api/v1/permits, /api/v1/services and Envoy's gRPC",
                 )
             })
             .method_not_allowed_fallback(method_not_allowed)
@@ -290,6 +293,19 @@ async fn explain(
             .map(|(rule_response, result)| api.explained(rule_response, &result))
             .collect(),
     }))
+}
+
+/// Lists the counters that recently refused the most requests on this member.
+#[utoipa::path(
+    get, path = "/api/v1/limited-keys",
+    responses((status = 200, description = "The keys", body = LimitedKeyList)),
+)]
+async fn list_limited_keys(
+    State(api): State<Arc<Api>>,
+    uri: Uri,
+) -> Result<Json<LimitedKeyList>, ApiError> {
+    Parameters::of(&uri, &[])?;
+    Ok(Json(api.limiter.limited_keys.list(Instant::now())))
 }
 
 fn check_response(verdict: &Verdict) -> CheckResponse {

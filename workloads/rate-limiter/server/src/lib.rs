@@ -14,6 +14,7 @@ mod envoy;
 mod grpc;
 mod headers;
 mod http;
+mod limited_keys;
 mod limiter;
 mod member;
 mod metadata;

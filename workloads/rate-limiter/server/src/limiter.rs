@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use quorate_rate_limiter_core::{CounterOp, Decision, DecisionMode, Descriptor, Overdraft};
 use quorate_server_base::health::Heartbeat;
@@ -11,6 +11,7 @@ use tokio::time::interval;
 
 use crate::admission::Services;
 use crate::counter_store::CounterStore;
+use crate::limited_keys::{LimitedKey, LimitedKeys};
 use crate::metrics::Metrics;
 use crate::peers::Peers;
 use crate::policy::http::PolicyApi;
@@ -26,6 +27,8 @@ const TICK: Duration = Duration::from_millis(100);
 pub struct Limiter {
     /// The protected services.
     pub services: Arc<Services>,
+    /// The counters that refused the most requests.
+    pub limited_keys: LimitedKeys,
     rule_store: Arc<RuleStore>,
     store: Arc<CounterStore>,
     max_counters: usize,
@@ -47,6 +50,7 @@ impl Limiter {
     ) -> Self {
         Self {
             services,
+            limited_keys: LimitedKeys::new(Instant::now()),
             rule_store,
             store,
             max_counters,
@@ -81,9 +85,15 @@ impl Limiter {
                 false => &self.refused,
             };
             counter.fetch_add(1, Ordering::Relaxed);
-            let results = ops.iter().zip(&decision.results);
-            results
-                .for_each(|(op, op_result)| self.metrics.count(&snapshot.metrics, op, op_result));
+            for (op, op_result) in ops.iter().zip(&decision.results) {
+                self.metrics.count(&snapshot.metrics, op, op_result);
+                if !op_result.is_within_limit {
+                    self.limited_keys.record(op.key, || {
+                        let rule = op.rule.and_then(|rule| snapshot.rules.get(rule));
+                        LimitedKey::new(rule, &descriptors[op.descriptor])
+                    });
+                }
+            }
         }
         Verdict::new(snapshot, request, decision)
     }
@@ -112,6 +122,7 @@ impl Limiter {
     pub fn tick(&self) {
         self.store.sweep();
         self.rule_store.expire_overrides();
+        self.limited_keys.rotate(Instant::now());
         self.metrics.counters.set(self.store.len() as i64);
     }
 

@@ -121,6 +121,25 @@ async fn http_check_reports_remaining_quota() {
 }
 
 #[tokio::test]
+async fn limited_keys_name_the_rule_and_the_values_that_select_the_counter() {
+    let limiter = limiter();
+    let check = json!({ "descriptor": { "tenant": "t", "user": "u", "path": "/" } });
+    for path in ["check", "check", "check", "explain"] {
+        post(&limiter, &format!("/api/v1/{path}"), check.clone()).await;
+    }
+    let request = ::http::Request::get("/api/v1/limited-keys").body(Body::empty());
+    let response = router(&limiter, false).oneshot(request.unwrap()).await;
+    let body = to_bytes(response.unwrap().into_body(), usize::MAX).await;
+    assert_eq!(
+        serde_json::from_slice::<Value>(&body.unwrap()).unwrap()["keys"],
+        json!([
+            { "rule": "trial", "descriptor": { "user": "u" }, "refused": 2 },
+            { "rule": "user", "descriptor": { "tenant": "t", "user": "u" }, "refused": 1 },
+        ])
+    );
+}
+
+#[tokio::test]
 async fn legacy_headers_report_the_tightest_rule() {
     let limiter = limiter();
     let check = json!({ "descriptor": { "tenant": "t", "user": "u" } });

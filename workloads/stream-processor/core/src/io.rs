@@ -208,4 +208,15 @@ pub struct WorkerStatus {
     pub buffered_bytes: usize,
     /// Its sources and sinks. Counters cover the life of the process.
     pub connectors: ConnectorStatus,
+    /// The nodes of the plan, in its order. Empty between attempts.
+    pub nodes: Vec<NodeStatus>,
+}
+
+/// One node of the plan on one worker.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct NodeStatus {
+    /// The rows that it has emitted in this attempt. For a sink, the rows that it has received.
+    pub rows: u64,
+    /// Its output watermark. `None` before the first, and after the end of its input.
+    pub watermark_ms: Option<i64>,
 }

@@ -20,6 +20,7 @@ use crate::checkpoints::Checkpoints;
 use crate::clients::Clients;
 use crate::disk_probe::DiskProbe;
 use crate::handle::{Event, Handle, Responder};
+use crate::job_history::JobHistory;
 use crate::job_metrics::JobMetrics;
 use crate::transport::Links;
 
@@ -28,10 +29,11 @@ const MAX_ROUND: usize = 256;
 const STATUS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// What other threads know of the worker.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct WorkerView {
     pub status: WorkerStatus,
     pub plan: Option<Arc<Plan>>,
+    pub history: JobHistory,
 }
 
 pub struct Driver {
@@ -64,6 +66,7 @@ impl Driver {
         let (mut worker, origin) = (Worker::new(config, Arc::clone(&self.state)), Instant::now());
         let (mut responders, mut last_request) = (HashMap::new(), 0);
         let (mut effects, mut next_status) = (Vec::new(), Duration::ZERO);
+        let mut history = JobHistory::default();
         loop {
             let first = inbox.recv_timeout(
                 worker
@@ -93,8 +96,11 @@ impl Driver {
             }
             if now.monotonic >= next_status {
                 next_status = now.monotonic + STATUS_INTERVAL;
+                let status = worker.status();
+                history.update(&status, now.monotonic);
                 let view = WorkerView {
-                    status: worker.status(),
+                    status,
+                    history: history.clone(),
                     plan: worker.plan().cloned(),
                 };
                 self.metrics.update(&view.status, view.plan.is_some(), now);

@@ -12,6 +12,7 @@ mod disk_probe;
 mod driver;
 mod handle;
 mod http;
+mod job_history;
 mod job_metrics;
 mod member;
 mod metrics;

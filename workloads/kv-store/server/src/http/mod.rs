@@ -6,6 +6,7 @@ mod entry;
 mod keys;
 mod options;
 mod problems;
+mod ranges;
 mod scan;
 mod store;
 mod table;
@@ -147,7 +148,10 @@ pub fn routes(store: impl Store, mut config: Config) -> Router {
 }
 
 async fn path_fallback(uri: Uri) -> ApiError {
-    no_such_path(uri.path(), "/kv/{key}, /kv, /kv:batch and /kv:read")
+    no_such_path(
+        uri.path(),
+        "/kv/{key}, /kv, /kv:batch, /kv:read and /v1/ranges",
+    )
 }
 
 /// The routes of the HTTP API.
@@ -156,7 +160,8 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(scan::scan))
         .routes(routes!(keys::get, keys::put, keys::delete))
         .routes(routes!(batch::write))
-        .routes(routes!(batch::read));
+        .routes(routes!(batch::read))
+        .routes(routes!(ranges::list));
     openapi::publish("KvStore", Security::OptionalBearer, api)
         // A wildcard does not match the empty key, which has its own error.
         .get("/kv/", keys::get)

@@ -16,6 +16,7 @@ use serde_json::{Value, json};
 use tower::ServiceExt;
 
 use super::{Config, Store, context, routes};
+use crate::range_list::RangeList;
 
 const STAMP: Stamp = Stamp { time: 9, origin: 2 };
 /// Checks `a` and `b`, deletes `c` and puts `a`.
@@ -26,6 +27,7 @@ const BATCH: &str = r#"{"conditions": [{"key": "YQ==", "version": 4}, {"key": "Y
 struct Script {
     responses: VecDeque<Result<Response, Error>>,
     requests: Vec<Request>,
+    range_pages: Vec<(usize, usize)>,
     failures: usize,
 }
 
@@ -36,6 +38,11 @@ impl Store for Arc<Mutex<Script>> {
         Box::pin(std::future::ready(
             script.responses.pop_front().unwrap_or(Err(Error::ReadOnly)),
         ))
+    }
+
+    fn ranges(&self, offset: usize, limit: usize) -> BoxFuture<'_, Result<RangeList, Error>> {
+        self.lock().unwrap().range_pages.push((offset, limit));
+        Box::pin(std::future::ready(Ok(RangeList::default())))
     }
 
     fn record(&self, _: crate::metrics::Class, failed: bool, _: Duration) {
@@ -299,4 +306,14 @@ async fn a_malformed_batch_is_refused_or_valid() {
             None => assert!(status.is_client_error()),
         }
     }
+}
+
+#[tokio::test]
+async fn a_page_of_ranges_is_bounded() {
+    let api = Fixture::new([]);
+    for (query, status) in [("", 200), ("?offset=7&limit=2", 200), ("?limit=101", 400)] {
+        let response = api.send(&format!("GET /v1/ranges{query}"), "").await;
+        assert_eq!(response.status(), status, "{query}");
+    }
+    assert_eq!(api.script.lock().unwrap().range_pages, [(0, 100), (7, 2)]);
 }

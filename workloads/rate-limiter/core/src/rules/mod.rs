@@ -438,7 +438,8 @@ impl Condition {
 
 impl Network {
     /// The network that a value is counted in. A subnet of at least that size already names its group, and has none.
-    fn of(&self, value: &str) -> Option<IpNet> {
+    #[must_use]
+    pub fn of(&self, value: &str) -> Option<IpNet> {
         let subnet = subnet(value)?;
         let length = match subnet {
             IpNet::V4(_) => self.ipv4,

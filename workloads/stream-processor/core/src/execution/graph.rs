@@ -4,6 +4,7 @@ use quorate_stream_processor_operators::{Operator, Timers};
 use quorate_stream_sql::{Operation, Plan};
 
 use crate::group_set::KEY_GROUPS;
+use crate::io::NodeStatus;
 use crate::metadata::Metadata;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -28,6 +29,8 @@ pub struct Vertex {
     pub timers: Vec<Timers>,
     /// The watermark of a stateful node's input. It never decreases.
     pub watermark: i64,
+    /// The latest row count and output watermark, for the status.
+    pub status: NodeStatus,
 }
 
 pub fn build(
@@ -62,6 +65,7 @@ pub fn build(
                 .take(groups)
                 .collect(),
             watermark: i64::MIN,
+            status: NodeStatus::default(),
         });
     }
     Ok(vertices)

@@ -29,7 +29,7 @@ use self::peer::Peer;
 use self::rows::Held;
 use crate::connectors::{ConnectorConfig, Connectors};
 use crate::group_set::{GroupSet, KEY_GROUPS};
-use crate::io::{Config, Effect, Now};
+use crate::io::{Config, Effect, NodeStatus, Now};
 use crate::message::{Body, Frame, Watermark};
 use crate::metadata::{Assignment, Metadata};
 use crate::planted::planted;
@@ -301,6 +301,10 @@ impl Execution {
             || self.connectors.halt().is_some()
             || self.connectors.is_full()
             || self.active_peers().any(|peer| peer.channel.is_backlogged())
+    }
+
+    pub fn node_statuses(&self) -> Vec<NodeStatus> {
+        self.vertices.iter().map(|vertex| vertex.status).collect()
     }
 
     pub fn is_backpressured(&self) -> bool {

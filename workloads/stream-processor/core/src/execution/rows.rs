@@ -131,6 +131,7 @@ impl Execution {
         if changes.is_empty() {
             return Ok(());
         }
+        self.vertices[node].status.rows += changes.len() as u64;
         let consumers = self.vertices[node].consumers.len();
         for index in 0..consumers {
             let (consumer, input) = self.vertices[node].consumers[index];
@@ -151,6 +152,9 @@ impl Execution {
         changes: Vec<Change>,
     ) -> Result<(), StateError> {
         let (mut output, now) = (Output::default(), self.now.unix_ms);
+        if self.vertices[node].role == Role::Sink {
+            self.vertices[node].status.rows += changes.len() as u64;
+        }
         match self.vertices[node].role {
             Role::Source => unreachable!("a source has no input"),
             Role::Sink if self.config.capture_sinks => {

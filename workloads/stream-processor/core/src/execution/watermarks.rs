@@ -74,6 +74,10 @@ impl Execution {
                 }
             });
         }
+        for (vertex, watermark) in self.vertices.iter_mut().zip(&merged) {
+            vertex.status.watermark_ms =
+                Some(watermark.time_ms).filter(|time| ![i64::MIN, i64::MAX].contains(time));
+        }
         self.has_ended = merged.iter().all(|watermark| *watermark == Watermark::END);
         Ok(())
     }

@@ -315,3 +315,16 @@ fn the_status_has_the_highest_watermark_once_all_partitions_are_idle() {
     test.run_for(10_000);
     assert_eq!(test.cluster.status().watermark_ms, Some(KEYS - 1));
 }
+
+#[test]
+fn each_node_reports_its_rows_and_its_watermark() {
+    let columns = "note STRING, ts AS TO_TIMESTAMP_LTZ(k, 3), WATERMARK FOR ts AS ts)";
+    let sql = SCRIPT.replace("note STRING)", columns);
+    let test = start(Job { sql, ..job(2) });
+    let nodes = [0, 1].map(|member| test.cluster.worker(member).unwrap().status().nodes);
+    let (source, sink) = (0, nodes[0].len() - 1);
+    for node in [source, sink] {
+        assert_eq!(nodes[0][node].rows + nodes[1][node].rows, KEYS as u64);
+    }
+    assert_eq!(nodes[0][source].watermark_ms, Some(KEYS - 3));
+}

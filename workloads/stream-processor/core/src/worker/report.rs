@@ -39,6 +39,7 @@ impl Worker {
             is_backpressured: execution.is_some_and(Execution::is_backpressured),
             buffered_bytes: execution.map_or(0, |it| it.state.active_bytes()),
             connectors: self.connector_status(),
+            nodes: execution.map_or_else(Vec::new, Execution::node_statuses),
         }
     }
 

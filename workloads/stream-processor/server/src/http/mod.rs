@@ -1,6 +1,7 @@
 //! The HTTP API. Every member serves all of it.
 
 mod job;
+mod plan;
 mod state;
 
 use std::sync::Arc;
@@ -105,7 +106,7 @@ pub fn routes(
 async fn path_fallback(uri: Uri) -> ApiError {
     no_such_path(
         uri.path(),
-        "/v1/job, /v1/state, /v1/state/{node}, /v1/checkpoints and /v1/rebalance",
+        "/v1/job, /v1/plan, /v1/state, /v1/state/{node}, /v1/checkpoints and /v1/rebalance",
     )
 }
 
@@ -115,6 +116,7 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(job::status))
         .routes(routes!(job::checkpoint))
         .routes(routes!(job::rebalance))
+        .routes(routes!(plan::describe))
         .routes(routes!(state::list))
         .routes(routes!(state::lookup));
     openapi::publish("StreamProcessor", Security::OptionalBearer, api)
