@@ -380,7 +380,8 @@ spec:
                   egress:
                     description: >-
                       NetworkPolicy egress rules. If set, even empty, the pods reach only each other,
-                      DNS and these destinations.
+                      DNS, the servers that the spec names by address or Service, and these
+                      destinations.
                     items:
                       properties:
                         ports:
@@ -657,6 +658,95 @@ spec:
                   type: object
                 maxItems: 16
                 minItems: 1
+                type: array
+              remotePeers:
+                description: >-
+                  The NetworkPolicy peers from which the members of remote regions connect.
+                  Absent opens the replication port to all.
+                items:
+                  properties:
+                    ipBlock:
+                      properties:
+                        cidr:
+                          maxLength: 49
+                          type: string
+                        except:
+                          items:
+                            maxLength: 49
+                            type: string
+                          maxItems: 64
+                          type: array
+                      required:
+                      - cidr
+                      type: object
+                    namespaceSelector:
+                      properties:
+                        matchExpressions:
+                          items:
+                            properties:
+                              key:
+                                maxLength: 317
+                                type: string
+                              operator:
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
+                                type: string
+                              values:
+                                items:
+                                  maxLength: 63
+                                  type: string
+                                maxItems: 64
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          maxItems: 64
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          maxProperties: 64
+                          type: object
+                      type: object
+                    podSelector:
+                      properties:
+                        matchExpressions:
+                          items:
+                            properties:
+                              key:
+                                maxLength: 317
+                                type: string
+                              operator:
+                                enum:
+                                - In
+                                - NotIn
+                                - Exists
+                                - DoesNotExist
+                                type: string
+                              values:
+                                items:
+                                  maxLength: 63
+                                  type: string
+                                maxItems: 64
+                                type: array
+                            required:
+                            - key
+                            - operator
+                            type: object
+                          maxItems: 64
+                          type: array
+                        matchLabels:
+                          additionalProperties:
+                            type: string
+                          maxProperties: 64
+                          type: object
+                      type: object
+                  type: object
+                maxItems: 64
                 type: array
               remoteRegions:
                 description: >-
@@ -1195,6 +1285,8 @@ spec:
               rule: "!has(self.remoteRegions) || size(self.remoteRegions) == 0 || (has(self.storeId) && has(self.tls))"
             - message: "memberService needs tls: without it, anyone who reaches the Service could read and change all data"
               rule: "!has(self.memberService) || has(self.tls)"
+            - message: "remotePeers needs remoteRegions or memberService, and networkPolicy.enabled: true"
+              rule: "!has(self.remotePeers) || (has(self.memberService) || has(self.remoteRegions) && size(self.remoteRegions) > 0) && (!has(self.networkPolicy) || !has(self.networkPolicy.enabled) || self.networkPolicy.enabled)"
             - message: "storeId cannot be set, changed or removed on an existing store: create a new store and copy the data"
               rule: >-
                 has(self.storeId) == has(oldSelf.storeId) && (!has(self.storeId) ||

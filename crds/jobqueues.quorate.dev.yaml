@@ -428,7 +428,8 @@ spec:
                   egress:
                     description: >-
                       NetworkPolicy egress rules. If set, even empty, the pods reach only each other,
-                      DNS and these destinations.
+                      DNS, the servers that the spec names by address or Service, and these
+                      destinations.
                     items:
                       properties:
                         ports:

@@ -92,6 +92,12 @@ podSecurityContext:
 # More environment variables for the operator, as in a container's spec. Those that the chart sets are refused.
 env: []
 
+# For a namespace that denies egress by default. With `restrictEgress`, the operator reaches only DNS, the members, the API server and the NetworkPolicy rules in `egress`, such as Prometheus. The rule `apiServer` replaces TCP 443 and 6443 at any address.
+networkPolicy:
+  apiServer: {}
+  egress: []
+  restrictEgress: false
+
 # For the Prometheus operator: the metrics of the operator and of all members, and the operator's alerts. The labels also go on every PrometheusRule.
 podMonitor:
   enabled: false

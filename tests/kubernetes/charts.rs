@@ -64,6 +64,7 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
         "namespaces={red},namespace=blue",
         "namespaces={red,red}",
         "namespacedInstall=true",
+        "networkPolicy.egress[0].ports[0].port=9090",
         "replica=3",
         "replicas=-1",
         "image=",

@@ -26,6 +26,7 @@
 {{- if not (hasKey .Values "podAnnotations") }}{{ $_ := set .Values "podAnnotations" (mustFromJson `{"prometheus.io/path":"/metrics","prometheus.io/port":"8080","prometheus.io/scrape":"true"}`) }}{{ end }}
 {{- if not (hasKey .Values "podSecurityContext") }}{{ $_ := set .Values "podSecurityContext" (mustFromJson `{"runAsNonRoot":true,"seccompProfile":{"type":"RuntimeDefault"}}`) }}{{ end }}
 {{- if not (hasKey .Values "env") }}{{ $_ := set .Values "env" (mustFromJson `[]`) }}{{ end }}
+{{- if not (hasKey .Values "networkPolicy") }}{{ $_ := set .Values "networkPolicy" (mustFromJson `{"apiServer":{},"egress":[],"restrictEgress":false}`) }}{{ end }}
 {{- if not (hasKey .Values "podMonitor") }}{{ $_ := set .Values "podMonitor" (mustFromJson `{"enabled":false,"labels":{}}`) }}{{ end }}
 {{- if not (hasKey .Values "webApps") }}{{ $_ := set .Values "webApps" (mustFromJson `{"enabled":false}`) }}{{ end }}
 {{- if not (hasKey .Values "guardrails") }}{{ $_ := set .Values "guardrails" (mustFromJson `{"action":"Deny","enabled":false,"engine":"ValidatingAdmissionPolicy","namespaceSelector":{},"skip":[]}`) }}{{ end }}

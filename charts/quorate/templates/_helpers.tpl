@@ -26,6 +26,11 @@
 {{- if and .Values.namespacedInstall (.Values.webApps).enabled }}
 {{- fail "`webApps.enabled` needs the admission policies that check an author's rights, which `namespacedInstall` cannot create; turn one of the two off" }}
 {{- end }}
+{{- with .Values.networkPolicy }}
+{{- if and (or .egress .apiServer) (not .restrictEgress) }}
+{{- fail "`networkPolicy.egress` and `networkPolicy.apiServer` need `networkPolicy.restrictEgress=true`" }}
+{{- end }}
+{{- end }}
 {{- if and .Values.namespacedInstall (not .Values.namespaces) }}
 {{- fail "`namespacedInstall` needs `namespaces`: without that list, the operator needs a ClusterRole" }}
 {{- end }}

@@ -14,6 +14,7 @@
     storeId: carts
     tls: { secretName: certificates }
     memberService: { type: LoadBalancer }
+    remotePeers: [{ ipBlock: { cidr: 192.0.2.0/24 } }]
     regions: [{ name: eu }]
     remoteRegions: [{ name: us, endpoints: ["us-0.example.com:7074", "192.0.2.1:7074", "[2001:db8::1]:7074"] }]
 - case: the only region drains into a remote one
@@ -69,6 +70,14 @@
   error: "is listed twice"
   by: Guard
 - { case: member Services without TLS, spec: { memberService: {} }, error: "memberService needs tls" }
+- { case: remote peers of a single cluster, spec: { remotePeers: [] }, error: "remotePeers needs remoteRegions or memberService" }
+- case: remote peers without a policy
+  spec: { tls: { secretName: c }, memberService: {}, remotePeers: [], networkPolicy: { enabled: false } }
+  error: "networkPolicy.enabled: true"
+- case: a remote peer that is not a network
+  spec: { tls: { secretName: c }, memberService: {}, remotePeers: [{ ipBlock: { cidr: 192.0.2.1 } }] }
+  error: "spec.remotePeers[0].ipBlock.cidr"
+  by: Guard
 - { case: a store ID with a space, spec: { storeId: "a b" }, error: "storeId must be letters" }
 - { case: a store ID is added, old: {}, spec: { storeId: carts }, error: "storeId cannot be set" }
 - { case: TLS is switched on, old: {}, spec: { tls: { secretName: c } }, error: "tls cannot be switched" }

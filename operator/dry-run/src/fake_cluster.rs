@@ -9,7 +9,7 @@ use quorate_plan::fake::FakeMembers;
 use quorate_plan::slo::Slo;
 use quorate_plan::{AnyDesired, AnyKind, Env, ErrorBudget, INCARNATION, Observed, Platform};
 use quorate_statefulset_model::{is_ready, is_synced, ordinal};
-use quorate_wire::{CertificateProblem, MemberStatus, Role};
+use quorate_wire::{CertificateProblem, MemberState, MemberStatus, Role};
 use serde_json::Value;
 
 use crate::api::{FakeApi, set_of};
@@ -43,6 +43,8 @@ pub(crate) struct FakeCluster {
     began: BTreeMap<String, Timestamp>,
     /// The UIDs of unreachable pods, which stay unreachable.
     silent: BTreeSet<String>,
+    /// The disk and the status of each member that runs standalone, and is to found a group.
+    standalone: BTreeMap<String, (String, MemberStatus)>,
     /// Terminating pods that will be recreated.
     restarting: BTreeSet<String>,
     pub actions: Vec<PlannedAction>,
@@ -78,7 +80,8 @@ impl FakeCluster {
             members: responses,
             ..
         } = before.observed;
-        let mut silent = BTreeSet::new();
+        let (mut silent, mut standalone) = (BTreeSet::new(), BTreeMap::new());
+        let forms_group = desired.voters().is_some() && resource["status"]["group"].is_null();
         for (name, pod) in &pods {
             let pod_uid = pod.metadata.uid.clone().unwrap_or_default();
             let claim = claims.get(&format!("data-{name}"));
@@ -87,7 +90,16 @@ impl FakeCluster {
                 .get(name)
                 .and_then(|response| response.status.as_ref().ok());
             match response {
-                Some(status) => members.restore_from(name, &disk.unwrap_or(pod_uid), status),
+                Some(status) => {
+                    let disk = disk.unwrap_or(pod_uid);
+                    members.restore_from(name, &disk, status);
+                    if forms_group
+                        && status.state == MemberState::Running
+                        && status.groups.is_empty()
+                    {
+                        standalone.insert(name.clone(), (disk, status.clone()));
+                    }
+                }
                 None => drop(silent.insert(pod_uid)),
             }
         }
@@ -106,6 +118,7 @@ impl FakeCluster {
             rng: Rng::with_seed(1),
             began: BTreeMap::new(),
             silent,
+            standalone,
             restarting: BTreeSet::new(),
             actions: Vec::new(),
             changes: 0,
@@ -236,6 +249,11 @@ impl FakeCluster {
         let terminating = terminating.filter(|(_, pod)| pod.metadata.deletion_timestamp.is_some());
         for pod in terminating.map(|(pod, _)| pod.clone()).collect::<Vec<_>>() {
             self.members.hand_over(&pod);
+            // Its disk holds no Raft log, so it is empty once it restarts as a member of a group.
+            if let Some((disk, mut status)) = self.standalone.remove(&pod) {
+                status.state = MemberState::Empty;
+                self.members.restore_from(&pod, &disk, &status);
+            }
             self.members.stop(&pod);
             self.api.pods.remove(&pod);
             self.changes += 1;

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 30] = [
+const UNVERSIONED: [&str; 31] = [
     "backup",
     "restoreFrom",
     "members",
@@ -24,6 +24,7 @@ const UNVERSIONED: [&str; 30] = [
     "regions",
     "remoteRegions",
     "memberService",
+    "remotePeers",
     "sql",
     "reset",
     "commitLog",

@@ -509,6 +509,15 @@ pub trait AnyDesired: Send + Sync {
     ) -> Result<Binding, String> {
         Err("it has no Service Binding".into())
     }
+    /// The pods that serve a client. Unlike the binding, they depend on no Secret.
+    fn servers(&self, _login: Login<'_>) -> Option<binding::Servers> {
+        None
+    }
+    /// The NetworkPolicies that it has in addition to those of [`AnyDesired::build`], once it is
+    /// connected to the ones that it uses of these `resources` of its namespace.
+    fn connection_policies(&self, _resources: &[Value]) -> Vec<crate::Object> {
+        Vec::new()
+    }
     /// Its Service Binding Secrets. It also requests every dependency of [`AnyDesired::decide`].
     fn binding_secrets(
         &self,
@@ -796,6 +805,11 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
             login,
         };
         Binding::resolve(K::BINDING, &request, &self.env, reader)
+    }
+
+    fn servers(&self, login: Login<'_>) -> Option<binding::Servers> {
+        let pool = login.pool(&self.pools).ok()?;
+        Some(binding::Servers::of(K::BINDING, pool))
     }
 
     fn binding_secrets(&self, _: &Observed, reader: &mut DependencyReader<'_>) -> SecretChanges {

@@ -35,7 +35,7 @@ mod unstructured;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
-pub use binding::{Binding, BindingSpec, Login};
+pub use binding::{Binding, BindingSpec, Login, Servers};
 pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;

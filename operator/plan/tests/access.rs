@@ -141,6 +141,95 @@ fn clients_apply_to_an_external_listener_but_not_to_remote_regions() {
 }
 
 #[test]
+fn remote_peers_narrow_the_replication_port() {
+    let remote = json!({ "ipBlock": { "cidr": "192.0.2.0/24" } });
+    for peers in [vec![], vec![remote]] {
+        let spec =
+            json!({ "tls": { "secretName": "s" }, "memberService": {}, "remotePeers": peers });
+        let mut admitted = admitted(&policies(kind("GeoStore"), spec)[0], "bus").unwrap();
+        admitted.retain(|peer| peer["podSelector"].is_null());
+        assert_eq!(admitted, peers);
+    }
+}
+
+/// The egress rules of each policy after the two that every policy has.
+fn added_egress(name: &str, mut spec: Value, status: Value) -> Vec<Vec<Value>> {
+    spec["networkPolicy"] = json!({ "egress": [] });
+    let policies = built(&*desired(kind(name), spec, status), "NetworkPolicy");
+    let added = |policy: &Value| policy["spec"]["egress"].as_array().unwrap()[2..].to_vec();
+    policies.iter().map(added).collect()
+}
+
+fn to_namespace(name: &str, port: u16) -> Value {
+    let selector = json!({ "matchLabels": { "kubernetes.io/metadata.name": name } });
+    json!({ "to": [{ "namespaceSelector": selector }], "ports": [{ "port": port, "protocol": "TCP" }] })
+}
+
+#[test]
+fn members_reach_the_bucket_of_their_backups_and_workers_do_not() {
+    let s3 = |endpoint| json!({ "bucket": "b", "endpoint": endpoint, "secretName": "s" });
+    let backup = json!({ "s3": s3("http://s3.storage.svc:9000") });
+    let rule = to_namespace("storage", 9000);
+    for name in ["RaftCluster", "CommitLog", "GeoStore", "KvStore"] {
+        let added = added_egress(name, json!({ "backup": backup }), Value::Null);
+        assert!(added.iter().all(|rules| *rules == [rule.clone()]), "{name}");
+    }
+    let added = added_egress("JobQueue", json!({ "backup": backup }), Value::Null);
+    assert_eq!(added, [vec![rule], vec![]]);
+
+    let name = "20260101-0123abcd";
+    let spec = json!({ "restoreFrom": { "name": name, "s3": s3("http://s3.old.svc") } });
+    let added = |status| added_egress("RaftCluster", spec.clone(), status).concat();
+    assert_eq!(added(Value::Null), [to_namespace("old", 80)]);
+    assert!(added(json!({ "backup": { "restoredFrom": name } })).is_empty());
+}
+
+#[test]
+fn members_reach_the_servers_that_the_spec_names() {
+    let origins = json!({ "origins": [{ "prefix": "p:", "url": "http://catalog:8080/" }] });
+    let endpoints = ["us-0.far.svc:7074", "us-1.example.com:7074"];
+    let regions = json!({
+        "storeId": "s", "tls": { "secretName": "s" }, "regions": [{ "name": "eu" }],
+        "remoteRegions": [{ "name": "us", "endpoints": endpoints }],
+    });
+    let table = |name| {
+        format!(
+            "CREATE TABLE {name} (n INT) WITH ('connector' = 'kafka', 'topic' = '{name}', 'format' = 'json', \
+             'properties.bootstrap.servers' = 'kafka.data.svc:9092');"
+        )
+    };
+    let sql = format!(
+        "{} {} INSERT INTO b SELECT n FROM a;",
+        table("a"),
+        table("b")
+    );
+    for (name, spec, rule) in [
+        ("Cache", origins, to_namespace("shop", 8080)),
+        ("GeoStore", regions, to_namespace("far", 7074)),
+        (
+            "StreamProcessor",
+            json!({ "sql": sql }),
+            to_namespace("data", 9092),
+        ),
+    ] {
+        assert_eq!(added_egress(name, spec, Value::Null), [[rule]], "{name}");
+    }
+}
+
+#[test]
+fn only_schedulers_reach_the_api_server_and_only_job_pods_reach_them() {
+    let tenants = json!([{ "name": "a", "namespace": "batch" }]);
+    let added = added_egress("JobQueue", json!({ "tenants": tenants }), Value::Null);
+    let ports = [443, 6443].map(|port| json!({ "port": port, "protocol": "TCP" }));
+    assert_eq!(added, [vec![json!({ "ports": ports })], vec![]]);
+
+    let spec = json!({ "tenants": tenants, "networkPolicy": { "clients": [] } });
+    let peers = admitted(&policies(kind("JobQueue"), spec)[0], "client").unwrap();
+    assert!(json!(peers).to_string().contains("batch"));
+    assert!(peers.iter().all(|peer| peer["podSelector"].is_object()));
+}
+
+#[test]
 fn clients_apply_to_the_dynamodb_port() {
     let app = json!({ "podSelector": { "matchLabels": { "app": "web" } } });
     let peers = |spec| admitted(&policies(kind("KvStore"), spec)[0], "dynamodb");

@@ -83,7 +83,8 @@ fn respelled(schema: &Value, path: &str, value: &Value, rng: &mut Rng) -> Value 
     }
     for (name, property) in schema["properties"].as_object().into_iter().flatten() {
         let empty_value = match property["type"].as_str() {
-            Some("array") => json!([]),
+            // Without this list every source is admitted, and with an empty one none.
+            Some("array") if name != "remotePeers" => json!([]),
             Some("object") if property.get("properties").is_none() => json!({}),
             _ => continue,
         };

@@ -7,6 +7,8 @@ metadata:
   annotations:
     helm.sh/hook: test
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
+  labels:
+    app.kubernetes.io/name: quorate-operator-check
   name: quorate-operator-check
   namespace: {{ quote .Release.Namespace }}
 spec:

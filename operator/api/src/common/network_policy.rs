@@ -24,7 +24,7 @@ pub struct NetworkPolicy {
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "peers")]
     pub clients: Option<Vec<NetworkPolicyPeer>>,
-    /// NetworkPolicy egress rules. If set, even empty, the pods reach only each other, DNS and these destinations.
+    /// NetworkPolicy egress rules. If set, even empty, the pods reach only each other, DNS, the servers that the spec names by address or Service, and these destinations.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "egress_rules")]
     pub egress: Option<Vec<NetworkPolicyEgressRule>>,

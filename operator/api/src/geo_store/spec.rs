@@ -1,5 +1,6 @@
 //! The spec of a GeoStore and its validation rules.
 
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 use super::region::{GeoStoreRegion, GeoStoreRemoteRegion};
@@ -58,6 +59,13 @@ pub const REMOTE_REGIONS_NEED_TLS: Rule = (
 pub const MEMBER_SERVICE_NEEDS_TLS: Rule = (
     "!has(self.memberService) || has(self.tls)",
     "memberService needs tls: without it, anyone who reaches the Service could read and change all data",
+);
+
+/// `remotePeers` narrows a rule that only the policy of a multi-cluster store has.
+pub const REMOTE_PEERS_ARE_USED: Rule = (
+    "!has(self.remotePeers) || (has(self.memberService) || has(self.remoteRegions) && size(self.remoteRegions) > 0) && \
+     (!has(self.networkPolicy) || !has(self.networkPolicy.enabled) || self.networkPolicy.enabled)",
+    "remotePeers needs remoteRegions or memberService, and networkPolicy.enabled: true",
 );
 
 /// The syntax of `storeId`.
@@ -121,6 +129,7 @@ custom_resource! {
         validation = ONLY_DRAINED_REGIONS_ARE_REMOVED,
         validation = REMOTE_REGIONS_NEED_TLS,
         validation = MEMBER_SERVICE_NEEDS_TLS,
+        validation = REMOTE_PEERS_ARE_USED,
         validation = STORE_ID_IMMUTABLE,
         validation = TLS_IMMUTABLE
     )]
@@ -149,6 +158,10 @@ custom_resource! {
         /// annotation's value is replaced by that name.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub member_service: Option<Service>,
+        /// The NetworkPolicy peers from which the members of remote regions connect. Absent opens the replication port to all.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(schema_with = "crate::common::network_policy::peers")]
+        pub remote_peers: Option<Vec<NetworkPolicyPeer>>,
         /// The volume of each member.
         #[serde(default)]
         pub storage: Storage,

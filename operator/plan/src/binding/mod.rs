@@ -87,11 +87,39 @@ pub struct Binding {
     pub(crate) variables: BTreeMap<String, String>,
     /// See [`Auth::NeedsUser`].
     pub(crate) needs_user: bool,
-    /// The labels of the pods that serve the client.
+    pub(crate) servers: Servers,
+}
+
+/// The pods that serve a client, as a NetworkPolicy sees them.
+#[derive(Default)]
+pub struct Servers {
+    /// Their labels.
     pub(crate) selector: BTreeMap<String, String>,
     pub(crate) ports: Vec<i32>,
-    /// Whether a NetworkPolicy selects those pods.
+    /// Whether a NetworkPolicy selects them.
     pub(crate) is_isolated: bool,
+}
+
+impl Servers {
+    pub(crate) fn of(kind: &BindingSpec, pool: &Pool) -> Self {
+        let ports = kind.ports.iter().filter_map(|(name, _)| pool.port(name));
+        Self {
+            selector: pool.selector(),
+            ports: ports.collect(),
+            is_isolated: pool.network_policy.enabled,
+        }
+    }
+}
+
+impl Login<'_> {
+    /// The pool that serves this login.
+    pub(crate) fn pool<'a>(&self, pools: &'a [Pool]) -> Result<&'a Pool, String> {
+        let Some(region) = self.region else {
+            return Ok(&pools[0]);
+        };
+        let found = pools.iter().find(|pool| *pool.name.name == *region);
+        found.ok_or_else(|| format!("it has no region {region}"))
+    }
 }
 
 impl Binding {
@@ -101,19 +129,12 @@ impl Binding {
         env: &Env,
         reader: &mut DependencyReader<'_>,
     ) -> Result<Self, String> {
-        let pool = match request.login.region {
-            None => &request.pools[0],
-            Some(region) => {
-                let found = request.pools.iter().find(|pool| *pool.name.name == *region);
-                found.ok_or_else(|| format!("it has no region {region}"))?
-            }
-        };
+        let pool = request.login.pool(request.pools)?;
         let auth = (kind.authenticate)(request, reader)?;
         let host = host(pool, env, reader)?;
         let mut binding = Self {
             needs_user: matches!(auth, Auth::NeedsUser),
-            selector: pool.selector(),
-            is_isolated: pool.network_policy.enabled,
+            servers: Servers::of(kind, pool),
             ..Self::default()
         };
         if let Some(secret) = pool.tls_secret_name() {

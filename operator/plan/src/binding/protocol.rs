@@ -31,7 +31,9 @@ impl Binding {
         };
         let (type_, ca_variable) = match protocol {
             Protocol::Http => {
-                let kind = self.selector[APP].to_ascii_uppercase().replace('-', "_");
+                let kind = self.servers.selector[APP]
+                    .to_ascii_uppercase()
+                    .replace('-', "_");
                 self.add_http(&kind, &uri, auth);
                 ("http", kind + "_CA_FILE")
             }
@@ -84,7 +86,7 @@ impl Binding {
         if is_tls {
             self.variables.insert(ca_variable, CA_ENTRY.into());
         }
-        if self.ports.is_empty() {
+        if self.servers.ports.first() == Some(&port) {
             let well_known = [
                 ("type", type_.into()),
                 ("provider", "quorate".into()),
@@ -96,7 +98,6 @@ impl Binding {
             self.entries
                 .extend(well_known.map(|(key, text)| (key.into(), text)));
         }
-        self.ports.push(port);
     }
 
     fn add_http(&mut self, kind: &str, uri: &str, auth: &Auth) {

@@ -109,6 +109,13 @@ impl BackupPlan {
     pub fn is_enabled(&self) -> bool {
         self.destination.is_some() || self.source.is_some()
     }
+
+    /// The URLs of the buckets in use. A restore's bucket is in use until the restore is complete.
+    pub fn s3_urls(&self) -> impl Iterator<Item = String> {
+        let destination = self.config.destination.iter().map(|it| &it.location);
+        let source = self.config.restore.iter().map(|it| &it.location);
+        (destination.chain(source)).filter_map(|location| location.s3.as_ref()?.url())
+    }
 }
 
 /// The number of suspect or damaged backups that are newer than one of the `keep` newest good ones. A suspect backup in

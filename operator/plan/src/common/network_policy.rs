@@ -14,13 +14,13 @@ pub(crate) fn check(policy: &NetworkPolicy, errors: &mut ValidationErrors) {
 
 /// Validates `clients` and `egress` below the field `parent`.
 pub(crate) fn check_at(parent: &str, policy: &NetworkPolicy, errors: &mut ValidationErrors) {
-    for (index, peer) in policy.clients.iter().flatten().enumerate() {
-        check_peer(&format!("{parent}.clients[{index}]"), peer, errors);
+    if let Some(clients) = &policy.clients {
+        check_peers(&format!("{parent}.clients"), clients, errors);
     }
     for (index, rule) in policy.egress.iter().flatten().enumerate() {
         let path = format!("{parent}.egress[{index}]");
-        for (index, peer) in rule.to.iter().flatten().enumerate() {
-            check_peer(&format!("{path}.to[{index}]"), peer, errors);
+        if let Some(to) = &rule.to {
+            check_peers(&format!("{path}.to"), to, errors);
         }
         for (index, port) in rule.ports.iter().flatten().enumerate() {
             if let Some(end) = port.end_port
@@ -32,6 +32,13 @@ pub(crate) fn check_at(parent: &str, policy: &NetworkPolicy, errors: &mut Valida
                 );
             }
         }
+    }
+}
+
+/// Validates the list of peers at `path`.
+pub(crate) fn check_peers(path: &str, peers: &[NetworkPolicyPeer], errors: &mut ValidationErrors) {
+    for (index, peer) in peers.iter().enumerate() {
+        check_peer(&format!("{path}[{index}]"), peer, errors);
     }
 }
 

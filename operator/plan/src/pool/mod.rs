@@ -37,6 +37,7 @@ pub(crate) mod volumes;
 pub use backup::BACKUP;
 pub(crate) use backup::Backups;
 pub use backup_source::{BackupSource, SourceState};
+pub use build::network::api_server_egress;
 pub use build::{ManagedCertificate, TokenSecret, is_member_service};
 pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ops::Deref;
 
+use k8s_openapi::api::networking::v1::NetworkPolicyPeer;
 use kube::core::Resource;
 use quorate_api as api;
 use quorate_api::spec::CommonFields;
@@ -256,14 +257,16 @@ pub struct Pool {
     pub(crate) image_variable: Option<&'static str>,
     /// The URLs that members call, for the egress rules.
     pub(crate) egress_urls: Vec<String>,
-    /// The namespaces whose pods are clients, in addition to `spec.networkPolicy.clients`.
-    pub(crate) client_namespaces: Vec<String>,
+    /// The clients that the kind itself starts, in addition to `spec.networkPolicy.clients`.
+    pub(crate) own_clients: Vec<NetworkPolicyPeer>,
     /// What they can authenticate with.
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
     pub external_port: Option<ExternalPort>,
     /// The `HOST:PORT` of each member of other resources that replicates with this pool.
     pub(crate) remote_endpoints: Vec<String>,
+    /// Where those members connect from. `None` admits every source.
+    pub(crate) remote_peers: Option<Vec<NetworkPolicyPeer>>,
     /// The member ID that a rebuild is starting from.
     pub(crate) survivor: Option<String>,
     /// The rollout plan, if spec or status has one.
@@ -291,10 +294,11 @@ impl Pool {
             mounts: Vec::new(),
             image_variable: None,
             egress_urls: Vec::new(),
-            client_namespaces: Vec::new(),
+            own_clients: Vec::new(),
             credentials: Credentials::default(),
             external_port: None,
             remote_endpoints: Vec::new(),
+            remote_peers: None,
             survivor: None,
             rollout_plan: None,
         }
@@ -356,6 +360,8 @@ impl Pool {
             mounts: before.mounts,
             image_variable: before.image_variable,
             credentials: before.credentials,
+            // Pods of both revisions run until the rollback is complete.
+            egress_urls: [before.egress_urls, self.egress_urls].concat(),
             program: Program {
                 // Whether there is such a file is part of the template.
                 live_file: (before.program.live_file)

@@ -13,6 +13,18 @@ pub struct Setting {
     schema: Value,
 }
 
+impl Setting {
+    /// A value that only templates use. Its schema has its default.
+    pub fn plain(name: &'static str, description: &'static str, schema: Value) -> Self {
+        Self {
+            name,
+            description,
+            targets: &[],
+            schema,
+        }
+    }
+}
+
 /// A location in the Deployment.
 enum Target {
     /// By its path.
@@ -31,6 +43,11 @@ pub fn settings() -> Vec<Setting> {
         targets,
         schema,
     };
+    // Kubernetes would drop a misspelled field, and the rule would then allow more.
+    let egress_rule = json!({
+        "type": "object", "additionalProperties": false,
+        "properties": { "to": { "type": "array" }, "ports": { "type": "array" } },
+    });
     vec![
         setting(
             "image",
@@ -216,6 +233,20 @@ pub fn settings() -> Vec<Setting> {
             json!({
                 "type": "array", "default": [],
                 "items": { "type": "object", "required": ["name"], "properties": { "name": { "type": "string" } } },
+            }),
+        ),
+        setting(
+            "networkPolicy",
+            "For a namespace that denies egress by default. With `restrictEgress`, the operator reaches only DNS, the members, the API server and the NetworkPolicy rules in `egress`, such as Prometheus. The rule `apiServer` replaces TCP 443 and 6443 at any address.",
+            &[],
+            json!({
+                "type": "object", "additionalProperties": false,
+                "properties": {
+                    "restrictEgress": { "type": "boolean" },
+                    "apiServer": egress_rule,
+                    "egress": { "type": "array", "items": egress_rule },
+                },
+                "default": { "restrictEgress": false, "apiServer": {}, "egress": [] },
             }),
         ),
         setting(

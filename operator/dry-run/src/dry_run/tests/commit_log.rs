@@ -53,3 +53,16 @@ fn a_scale_in_that_waits_for_a_broker_is_not_ready() {
         ("False", "waiting for the remaining brokers to respond")
     );
 }
+
+#[test]
+fn a_single_broker_grows_into_a_cluster() {
+    let kind = all().find(|kind| kind.names().kind == "CommitLog").unwrap();
+    let (status, mut state) = running(kind, &[1]);
+    // Both dry runs have the same seed, so a new broker would get this one's identity.
+    let broker = state.observed.members.values_mut().next().unwrap();
+    broker.status.as_mut().unwrap().incarnation = "00000000000000aa".into();
+    let mut next = resource(kind, &[3], 2);
+    next["status"] = status;
+    let result = dry_run(kind, next, state, env(), Timestamp::now()).unwrap();
+    assert!(result.final_state.is_ready, "{:?}", result.actions);
+}

@@ -86,7 +86,10 @@ impl StatefulKind for Caches {
             }],
         };
         let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
-        vec![Pool::new(&valid.common, POOL, valid.members(), program)]
+        vec![Pool {
+            egress_urls: valid.origins.iter().map(|it| it.url.clone()).collect(),
+            ..Pool::new(&valid.common, POOL, valid.members(), program)
+        }]
     }
 
     fn voters(valid: &ValidCache) -> Option<Voters> {

@@ -78,6 +78,7 @@ pub(super) fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
         pool.common.pods = Checked::new(pods);
         let remote = spec.remote_regions.iter();
         pool.remote_endpoints = remote.flat_map(|region| region.endpoints.clone()).collect();
+        pool.remote_peers.clone_from(&spec.remote_peers);
         pool.external_port = is_multi_cluster.then(|| ExternalPort {
             port: Port::BUS,
             service: spec.member_service.clone(),

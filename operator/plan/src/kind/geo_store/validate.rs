@@ -10,6 +10,7 @@ use super::regions::{Region, needs_bootstrap, regions};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
 use crate::common::memory::{MIB, with_memory};
+use crate::common::network_policy::check_peers;
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
@@ -52,6 +53,9 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
         );
     }
     check_endpoints(&spec.remote_regions, &mut errors);
+    if let Some(peers) = &spec.remote_peers {
+        check_peers("spec.remotePeers", peers, &mut errors);
+    }
     if let Some(service) = &spec.member_service {
         errors.annotations("spec.memberService.annotations", &service.annotations);
     }

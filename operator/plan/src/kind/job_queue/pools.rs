@@ -12,6 +12,7 @@ use crate::common::canonical;
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
 use crate::common::names::CLIENT;
+use crate::pool::build::network::pods_with_label;
 use crate::pool::{Credentials, LiveFile, Pool, Port, Problem, Program};
 
 /// A scheduler keeps serving with its previous policy, and without the API server.
@@ -37,6 +38,9 @@ const PROBLEMS: [Problem; 5] = [
         affects_readiness: false,
     },
 ];
+
+/// The label that schedulers put on the Pods of jobs.
+const JOB_POD_LABEL: &str = "quorate.dev/job-queue";
 
 /// Workers know the addresses of the largest group, so that scaling the schedulers restarts no worker.
 const MAX_SCHEDULERS: usize = 5;
@@ -115,8 +119,9 @@ fn configure_staging(pool: &mut Pool, valid: &ValidJobQueue) {
     pool.program.environment.push(("QUORATE_CLIENT_URL", url));
     pool.image_variable = Some("QUORATE_STAGING_IMAGE");
     let tenants = valid.policy.tenants.iter();
-    pool.client_namespaces = tenants
-        .filter_map(|tenant| tenant.namespace.clone())
+    pool.own_clients = tenants
+        .filter_map(|tenant| tenant.namespace.as_deref())
+        .map(|namespace| pods_with_label(namespace, JOB_POD_LABEL))
         .collect();
 }
 

@@ -75,6 +75,10 @@ impl Bindings {
             }
             bindings.add_registry(&field, registry, errors);
         }
+        // A table may name servers that need no entry, because they take no TLS or password.
+        let servers = tables.iter().flat_map(|table| &table.bootstrap_servers);
+        let servers = servers.map(|server| format!("kafka://{server}"));
+        (bindings.egress_urls).extend(servers.chain(urls.into_iter().map(str::to_owned)));
         if spec.commit_log.is_none()
             && let Some(error) = tables.iter().find_map(|table| missing_address(table))
         {

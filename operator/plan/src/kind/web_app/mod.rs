@@ -30,8 +30,8 @@ use crate::pool::set_invalid_conditions;
 use crate::slo::Slo;
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
-    KindStatus, Names, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges, Stage,
-    history,
+    KindStatus, Names, Object, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges,
+    Stage, history,
 };
 use plan::Plan;
 use validate::{NAMES, ValidWebApp};
@@ -124,6 +124,15 @@ impl AnyDesired for ValidWebApp {
 
     fn build_observed(&self, _: &Stage, observed: &Observed) -> Objects<Prepared> {
         Objects::prepared(Plan::of(self, observed, &mut observed.dependencies.reader()).objects())
+    }
+
+    fn connection_policies(&self, resources: &[Value]) -> Vec<Object> {
+        let policies = self.spec.uses.iter().filter_map(|used| {
+            let servers = uses::servers(used, resources, &self.env)?;
+            let secret = uses::secret_name(used, &self.owner);
+            Some(network::connection_policies(self, &secret, &servers))
+        });
+        policies.flatten().collect()
     }
 
     fn binding_secrets(

@@ -7,7 +7,7 @@ use super::uses::Connection;
 use super::validate::{APP, ValidWebApp, object};
 use crate::binding::COMPONENT;
 use crate::pool::build::network::{dns, egress_to};
-use crate::{Object, Observed};
+use crate::{Object, Observed, Servers};
 
 /// A connection's ingress policy has the name of its Secret, and its egress policy adds this.
 pub(super) const EGRESS_SUFFIX: &str = ".egress";
@@ -81,48 +81,47 @@ pub(super) fn http_route(app: &ValidWebApp) -> Option<Object> {
 
 /// The policies of the connections come first, so that turning on `strict` interrupts none.
 pub(super) fn policies(app: &ValidWebApp, connections: &[Connection<'_>]) -> Vec<Object> {
-    let isolation = app.spec.security.network_policy;
-    let own = json!({ "matchLabels": app.owner.selector(APP) });
-    let mut policies = Vec::new();
-    for Connection {
-        secret, binding, ..
-    } in connections
-    {
-        let mut add = |name, spec| {
-            policies.push(object(
-                "NetworkPolicy",
-                app.owner.meta(name, COMPONENT),
-                spec,
-            ))
-        };
-        let store = json!({ "matchLabels": binding.selector });
-        let ports = Value::from_iter(
-            binding
-                .ports
-                .iter()
-                .map(|port| json!({ "port": port, "protocol": "TCP" })),
-        );
-        // The first policy that selects a pod closes it to everything else.
-        if binding.is_isolated {
-            let rule = json!({ "from": [{ "podSelector": own }], "ports": ports });
-            add(
-                secret.clone(),
-                json!({ "podSelector": store, "policyTypes": ["Ingress"], "ingress": [rule] }),
-            );
-        }
-        if isolation == Isolation::Strict {
-            let rule = json!({ "to": [{ "podSelector": store }], "ports": ports });
-            add(
-                format!("{secret}{EGRESS_SUFFIX}"),
-                json!({ "podSelector": own, "policyTypes": ["Egress"], "egress": [rule] }),
-            );
-        }
+    let mut policies: Vec<_> = (connections.iter())
+        .flat_map(|it| connection_policies(app, &it.secret, &it.binding.servers))
+        .collect();
+    if app.spec.security.network_policy != Isolation::None {
+        policies.push(own_policy(app));
     }
-    policies.extend((isolation != Isolation::None).then(|| own_policy(app, &own)));
     policies
 }
 
-fn own_policy(app: &ValidWebApp, selector: &Value) -> Object {
+/// Opens both ends of a connection, as far as they are isolated. `secret` is its binding's name.
+pub(super) fn connection_policies(
+    app: &ValidWebApp,
+    secret: &str,
+    servers: &Servers,
+) -> Vec<Object> {
+    let policy = |name, spec| object("NetworkPolicy", app.owner.meta(name, COMPONENT), spec);
+    let own = json!({ "matchLabels": app.owner.selector(APP) });
+    let store = json!({ "matchLabels": servers.selector });
+    let ports = servers.ports.iter();
+    let ports = Value::from_iter(ports.map(|port| json!({ "port": port, "protocol": "TCP" })));
+    let mut policies = Vec::new();
+    // The first policy that selects a pod closes it to everything else.
+    if servers.is_isolated {
+        let rule = json!({ "from": [{ "podSelector": own }], "ports": ports });
+        policies.push(policy(
+            secret.to_owned(),
+            json!({ "podSelector": store, "policyTypes": ["Ingress"], "ingress": [rule] }),
+        ));
+    }
+    if app.spec.security.network_policy == Isolation::Strict {
+        let rule = json!({ "to": [{ "podSelector": store }], "ports": ports });
+        policies.push(policy(
+            format!("{secret}{EGRESS_SUFFIX}"),
+            json!({ "podSelector": own, "policyTypes": ["Egress"], "egress": [rule] }),
+        ));
+    }
+    policies
+}
+
+fn own_policy(app: &ValidWebApp) -> Object {
+    let selector = json!({ "matchLabels": app.owner.selector(APP) });
     let security = &app.spec.security;
     let mut ingress = Vec::new();
     // A rule with an empty list of peers would admit all.

@@ -1,12 +1,12 @@
 //! `spec.uses`: the Service Binding of each resource that the application connects to.
 
 use quorate_api::web_app::Use;
-use serde_json::json;
+use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::digest::short;
-use crate::{AnyKind, Binding, DependencyReader, Env, Login, Owner, stateful_kinds};
+use crate::{AnyKind, Binding, DependencyReader, Env, Login, Owner, Servers, stateful_kinds};
 
 /// An entry of `uses` whose resource and credentials were found.
 pub(super) struct Connection<'a> {
@@ -61,8 +61,18 @@ impl<'a> Connection<'a> {
     }
 }
 
+/// The pods that serve an entry, if `resources` has its resource and that is valid.
+pub(super) fn servers(used: &Use, resources: &[Value], env: &Env) -> Option<Servers> {
+    let resource = (resources.iter())
+        .find(|it| it["kind"] == used.kind && it["metadata"]["name"] == used.name)?;
+    kind(used)?
+        .validate(resource, env)
+        .ok()?
+        .servers(login(used))
+}
+
 /// Each login has its own Secret, so that old pods keep theirs during a rollout.
-fn secret_name(used: &Use, owner: &Owner) -> String {
+pub(super) fn secret_name(used: &Use, owner: &Owner) -> String {
     let tag = kind(used).expect("the kind was validated").kind_names().tag;
     let name = format!("{}.{}-{tag}", owner.base_name(), used.name);
     if login(used) == Login::default() {

@@ -6,6 +6,7 @@ use k8s_openapi::api::networking::v1::{
     IPBlock, NetworkPolicy, NetworkPolicyEgressRule, NetworkPolicyIngressRule, NetworkPolicyPeer,
     NetworkPolicyPort, NetworkPolicySpec,
 };
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, LabelSelectorRequirement};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use super::tracing;
@@ -17,6 +18,8 @@ use crate::{Env, Owner, Platform};
 /// The operator's pods, and the label by which Kubernetes itself names a namespace.
 const OPERATOR: [(&str, &str); 1] = [("app.kubernetes.io/name", "quorate-operator")];
 const NAMESPACE: &str = "kubernetes.io/metadata.name";
+/// The usual ports of an API server, behind the Service `kubernetes`.
+const API_SERVER_PORTS: [u16; 2] = [443, 6443];
 
 pub(super) fn policy(pool: &Pool, env: &Env) -> NetworkPolicy {
     let egress = egress(pool, env);
@@ -52,15 +55,8 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         .map(|namespace| vec![members.clone(), operator(namespace)]);
     // The resource's own pods also keep the list from being empty, which would admit everything.
     let clients = pool.network_policy.clients.as_deref();
-    let namespaces = pool.client_namespaces.iter().map(|name| NetworkPolicyPeer {
-        namespace_selector: Some(matching([(NAMESPACE.into(), name.clone())].into())),
-        ..NetworkPolicyPeer::default()
-    });
-    let built_in: Vec<_> = [pods(pool.owner.all())]
-        .into_iter()
-        .chain(namespaces)
-        .collect();
-    let clients = clients.map(|clients| [&built_in, clients].concat());
+    let own = [pods(pool.owner.all())];
+    let clients = clients.map(|clients| [&own[..], &pool.own_clients, clients].concat());
     // The operator polls the health port.
     let operator_audiences: &[_] = match clients {
         Some(_) => &[Audience::Operator, Audience::Kubelet],
@@ -82,12 +78,14 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
     });
     let external = pool.external_port.iter();
     let rules = rules.chain(external.map(|external| {
-        // Remote members are not clients: their certificates admit them.
-        let is_for_clients = external.port.audience == Audience::External;
-        allow(
-            &[external.port.name],
-            clients.clone().filter(|_| is_for_clients),
-        )
+        let from = if external.port.audience == Audience::External {
+            clients.clone()
+        } else {
+            // Remote members are not clients. Without a list, only their certificates admit them.
+            let remote = pool.remote_peers.as_deref();
+            remote.map(|remote| [&own[..], remote].concat())
+        };
+        allow(&[external.port.name], from)
     }));
     // The processes of one job may talk to each other on any port.
     let own_pool = NetworkPolicyIngressRule {
@@ -99,8 +97,8 @@ fn ingress(pool: &Pool, env: &Env) -> Vec<NetworkPolicyIngressRule> {
         .collect()
 }
 
-/// The spec's rules, after those for the resource's own pods, DNS, the trace collector and the
-/// pool's other destinations.
+/// The spec's rules, after those for the resource's own pods, DNS, the API server and the
+/// destinations that the spec names.
 /// `None` leaves egress alone.
 fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
     let specified = pool.network_policy.egress.as_deref()?;
@@ -109,14 +107,29 @@ fn egress(pool: &Pool, env: &Env) -> Option<Vec<NetworkPolicyEgressRule>> {
         ports: None,
     };
     let collector = tracing::of(pool).map(|tracing| (tracing.host.clone(), tracing.port));
-    let others = pool.egress_urls.iter().filter_map(|url| locate(url));
+    let remote = pool.remote_endpoints.iter();
+    let urls = (pool.backup.s3_urls())
+        .chain(pool.egress_urls.iter().cloned())
+        .chain(remote.map(|endpoint| format!("tcp://{endpoint}")));
+    let others = urls.filter_map(|url| locate(&url));
     let mut rules = vec![own, dns(env)];
+    rules.extend(pool.credentials.uses_api_server.then(api_server_egress));
     for (host, port) in collector.into_iter().chain(others) {
         let rule = egress_to(&pool.owner, &host, port).filter(|rule| !rules.contains(rule));
         rules.extend(rule);
     }
     rules.extend_from_slice(specified);
     Some(rules)
+}
+
+/// The egress rule for the API server. No selector matches it, and its addresses change on managed
+/// clusters, so the rule names only ports.
+#[must_use]
+pub fn api_server_egress() -> NetworkPolicyEgressRule {
+    NetworkPolicyEgressRule {
+        to: None,
+        ports: Some(API_SERVER_PORTS.map(tcp).into()),
+    }
 }
 
 /// The egress rule for DNS.
@@ -159,12 +172,33 @@ pub(crate) fn egress_to(
     }
     Some(NetworkPolicyEgressRule {
         to: Some(vec![peer]),
-        ports: Some(vec![NetworkPolicyPort {
-            port: Some(IntOrString::Int(port.into())),
-            protocol: Some("TCP".into()),
-            end_port: None,
-        }]),
+        ports: Some(vec![tcp(port)]),
     })
+}
+
+fn tcp(port: u16) -> NetworkPolicyPort {
+    NetworkPolicyPort {
+        port: Some(IntOrString::Int(port.into())),
+        protocol: Some("TCP".into()),
+        end_port: None,
+    }
+}
+
+/// The pods of a namespace that have a label, with any value.
+pub(crate) fn pods_with_label(namespace: &str, label: &str) -> NetworkPolicyPeer {
+    let exists = LabelSelectorRequirement {
+        key: label.into(),
+        operator: "Exists".into(),
+        values: None,
+    };
+    NetworkPolicyPeer {
+        namespace_selector: Some(matching([(NAMESPACE.into(), namespace.into())].into())),
+        pod_selector: Some(LabelSelector {
+            match_expressions: Some(vec![exists]),
+            match_labels: None,
+        }),
+        ip_block: None,
+    }
 }
 
 fn pods(labels: BTreeMap<String, String>) -> NetworkPolicyPeer {
