@@ -7,9 +7,9 @@ use cargo_metadata::Metadata;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use quorate_cluster::archive::{File, append};
+use quorate_cluster::program::stripped;
 use serde::Deserialize;
 
-use crate::image::stripped;
 use crate::say::say;
 use crate::shipped::{self, Profile};
 

@@ -82,6 +82,7 @@ fn helm_output_matches_the_kubernetes_schema() {
         ("quorate", "replicas=2"),
         ("quorate", all_options),
         ("quorate-crds", "a=b"),
+        ("quorate-net", "apiServer=https://api:6443"),
     ] {
         let path = root.join("charts").join(chart);
         let template = format!(

@@ -123,6 +123,7 @@ fn generated(root: &Path) -> Result<Files> {
     files.insert(OPERATOR.into(), documents(&operator)?);
     files.extend(charts::operator(&operator, kinds, GENERATED_HEADER)?);
     files.extend(charts::definitions(&definitions, GENERATED_HEADER)?);
+    files.extend(charts::net::files(GENERATED_HEADER)?);
     Ok(files)
 }
 
@@ -230,7 +231,7 @@ mod tests {
         }
         let per_kind_files = 6 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let shared_files = 16;
+        let shared_files = 22;
         assert_eq!(
             files.len(),
             per_kind_files + shared_files,

@@ -10,6 +10,7 @@ mod kv_store;
 mod lab;
 mod load;
 mod metrics;
+mod net;
 mod output;
 mod probe;
 mod process;
@@ -38,6 +39,7 @@ pub enum Bench {
     JobQueue(job_queue::Bench),
     KvStore(kv_store::Bench),
     Lab(lab::Bench),
+    Net(net::Bench),
     RaftCluster(raft_cluster::Bench),
     RateLimiter(rate_limiter::Bench),
     Rules(rules::Bench),
@@ -54,6 +56,7 @@ impl Bench {
             Self::JobQueue(bench) => bench.run(),
             Self::KvStore(bench) => bench.run(),
             Self::Lab(bench) => bench.run(root),
+            Self::Net(bench) => bench.run(root),
             Self::RaftCluster(bench) => bench.run(root),
             Self::RateLimiter(bench) => bench.run(root),
             Self::Rules(bench) => bench.run(root),

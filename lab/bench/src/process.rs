@@ -30,8 +30,7 @@ impl Process {
     pub fn start_within(command: &mut Command, address: &str, timeout: Duration) -> Result<Self> {
         // Otherwise the load would go to a server that the benchmark did not start.
         drop(TcpListener::bind(address).with_context(|| format!("{address} is not free"))?);
-        let child = command.stdin(Stdio::null()).spawn();
-        let mut process = Self(child.with_context(|| format!("cannot run {command:?}"))?);
+        let mut process = Self::spawn(command)?;
         let started = Instant::now();
         while TcpStream::connect(address).is_err() {
             let is_starting = process.0.try_wait()?.is_none() && started.elapsed() < timeout;
@@ -39,6 +38,13 @@ impl Process {
             std::thread::sleep(Duration::from_millis(20));
         }
         Ok(process)
+    }
+
+    /// Runs `command`, and does not wait for it.
+    pub fn spawn(command: &mut Command) -> Result<Self> {
+        let child = command.stdin(Stdio::null()).spawn();
+        let child = child.with_context(|| format!("cannot run {command:?}"))?;
+        Ok(Self(child))
     }
 
     /// The process ID.

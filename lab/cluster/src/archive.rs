@@ -22,7 +22,7 @@ pub struct Image {
     pub name: String,
     /// The default command; empty if the pod must specify one.
     pub entrypoint: Vec<String>,
-    /// Whether it runs as root. Only test images do.
+    /// Whether it runs as root. Only test images and quorate-net's do.
     pub runs_as_root: bool,
     /// Environment variables as `NAME=VALUE`, in addition to PATH.
     pub env: Vec<String>,

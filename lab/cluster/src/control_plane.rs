@@ -9,6 +9,7 @@ use serde_json::json;
 use super::addresses::{HOST, SERVICES};
 use super::build::Binaries;
 use super::paths::{ClusterPaths, write};
+use super::pod_network::Network;
 use super::{process, storage};
 
 /// Overrides of the cluster's defaults.
@@ -30,6 +31,19 @@ pub struct Options {
     #[arg(long, env = "QUORATE_TEST_ON_QUORATE")]
     #[serde(default)]
     pub on_quorate: bool,
+    /// The pod network.
+    #[arg(
+        long,
+        value_enum,
+        default_value_t,
+        env = "QUORATE_TEST_NETWORK",
+        conflicts_with = "minimal"
+    )]
+    #[serde(default)]
+    pub network: Network,
+    /// The quorate-net that --network installs, in place of a build in the fast profile.
+    #[arg(long, value_name = "PROGRAM", env = "QUORATE_TEST_NET_BINARY")]
+    pub net_binary: Option<PathBuf>,
     /// A CNI plugin in place of `bridge`: it gets the pods' range from the same IPAM and no other option.
     #[arg(long, value_name = "PROGRAM")]
     pub cni: Option<PathBuf>,
@@ -56,6 +70,8 @@ impl Options {
             enforce_owner_references: self.enforce_owner_references,
             minimal: self.minimal,
             on_quorate: self.on_quorate,
+            network: self.network,
+            net_binary: found(&self.net_binary)?,
             cni: found(&self.cni)?,
             service_proxy: found(&self.service_proxy)?,
             scheduler: found(&self.scheduler)?,

@@ -16,7 +16,9 @@ mod metrics_server;
 mod network;
 mod node;
 mod paths;
+pub mod pod_network;
 mod process;
+pub mod program;
 mod status;
 mod storage;
 mod volumes;
@@ -27,12 +29,14 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use quorate_devtools::say::say;
+use quorate_devtools::shipped::Profile;
 
 use addresses::Node;
 use build::Binaries;
 use control_plane::Options;
 use kubectl::Kubectl;
 use paths::ClusterPaths;
+use pod_network::Network;
 
 pub use build::{binary, sources};
 pub use process::{kill_all, with_folder_in_env};
@@ -42,7 +46,7 @@ pub use process::{kill_all, with_folder_in_env};
 pub enum Cluster {
     /// Builds what is missing, starts the cluster and waits until its nodes are Ready.
     #[command(
-        after_help = "Examples:\n  cargo xtask cluster up\n  cargo xtask cluster up --scheduler target/release/my-scheduler"
+        after_help = "Examples:\n  cargo xtask cluster up\n  cargo xtask cluster up --network quorate\n  cargo xtask cluster up --scheduler target/release/my-scheduler"
     )]
     Up(Options),
     /// Only builds what is missing, so that `up` takes seconds.
@@ -166,15 +170,37 @@ impl Running {
     }
 }
 
+/// The path of one of the binaries that the cluster runs, which are installed first if they are missing.
+pub fn installed(root: &Path, name: &str) -> Result<PathBuf> {
+    let paths = ClusterPaths::for_user()?;
+    if let Some(binaries) = Binaries::found(root, &paths)? {
+        return binaries.path(name);
+    }
+    let _lock = paths.lock()?;
+    Binaries::build(root, &paths)?.path(name)
+}
+
 fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
     require_tools()?;
+    ensure!(
+        options.network.is_built_in() || options.cni.is_none() && options.service_proxy.is_none(),
+        "--network quorate has its own plugin and proxy: omit --cni and --service-proxy"
+    );
+    let net_binary = match (options.network, &options.net_binary) {
+        (Network::Bridge, None) => None,
+        (Network::Bridge, Some(_)) => {
+            bail!("--net-binary needs --network quorate or quorate-policy")
+        }
+        (_, Some(given)) => Some(given.clone()),
+        (_, None) => Some(pod_network::build(Profile::Fast)?),
+    };
     let binaries = Binaries::build(root, paths)?;
     if paths.state().exists() || !process::running(paths)?.is_empty() {
         bail!("a cluster or its leftovers already exist: run `cargo xtask cluster down`");
     }
     let started = Instant::now();
     let options = options.save(paths)?;
-    start(paths, &binaries, &options).with_context(|| {
+    start(root, paths, &binaries, &options, net_binary.as_deref()).with_context(|| {
         let logs = paths.state().join("logs");
         format!(
             "the cluster did not start: see {}, then `cargo xtask cluster down`",
@@ -200,9 +226,15 @@ fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
     ))
 }
 
-fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result<()> {
+fn start(
+    root: &Path,
+    paths: &ClusterPaths,
+    binaries: &Binaries,
+    options: &Options,
+    net_binary: Option<&Path>,
+) -> Result<()> {
     certificates::write_all(paths)?;
-    network::create()?;
+    network::create(options.network)?;
     control_plane::start_api(paths, binaries, options)?;
     node::write_pause(paths, binaries)?;
     let nodes: &[Node] = if options.minimal { &[] } else { &Node::ALL };
@@ -222,6 +254,9 @@ fn start(paths: &ClusterPaths, binaries: &Binaries, options: &Options) -> Result
     control_plane::start_rest(paths, binaries, options)?;
     for (node, runtime) in runtimes {
         node::start_rest(paths, node, runtime, binaries, options)?;
+    }
+    if let Some(binary) = net_binary {
+        pod_network::install(root, paths, binaries, options.network, binary)?;
     }
     process::wait(
         "the nodes",

@@ -6,23 +6,24 @@ use anyhow::Result;
 use quorate_devtools::tool::run;
 
 use super::addresses::{BRIDGE, HOST, Node, RANGE};
+use super::pod_network::Network;
 
 const NAMESPACES: &str = "/run/netns";
 
 /// Creates the network.
-pub fn create() -> Result<()> {
+pub fn create(network: Network) -> Result<()> {
     // First, so that packets to unassigned addresses never leave this machine.
     ip(&format!("route add unreachable {RANGE} metric 999"))?;
     ip(&format!("link add {BRIDGE} type bridge"))?;
     ip(&format!("address add {HOST}/24 dev {BRIDGE}"))?;
     ip(&format!("link set {BRIDGE} up"))?;
     for node in Node::ALL {
-        create_node(node)?;
+        create_node(node, network)?;
     }
     Ok(())
 }
 
-fn create_node(node: Node) -> Result<()> {
+fn create_node(node: Node, network: Network) -> Result<()> {
     let (machine, link) = (node.machine(), node.link());
     ip(&format!("netns add {machine}"))?;
     ip(&format!(
@@ -36,7 +37,8 @@ fn create_node(node: Node) -> Result<()> {
     ))?;
     ip(&format!("-n {machine} link set eth0 up"))?;
     ip(&format!("-n {machine} route add default via {HOST}"))?;
-    for other in Node::ALL.into_iter().filter(|other| *other != node) {
+    let needs_route = |other: &Node| *other != node && network.is_built_in();
+    for other in Node::ALL.into_iter().filter(needs_route) {
         let (pods, via) = (other.pods(), other.address());
         ip(&format!("-n {machine} route add {pods} via {via}"))?;
     }

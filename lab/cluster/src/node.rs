@@ -20,6 +20,10 @@ use super::process;
 /// The directory of Debian's containernetworking-plugins.
 const PLUGINS: &str = "/usr/lib/cni";
 
+/// A node's folders of CNI plugins and configurations. It sees links to them in /var/lib, so one DaemonSet can mount them.
+pub const CNI_BIN: &str = "cni-bin";
+pub const CNI_CONF: &str = "cni-conf";
+
 /// The sandbox image.
 pub const PAUSE: &str = "quorate.local/pause:1";
 
@@ -41,11 +45,18 @@ pub fn start_runtime(paths: &ClusterPaths, node: Node, options: &Options) -> Res
     }
     cgroups::make(node)?;
     plugins(&folder, options)?;
-    let plugin = plugin_name(options)?;
-    write(
-        &folder.join("cni/10-pods.conflist"),
-        cni(node, plugin).to_string(),
-    )?;
+    std::fs::create_dir_all(folder.join(CNI_CONF))?;
+    for name in [CNI_BIN, CNI_CONF] {
+        let link = folder.join("lib").join(name);
+        if !link.exists() {
+            std::os::unix::fs::symlink(folder.join(name), link)?;
+        }
+    }
+    // A restored node keeps its file, to which quorate-net may have added itself.
+    let pods = folder.join(CNI_CONF).join("10-pods.conflist");
+    if options.network.is_built_in() && !pods.exists() {
+        write(&pods, cni(node, plugin_name(options)?).to_string())?;
+    }
     let config = folder.join("containerd.toml");
     write(&config, containerd(&folder))?;
     let (folder, config) = (folder.display().to_string(), config.display().to_string());
@@ -139,6 +150,9 @@ pub fn start_rest(
         &format!("--node-labels=topology.kubernetes.io/zone={}", node.zone()),
     ];
     start(paths, node, "kubelet", &line.map(String::as_str))?;
+    if !options.network.is_built_in() {
+        return Ok(());
+    }
 
     let kubeconfig = format!("--kubeconfig={}", paths.kubeconfig("proxy").display());
     let own = match &options.service_proxy {
@@ -192,7 +206,7 @@ pub fn clear_run_dir(paths: &ClusterPaths, node: Node) -> Result<()> {
 
 /// A folder with Debian's plugins and the replacement, because containerd searches only one.
 fn plugins(folder: &Path, options: &Options) -> Result<()> {
-    let bin = folder.join("cni-bin");
+    let bin = folder.join(CNI_BIN);
     if bin.exists() {
         return Ok(());
     }
@@ -249,8 +263,8 @@ fn containerd(folder: &Path) -> String {
   sandbox_image = "{PAUSE}"
   restrict_oom_score_adj = true
 [plugins."io.containerd.grpc.v1.cri".cni]
-  bin_dir = "{folder}/cni-bin"
-  conf_dir = "{folder}/cni"
+  bin_dir = "{folder}/{CNI_BIN}"
+  conf_dir = "{folder}/{CNI_CONF}"
 [plugins."io.containerd.grpc.v1.cri".containerd.runtimes.runc]
   runtime_type = "io.containerd.runc.v2"
 "#

@@ -7,6 +7,7 @@ use quorate_devtools::say::say;
 
 use super::addresses::Node;
 use super::build::Binaries;
+use super::control_plane::Options;
 use super::kubectl::Kubectl;
 use super::network;
 use super::paths::ClusterPaths;
@@ -20,13 +21,20 @@ const HOST: [&str; 6] = [
     "coredns",
     "provisioner",
 ];
-const NODE: [&str; 3] = ["containerd", "kubelet", "proxy"];
+
+/// The components of a node that are processes of the cluster. quorate-net's agent is a pod.
+fn parts_of(paths: &ClusterPaths, node: Node) -> Vec<String> {
+    let has_proxy = Options::load(paths).map_or(true, |it| it.network.is_built_in());
+    let parts = ["containerd", "kubelet"].into_iter();
+    let parts = parts.chain(has_proxy.then_some("proxy"));
+    parts.map(|part| format!("{node}/{part}")).collect()
+}
 
 /// Whether all components of a node are running.
 pub fn is_running(paths: &ClusterPaths, node: Node) -> Result<bool> {
     let running = process::running(paths)?;
-    let mut parts = NODE.map(|part| format!("{node}/{part}")).into_iter();
-    Ok(parts.all(|part| runs(&running, &part)))
+    let parts = parts_of(paths, node);
+    Ok(parts.iter().all(|part| runs(&running, part)))
 }
 
 fn runs(running: &[Process], part: &str) -> bool {
@@ -53,7 +61,7 @@ pub fn show(root: &Path, paths: &ClusterPaths) -> Result<()> {
     };
     say(format!("host: {}", HOST.map(runs).join(", ")))?;
     for node in Node::ALL {
-        let parts = NODE.map(|part| runs(&format!("{node}/{part}")));
+        let parts = Vec::from_iter(parts_of(paths, node).iter().map(|part| runs(part)));
         let link_state = if network::is_connected(node) {
             ""
         } else {

@@ -3,9 +3,10 @@
 use std::fmt;
 
 use Layer::{
-    Api, Backup, Certificates, Check, Cli, Client, Core, DryRun, Engine, EtcdProto, Files, History,
-    KafkaDriver, Lab, LabPlan, Local, Manager, NetClient, Plan, Planted, ResourceClient, Sans,
-    Server, Shell, Sim, StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
+    Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
+    History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient, NetPolicy, Plan,
+    Planted, ResourceClient, Sans, Server, Shell, Sim, StatefulSetModel, StreamSql, Telemetry,
+    Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -57,6 +58,10 @@ pub enum Layer {
     Files(String),
     /// `workloads/KIND/server`, and its Kubernetes backend or DynamoDB front end if it has one
     Server(String),
+    /// `net/policy`
+    NetPolicy,
+    /// `net/agent`
+    NetAgent,
     /// `lab/history`
     History,
     /// `lab/check`
@@ -69,6 +74,8 @@ pub enum Layer {
     Tooling(String),
     /// The other crates in `lab/`, such as the demos and the test kit.
     Lab(String),
+    /// `console`
+    Console,
     /// `cli`
     Cli,
     /// `xtask`
@@ -97,7 +104,7 @@ const SHELLS: [&str; 5] = [
     "member-runtime",
 ];
 
-const LINKED_BY_CLI: [&str; 3] = ["demos", "faults", "kind-clients"];
+const LINKED_BY_CLI: [&str; 4] = ["demos", "faults", "kind-clients", "operations"];
 /// The crates of `lab/` that only the `quorate-lab` binary ships, besides the simulator.
 const LAB_BINARY_ONLY: [&str; 3] = ["report", "runner", "workloads"];
 
@@ -129,12 +136,15 @@ impl Layer {
             ["workloads", kind, "core" | "operators"] => Core(kind.into()),
             ["workloads", kind, "files"] => Files(kind.into()),
             ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
+            ["net", "policy"] => NetPolicy,
+            ["net", "agent"] => NetAgent,
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
             ["lab", "sim"] => Sim,
             ["lab", name @ ("bench" | "cluster" | "devtools")] => Tooling(name.into()),
             ["lab", name] => Lab(name.into()),
+            ["console"] => Console,
             ["cli"] => Cli,
             ["xtask"] => Xtask,
             _ => return None,
@@ -149,9 +159,12 @@ impl Layer {
             _ if *used == Planted => self.is_simulated(),
             _ if *used == EtcdProto => matches!(
                 self,
-                Core(_) | Files(_) | Server(_) | Sim | Lab(_) | Tooling(_) | Cli
+                Core(_) | Files(_) | Server(_) | Sim | Lab(_) | Tooling(_) | Console | Cli
             ),
-            Planted | Wire | StreamSql | EtcdProto | StatefulSetModel | History => false,
+            Planted | Wire | StreamSql | EtcdProto | StatefulSetModel | History | NetPolicy => {
+                false
+            }
+            NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry | NetClient => matches!(used, Wire | Certificates),
             Client => reaches(&Telemetry, used),
@@ -188,10 +201,18 @@ impl Layer {
                     || reaches(&Sim, used)
                     || reaches(&ResourceClient, used)
             }
-            Tooling(_) => matches!(used, Tooling(_)) || Lab(String::new()).may_use(used),
+            Tooling(_) => {
+                matches!(used, Tooling(_) | NetAgent | NetPolicy)
+                    || Lab(String::new()).may_use(used)
+            }
+            Console => !used.is_entry_points_only() && Lab(String::new()).may_use(used),
             Cli => {
                 used.is_entry_points_only()
-                    || matches!(used, Lab(_) | Files(_) | Backup | NetClient | KafkaDriver)
+                    || *used == Console
+                    || matches!(
+                        used,
+                        Lab(_) | Files(_) | Backup | NetClient | NetPolicy | KafkaDriver
+                    )
                     || reaches(&Sim, used)
                     || reaches(&ResourceClient, used)
             }
@@ -218,7 +239,7 @@ impl Layer {
 
     /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
     pub fn is_entry_points_only(&self) -> bool {
-        matches!(self, Manager | Server(_) | Shell(_) | Sim)
+        matches!(self, Manager | NetAgent | Server(_) | Shell(_) | Sim)
             || matches!(self, Lab(name) if LAB_BINARY_ONLY.contains(&name.as_str()))
     }
 
@@ -258,9 +279,12 @@ impl fmt::Display for Layer {
             Core(kind) => write!(f, "workloads/{kind}/core"),
             Files(kind) => write!(f, "workloads/{kind}/files"),
             Server(kind) => write!(f, "workloads/{kind}/server"),
+            NetPolicy => f.write_str("net/policy"),
+            NetAgent => f.write_str("net/agent"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
             Tooling(name) | Lab(name) => write!(f, "lab/{name}"),
             LabPlan => f.write_str("lab/plan"),
+            Console => f.write_str("console"),
             Cli => f.write_str("cli"),
             Xtask => f.write_str("xtask"),
         }

@@ -6,18 +6,20 @@ use anyhow::{Context, Result};
 use quorate_plan::{AnyKind, Names};
 
 /// The folders with shared code, excluding each kind's own subfolders.
-const SHARED: [&str; 6] = [
+const SHARED: [&str; 7] = [
     "libs",
     "operator",
     "workloads/common",
     "cli/src",
+    "console/src",
     "lab",
     "xtask/src",
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 12] = [
+const REGISTRIES: [&str; 13] = [
     "cli/src/connect/kinds/mod.rs",
+    "console/src/kinds/mod.rs",
     "lab/bench/src/lib.rs",
     "lab/check/src/dispatch.rs",
     "lab/demos/src/lib.rs",

@@ -1,6 +1,8 @@
 //! Generates the Helm charts. charts/quorate has the objects of examples/operator.yaml, with a template expression wherever a
 //! user can set a value. The example's value becomes the default.
 
+mod egress;
+pub mod net;
 mod settings;
 
 use std::path::PathBuf;
@@ -9,8 +11,8 @@ use anyhow::{Context, Result, ensure};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use quorate_manager::manifests::{NAME, NAMESPACE, application_rules};
 use quorate_manager::monitoring;
-use quorate_plan::Registry;
 use quorate_plan::slo::{REVISION, RUNBOOKS};
+use quorate_plan::{APP, Registry};
 use serde_json::{Value, json};
 
 use settings::{expression, helper, include_helpers, insert_placeholders, settings};
@@ -35,6 +37,8 @@ const POLICY_NAMESPACES: &str = "  {{- with .Values.namespaces }}
 ";
 /// The last rule of the operator's role. It stands for those that `webApps.enabled` adds.
 const APPLICATION_RULES: &str = "APPLICATION_RULES";
+/// The name of the pod of `helm test`, and its `app.kubernetes.io/name`.
+const CHECK: &str = "quorate-operator-check";
 const DEFINITIONS: &str = "charts/quorate-crds";
 
 /// The operator's chart, from the objects of examples/operator.yaml. Its notes and helpers are written by hand.
@@ -93,6 +97,10 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
             template(&named_templates, notice),
         ),
         ("templates/operator.yaml", template(&all, notice)),
+        (
+            "templates/egress.yaml",
+            template(&format!("{DEFAULTS}{}", egress::policy(kinds)?), notice),
+        ),
         ("templates/roles.yaml", template(&roles, notice)),
         (
             "templates/podmonitor.yaml",
@@ -267,7 +275,7 @@ fn check(deployment: &Value) -> Result<Value> {
     Ok(json!({
         "apiVersion": "v1", "kind": "Pod",
         "metadata": {
-            "name": format!("{NAME}-check"), "namespace": NAMESPACE,
+            "name": CHECK, "namespace": NAMESPACE, "labels": { APP: CHECK },
             "annotations": {
                 "helm.sh/hook": "test",
                 "helm.sh/hook-delete-policy": "before-hook-creation,hook-succeeded",

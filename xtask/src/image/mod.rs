@@ -3,7 +3,6 @@
 mod busybox;
 #[cfg(test)]
 mod docker;
-mod program;
 #[cfg(test)]
 mod tilt;
 
@@ -15,9 +14,8 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail, ensure};
 use cargo_metadata::Metadata;
 use quorate_cluster::archive::{self, File, Image};
+use quorate_cluster::{pod_network, program};
 use quorate_plan::USER;
-
-pub use program::stripped;
 
 use crate::say::say;
 use crate::shipped::{self, Profile};
@@ -29,8 +27,11 @@ pub const NAME: &str = shipped::IMAGE;
 #[derive(Debug, clap::Args)]
 pub struct BuildImage {
     /// The image's name.
-    #[arg(long, value_name = "NAME", default_value = NAME)]
+    #[arg(long, value_name = "NAME", default_value = NAME, default_value_if("net", "true", pod_network::IMAGE))]
     tag: String,
+    /// Build the image of the optional pod network, quorate.local/quorate-net:dev, instead.
+    #[arg(long, conflicts_with_all = ["bin", "no_shell", "env"])]
+    net: bool,
     /// The cargo profile of the binaries.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
@@ -78,10 +79,14 @@ impl BuildImage {
             .context(
                 "the image is loaded into the running cluster; use --no-load to only build it",
             )?;
-        if !self.no_build {
-            self.profile.build(workspace)?;
-        }
-        let image = self.image(workspace)?;
+        let image = if self.net {
+            self.net_image(workspace)?
+        } else {
+            if !self.no_build {
+                self.profile.build(workspace)?;
+            }
+            self.image(workspace)?
+        };
         if let Some(folder) = &self.directory {
             return lay_out(&image, folder);
         }
@@ -114,6 +119,14 @@ impl BuildImage {
             path.display()
         ))?;
         Ok(path)
+    }
+
+    fn net_image(&self, workspace: &Metadata) -> Result<Image> {
+        if !self.no_build {
+            pod_network::build(self.profile)?;
+        }
+        let binary = self.profile.folder(workspace).join(pod_network::NAME);
+        pod_network::image(&self.tag, &binary)
     }
 
     /// One shared base layer, and one layer per binary.

@@ -589,7 +589,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "port-forwards",
-        about: "kv, kafka and jobs with -k: TLS, refusals, large transfers and killed pods",
+        about: "kv, kafka, jobs and console with -k: TLS, refusals, large transfers and killed pods",
         steps: &[
             BINARIES,
             Cargo(

@@ -1,11 +1,10 @@
-//! Collects a binary for the container image: the stripped executable, its loader and its shared libraries.
+//! Collects a binary for a container image: the stripped executable, its loader and its shared libraries.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-
-use crate::tool;
+use quorate_devtools::tool;
 
 /// The program without debug information, which is three quarters of its size. Symbols are kept for backtraces.
 pub fn stripped(program: &Path) -> Result<Vec<u8>> {
