@@ -9,7 +9,7 @@ DIST_PROFILE ?= release
 help: ## Show this list
 	@awk -F ':.*## ' '/^[a-z0-9]+:.*## / { printf "make %-6s %s\n", $$1, $$2 }' Makefile
 
-up: ## Build and run examples/raft-cluster.yaml on this machine; the other kinds build meanwhile
+up: ## Build and run examples/raft-cluster.yaml on this machine, with its console; the other kinds build meanwhile
 	@.ci/up
 
 dist: ## Build the release tarball: optimised binaries, examples and charts

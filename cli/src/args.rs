@@ -11,11 +11,12 @@ use quorate_lab_plan::{LabArgs, image_entry};
 use quorate_resource_client::LabelSelector;
 
 use super::{
-    BackupArgs, ConnectArgs, EnvoyArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs, RebuildArgs,
-    ReportArgs, StatusArgs, StreamArgs,
+    BackupArgs, ConnectArgs, ConsoleArgs, EnvoyArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs,
+    RebuildArgs, ReportArgs, StatusArgs, StreamArgs,
 };
 use crate::completion::CompletionArgs;
 use crate::host::HostArgs;
+use crate::net::NetArgs;
 use crate::template::Template;
 use crate::version::VersionArgs;
 use crate::wait::{WaitArgs, parse_timeout};
@@ -73,6 +74,12 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate connect cache/demo --port 6379\n  quorate connect cache/demo -- redis-cli get greeting\n  quorate connect KIND/NAME -- kcat -L"
     )]
     Connect(ConnectArgs),
+    /// Serves the web console on a loopback port, with your own rights.
+    ///
+    /// It prints a URL with a secret token. `up` serves a console of its own. On Kubernetes it lists
+    /// all namespaces, or the one in --namespace, and deploys nothing.
+    #[command(after_help = "Examples:\n  quorate console\n  quorate console --port 8080 -n shop")]
+    Console(ConsoleArgs),
     /// Writes a support archive without secrets, and a postmortem draft.
     #[command(after_help = "Example:\n  quorate report KIND/NAME --since 2h")]
     Report(ReportArgs),
@@ -138,6 +145,9 @@ pub(crate) enum Command {
     Stream(StreamArgs),
     /// Prints an Envoy configuration that puts a RateLimiter in front of a service.
     Envoy(EnvoyArgs),
+    /// Explains whether NetworkPolicies allow a connection.
+    #[command(after_help = "Example:\n  quorate net explain web db-0:5432 -f manifests/")]
+    Net(NetArgs),
     /// Creates, lists and verifies backups.
     #[command(
         after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME\n  quorate backup list s3://BUCKET/PREFIX"
@@ -207,6 +217,12 @@ pub(crate) struct UpArgs {
         default_missing_value = "127.0.0.1:9095"
     )]
     pub observe: Option<SocketAddr>,
+    /// The console's port on 127.0.0.1. [default: that of the previous run, else a free one]
+    #[arg(long, value_name = "PORT")]
+    pub console_port: Option<u16>,
+    /// Serves no console.
+    #[arg(long, conflicts_with = "console_port")]
+    pub no_console: bool,
     /// Mounts a FUSE file system over the volumes, so that `quorate chaos run` can inject disk latency and errors.
     #[arg(long)]
     pub chaos: bool,

@@ -8,6 +8,7 @@ use jiff::Timestamp;
 use quorate_backup::{BackupStore, S3Credentials};
 use quorate_kind_clients::table::{age, lines};
 use quorate_local::BACKUP;
+use quorate_operations::backup;
 use quorate_resource_client::ResourceClient;
 use quorate_wire::{S3Bucket, is_suspect_backup};
 use serde_json::Value;
@@ -149,31 +150,20 @@ pub(crate) async fn backup(
 
 async fn with_backups(resource: &ClusterResource<'_>) -> Result<Value> {
     let object = resource.get().await?;
-    ensure!(
-        object["spec"]["backup"].is_object(),
-        "this {} has no spec.backup",
-        resource.resource_type.kind
-    );
+    backup::ensure_configured(&object)?;
     Ok(object)
 }
 
 /// Runs an operation, and returns its backup's name.
 async fn request(resource: &ClusterResource<'_>, command: &str) -> Result<String> {
     with_backups(resource).await?;
-    let is_running =
-        |operation: &Value| operation.is_object() && operation["completionTime"].is_null();
-    let is_queued = |object: &Value| {
-        ["scheduled", "requested"]
-            .iter()
-            .any(|field| is_running(&object["status"]["backup"][field]))
-    };
-    let value = format!("{command} {}", Timestamp::now());
+    let value = backup::request(command);
     let operation = resource
         .request(
             (BACKUP, &value),
             "/status/backup/requested",
-            is_queued,
-            |operation, _| !is_running(operation),
+            backup::is_busy,
+            |operation, _| !backup::is_running(operation),
         )
         .await?;
     ensure!(operation["error"].is_null(), text(&operation["error"]));
@@ -194,13 +184,7 @@ fn row(
     bytes: impl ToString,
     failed_verification: bool,
 ) -> Vec<String> {
-    let state = if failed_verification {
-        "FailedVerification"
-    } else if is_suspect_backup(&name) {
-        "Suspect"
-    } else {
-        "Good"
-    };
+    let state = backup::state(&name, failed_verification);
     vec![
         name,
         kind,

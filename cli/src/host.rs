@@ -67,15 +67,19 @@ impl HostArgs {
     }
 
     pub async fn client(&self) -> Result<ResourceClient> {
-        let client = if self.is_kubernetes() {
-            let options = KubeOptions {
-                kubeconfig: self.kubeconfig.clone(),
-                context: self.context.clone(),
-            };
-            ResourceClient::kubernetes(options, warn).await?
-        } else {
-            self.local_client()?
+        if self.is_kubernetes() {
+            return self.kubernetes_client().await;
+        }
+        Ok(self.local_client()?.with_namespace(self.namespace.clone()))
+    }
+
+    /// A client of Kubernetes, even if no flag selects it.
+    pub async fn kubernetes_client(&self) -> Result<ResourceClient> {
+        let options = KubeOptions {
+            kubeconfig: self.kubeconfig.clone(),
+            context: self.context.clone(),
         };
+        let client = ResourceClient::kubernetes(options, warn).await?;
         Ok(client.with_namespace(self.namespace.clone()))
     }
 

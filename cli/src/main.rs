@@ -9,6 +9,7 @@ mod cluster_resource;
 mod commit_log;
 mod completion;
 mod connect;
+mod console;
 mod demo;
 mod describe;
 mod detach;
@@ -26,6 +27,7 @@ mod lab;
 mod live;
 mod logs;
 mod manifest;
+mod net;
 mod observe;
 mod output;
 mod parse;
@@ -60,6 +62,7 @@ use crate::args::{Command, DryRun, Quorate};
 use backup::{BackupArgs, backup};
 use commit_log::{KafkaArgs, kafka};
 use connect::{ConnectArgs, connect};
+use console::{ConsoleArgs, console};
 use job_queue::{JobsArgs, jobs};
 use kv::{KvArgs, kv};
 use logs::{LogsArgs, logs};
@@ -133,6 +136,7 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Describe(args) => describe::describe(&host.client().await?, args).await,
         Command::Status(args) => status(&host.client().await?, args).await,
         Command::Connect(args) => connect(&host.client().await?, args).await,
+        Command::Console(args) => console(host.client().await?, args).await,
         Command::Report(args) => report(&host.client().await?, args).await,
         Command::Apply(args) if args.dry_run == DryRun::Client => {
             change::apply(host.optional_client().await?.as_ref(), &args).await
@@ -149,6 +153,7 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Kv(args) => kv(host.client().await, args).await,
         Command::Stream(args) => stream(&host, args).await,
         Command::Envoy(args) => envoy(&host.client().await?, args).await,
+        Command::Net(args) => net::net(&host, args).await,
         Command::Backup(args) => backup(host.client().await, args).await,
         Command::Rebuild(args) => rebuild(host.client().await, args).await,
         Command::Chaos(args) => chaos::chaos(&host.client().await?, args).await,

@@ -34,11 +34,16 @@ pub(crate) struct Manifest {
 /// # Errors
 /// When the input exceeds a limit. The command then uses none of it.
 pub(crate) fn read(paths: &[PathBuf]) -> anyhow::Result<Manifest> {
-    let mut reader = Reader::default();
-    for path in paths {
-        reader.read_path(path)?;
-    }
-    Ok(reader.manifest)
+    Reader::default().read(paths)
+}
+
+/// Like [`read`], for a command that only inspects the documents and so needs the Namespaces.
+pub(crate) fn read_with_namespaces(paths: &[PathBuf]) -> anyhow::Result<Manifest> {
+    let reader = Reader {
+        keeps_namespaces: true,
+        ..Reader::default()
+    };
+    reader.read(paths)
 }
 
 /// KIND/NAME of a document.
@@ -74,6 +79,7 @@ impl Manifest {
 struct Reader {
     manifest: Manifest,
     schemas: Schemas,
+    keeps_namespaces: bool,
     bytes: usize,
     /// Documents counted against the limit, including empty ones.
     documents: usize,
@@ -82,6 +88,13 @@ struct Reader {
 }
 
 impl Reader {
+    fn read(mut self, paths: &[PathBuf]) -> anyhow::Result<Manifest> {
+        for path in paths {
+            self.read_path(path)?;
+        }
+        Ok(self.manifest)
+    }
+
     fn read_path(&mut self, path: &Path) -> anyhow::Result<()> {
         let before = self.found;
         match input::files(path) {
@@ -172,7 +185,8 @@ impl Reader {
             return self.add_error(&format!("{location}: {label}: {}", errors.join("; ")));
         }
         self.found += 1;
-        if document["apiVersion"] == "v1" && document["kind"] == "Namespace" {
+        let is_namespace = document["apiVersion"] == "v1" && document["kind"] == "Namespace";
+        if is_namespace && !self.keeps_namespaces {
             return crate::warn(&format!(
                 "{label} is skipped: `quorate up` needs no namespaces, and on Kubernetes kubectl creates and deletes them"
             ));

@@ -1,7 +1,5 @@
 //! `quorate up --observe`: runs a Prometheus that scrapes the members and evaluates their SLO rules, as in a cluster.
-//! It also serves a page with the same panels as the Grafana dashboards.
-
-mod runbooks;
+//! That Prometheus also serves the console's dashboards and runbooks, which need no token.
 
 use std::fmt::{self, Display};
 use std::fs::{self, File};
@@ -12,18 +10,18 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use quorate_console::{link_runbooks, write_observe_pages};
 use quorate_faults::signal;
-use quorate_local::{Node, StateDir, monitored_resources, poll_error_budgets, scrape_targets};
+use quorate_local::{
+    MonitoredResource, Node, monitored_resources, poll_error_budgets, scrape_targets,
+};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
 const PROGRAM: &str = "prometheus";
-const PAGE: &str = include_str!("observe/page.html");
 /// The scrape and evaluation interval. It is short because both are cheap on one machine, and a user is watching.
 const SCRAPE_INTERVAL: &str = "5s";
-/// The file that records Prometheus's address.
-const ADDRESS_FILE: &str = "address";
 /// How often targets and specs are checked for changes.
 const SYNC_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -41,16 +39,11 @@ pub(crate) fn check(address: SocketAddr) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The last recorded Prometheus address of this state folder. It may be stale.
-pub(crate) fn address(dir: &StateDir) -> Option<SocketAddr> {
-    let address = fs::read_to_string(dir.observe().join(ADDRESS_FILE)).ok()?;
-    address.parse().ok()
-}
-
 /// A running Prometheus, killed on drop.
 pub(crate) struct Observer {
     folder: PathBuf,
     address: SocketAddr,
+    address_file: PathBuf,
     process: Child,
     /// The task that feeds SLO state to rollouts and autoscaling.
     slo_task: JoinHandle<()>,
@@ -65,10 +58,9 @@ impl Observer {
     pub fn start(node: &Arc<Node>, address: SocketAddr) -> anyhow::Result<Self> {
         let folder = node.dir.observe();
         let page = folder.join("page");
-        fs::create_dir_all(&page).with_context(|| format!("cannot create {}", page.display()))?;
-        fs::write(page.join("index.html"), PAGE)?;
-        runbooks::write(&page.join("runbooks")).context("cannot write the runbooks")?;
-        fs::write(folder.join(ADDRESS_FILE), address.to_string())?;
+        write_observe_pages(&page).with_context(|| format!("cannot write {}", page.display()))?;
+        let address_file = node.dir.prometheus_address_file();
+        fs::write(&address_file, address.to_string())?;
         let (specs, scraped) = (specs(node), scrape_targets(node));
         write_rules(&folder, node, address)?;
         write(&folder, "scraped.json", &scraped)?;
@@ -100,6 +92,7 @@ impl Observer {
         Ok(Self {
             folder,
             address,
+            address_file,
             process,
             slo_task: tokio::spawn(async move { poll_error_budgets(&watched_node, address).await }),
             specs,
@@ -157,7 +150,7 @@ impl Display for Observer {
 impl Drop for Observer {
     fn drop(&mut self) {
         self.slo_task.abort();
-        let _ = fs::remove_file(self.folder.join(ADDRESS_FILE));
+        let _ = fs::remove_file(&self.address_file);
         let _ = self.process.kill();
         let _ = self.process.wait();
     }
@@ -165,11 +158,9 @@ impl Drop for Observer {
 
 /// The UID and generation of each resource, to avoid regenerating rules, which is expensive.
 fn specs(node: &Node) -> Vec<[Value; 2]> {
-    let resources = node.resources().into_iter();
-    let specs = resources.map(|(_, resource)| {
-        ["uid", "generation"].map(|field| resource["metadata"][field].clone())
-    });
-    specs.collect()
+    node.select_resources(|_, resource| {
+        Some(["uid", "generation"].map(|field| resource["metadata"][field].clone()))
+    })
 }
 
 fn write_rules(folder: &Path, node: &Node, address: SocketAddr) -> anyhow::Result<()> {
@@ -181,16 +172,11 @@ fn write_rules(folder: &Path, node: &Node, address: SocketAddr) -> anyhow::Resul
     });
     let groups = groups.map(|mut group| {
         group["interval"] = SCRAPE_INTERVAL.into();
-        runbooks::link(&mut group, &format!("http://{address}/user/runbooks"));
+        link_runbooks(&mut group, &format!("http://{address}/user/runbooks"));
         group
     });
     let groups: Vec<_> = groups.collect();
-    let plots = followed.iter().map(|resource| {
-        json!({
-            "kind": resource.kind, "namespace": resource.namespace, "name": resource.name,
-            "panels": resource.dashboard()["panels"],
-        })
-    });
+    let plots = followed.iter().map(MonitoredResource::panels);
     write(folder, "page/plots.json", &Value::Array(plots.collect()))?;
     write(folder, "rules.json", &json!({ "groups": groups }))
 }

@@ -1,10 +1,9 @@
 //! `quorate plan`: a dry run that shows how objects would change, and which pods the operator would start, restart or remove.
 
-mod kubernetes;
-
-use quorate_dry_run::{ActionKind, DryRunResult, ObjectDiff, PlannedAction};
+use quorate_dry_run::{DryRunResult, ObjectDiff};
 use quorate_kind_clients::table::printable;
 use quorate_local::{predict_creation, resource_types};
+use quorate_operations::plan::{action_line, final_line, predict};
 use quorate_resource_client::{ClientError, ResourceClient};
 use serde_json::Value;
 
@@ -49,13 +48,12 @@ async fn plan_document(
     let Some(client) = client else {
         return Ok((predict_creation(document)?, note));
     };
-    let document = &client.with_default_namespace(document)?;
-    if client.kube().is_some() {
-        return Ok((kubernetes::predict(client, document).await?, ""));
-    }
-    match client.dry_run(document).await {
-        Err(ClientError::NotRunning(_)) => Ok((predict_creation(document)?, note)),
-        reported => Ok((reported?, "")),
+    match predict(client, document).await {
+        Err(error) if matches!(error.downcast_ref(), Some(ClientError::NotRunning(_))) => {
+            let document = client.with_default_namespace(document)?;
+            Ok((predict_creation(&document)?, note))
+        }
+        result => Ok((result?, "")),
     }
 }
 
@@ -93,13 +91,7 @@ fn lines(result: &DryRunResult, whole: bool) -> Vec<String> {
     if result.actions.is_empty() {
         lines.push("    unchanged".to_owned());
     }
-    let ending = &result.final_state;
-    let then = if ending.is_ready {
-        "then it is ready"
-    } else {
-        "then it is blocked before it matches the spec"
-    };
-    lines.push(format!("  {then}: {}", ending.message));
+    lines.push(format!("  {}", final_line(&result.final_state)));
     lines
 }
 
@@ -119,21 +111,9 @@ fn object_diff(changed: &ObjectDiff, whole: bool) -> Vec<String> {
     reported
 }
 
-fn action_line(act: &PlannedAction) -> String {
-    let (to, why) = (act.target.as_deref().unwrap_or_default(), &act.reason);
-    match &act.kind {
-        ActionKind::Start => format!("{to} starts: {why}"),
-        ActionKind::Restart => format!("{to} restarts: {why}"),
-        ActionKind::Leave => format!("{to} leaves: {why}"),
-        ActionKind::Action(name) => format!("{to}, {name}: {why}"),
-        ActionKind::Refuse(predicate) => format!("  refused by {predicate}: {why}"),
-        ActionKind::AwaitApproval => format!("the rollout pauses until you promote it: {why}"),
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use quorate_dry_run::FinalState;
+    use quorate_dry_run::{ActionKind, FinalState, PlannedAction};
 
     use super::*;
 

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use quorate_local::{ROLLOUT, ResourceType, RolloutVerb};
+use quorate_operations::rollout::{self, ensure_unpaused, status_line};
 use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 
-pub(crate) use self::status::status_line;
 use crate::args::{ObjectArgs, RolloutArgs, RolloutCommand};
 use crate::invocation;
-use crate::manifest::label;
 use crate::output::print_line;
 use crate::selection::named_target;
 
@@ -54,15 +53,6 @@ async fn unpaused<'a>(
     Ok((resource, name, object))
 }
 
-fn ensure_unpaused(object: &Value) -> anyhow::Result<()> {
-    ensure!(
-        object["spec"]["paused"] != true,
-        "{} is paused; set spec.paused to false first",
-        label(object)
-    );
-    Ok(())
-}
-
 async fn fetch(client: &ResourceClient, object: &ObjectArgs) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
     let namespace = Some(client.namespace());
@@ -76,33 +66,10 @@ async fn send_command(
     command: RolloutVerb,
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
-    if let Some(kind) = resource.custom {
-        ensure!(
-            kind.has_members(),
-            "Argo Rollouts runs the canaries of a {}: use `kubectl argo rollouts` to {} the Rollout {name}-{}",
-            resource.kind,
-            command.name(),
-            kind.kind_names().tag
-        );
-    }
     let progress = |status: &Value| status["rollout"]["progress"].clone();
-    let status = fetch(client, object).await?["status"].take();
-    let before = progress(&status);
-    let since = before["since"].as_str();
-    let since = since.context("no canary rollout (spec.rollout) is in progress")?;
-    let phase = before["phase"].as_str().unwrap_or_default();
-    let is_applicable = match command {
-        RolloutVerb::Promote => phase == "Paused",
-        RolloutVerb::Retry => phase == "Paused" || phase == "RolledBack",
-        RolloutVerb::Abort => phase != "RolledBack",
-    };
-    ensure!(
-        is_applicable,
-        "there is nothing to {}: {}",
-        command.name(),
-        status_line(&status)
-    );
-    let text = format!("{} {since}", command.name());
+    let current = fetch(client, object).await?;
+    let before = progress(&current["status"]);
+    let text = rollout::command(resource, &current, command)?;
     let namespace = client.namespace();
     client
         .annotate(resource, namespace, name, (ROLLOUT, &text))

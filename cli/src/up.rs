@@ -14,6 +14,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
 
 use crate::args::UpArgs;
+use crate::console;
 use crate::detach::{INCOMPLETE, STARTED};
 use crate::hints::{namespace_flag, next_steps, path_hint, state_dir_flag};
 use crate::keyboard::{HELP, Key, Keyboard};
@@ -45,6 +46,7 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
     args.observe.map_or(Ok(()), observe::check)?;
     let dir = StateDir::create(state)?;
     let lock = dir.lock()?;
+    let console_listener = args.console_port.map(console::listen_for_up).transpose()?;
     // Dropped after the members stop, because their files are on this mount.
     let _disks = mount_fault_fs(&dir.volumes(), args.chaos)?;
     // Install the handlers first: a signal at any time must stop whatever was started.
@@ -96,7 +98,19 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
         up.node().dir.root().display(),
         state_dir_flag(&up.node().dir)
     ));
-    // The resources run even if Prometheus fails to start.
+    // The resources run even if the console or Prometheus fails to start.
+    let console =
+        (!args.no_console).then(|| console::start_for_up(&up.node().dir, console_listener));
+    let console = console.and_then(|started| match started {
+        Ok(console) => {
+            screen.say(&format!("console: {}", console.url()));
+            Some(console)
+        }
+        Err(error) => {
+            screen.say(&format!("no console: {error:#}"));
+            None
+        }
+    });
     let observer = args
         .observe
         .map(|address| Observer::start(up.node(), address));
@@ -133,8 +147,8 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
                 if let Some(words) = up.moved_error() {
                     break Some(words);
                 }
-                screen.show(resource_rows(up.node()), member_rows(up.node()));
                 let resources = resource_rows(up.node());
+                screen.show(resources.clone(), member_rows(up.node()));
                 start.announce_ready(up.node(), &mut screen);
                 if let Some(since) = detaching_since
                     && let Some(line) = startup_result(&resources, &refused, since, args.timeout)
@@ -161,6 +175,8 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
             () = either(&mut interrupt, &mut terminate) => break None,
         }
     };
+    // This ends its faults, because a paused member could not drain.
+    drop(console);
     if up.moved_error().is_some() {
         up.shut_down(RunMode::Kill);
     } else {
@@ -256,7 +272,7 @@ struct Startup {
 impl Startup {
     /// Announces once that a resource is ready, with commands to try.
     fn announce_ready(&mut self, node: &Node, screen: &mut Screen) {
-        for (resource_type, resource) in node.resources() {
+        let newly_ready = node.select_resources(|resource_type, resource| {
             let [namespace, name] = ["namespace", "name"]
                 .map(|field| resource["metadata"][field].as_str().unwrap_or_default());
             let label = format!(
@@ -265,15 +281,17 @@ impl Startup {
                 namespace_flag(namespace)
             );
             let seen = *self.seen.entry(label.clone()).or_insert_with(Instant::now);
-            if is_ready(&resource) && self.ready.insert(label.clone()) {
-                screen.step(&format!(
-                    "{label} is ready after {:.1} s",
-                    seen.elapsed().as_secs_f64()
-                ));
-                next_steps(resource_type, &resource, &self.folder, self.path.as_deref())
-                    .iter()
-                    .for_each(|line| screen.say(line));
-            }
+            let is_new = is_ready(resource) && self.ready.insert(label.clone());
+            is_new.then(|| (label, seen, resource_type, resource.clone()))
+        });
+        for (label, seen, resource_type, resource) in newly_ready {
+            screen.step(&format!(
+                "{label} is ready after {:.1} s",
+                seen.elapsed().as_secs_f64()
+            ));
+            next_steps(resource_type, &resource, &self.folder, self.path.as_deref())
+                .iter()
+                .for_each(|line| screen.say(line));
         }
     }
 

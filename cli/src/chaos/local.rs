@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use quorate_faults::{Injector, LocalInjector};
 use quorate_lab_plan::FaultAction;
-use quorate_local::{StateDir, fired_alerts};
+use quorate_local::{StateDir, fired_alerts, prometheus_address};
 use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 use tokio::time::sleep;
@@ -14,7 +14,6 @@ use super::experiment::Experiment;
 use super::fault::resolve;
 use super::observer::{Observer, READY_TIMEOUT};
 use super::target::Target;
-use crate::observe;
 use crate::output::print_line;
 
 pub(super) async fn run(
@@ -65,7 +64,7 @@ async fn alerts_within(
     target: &Target<'_>,
     within: Duration,
 ) -> Option<BTreeMap<String, Duration>> {
-    let (prometheus, kind) = (observe::address(dir)?, &target.resource_type.kind);
+    let (prometheus, kind) = (prometheus_address(dir)?, &target.resource_type.kind);
     fired_alerts(prometheus, kind, target.namespace, target.name, within)
         .await
         .ok()

@@ -10,11 +10,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use quorate_kind_clients::credentials::Credentials;
 use quorate_kind_clients::table::printable;
 use tempfile::TempDir;
 use tokio::process::Command;
 
-use super::credentials::Credentials;
 use super::profile::{LOOPBACK, Profile, Protocol};
 
 const SASL_MECHANISM: &str = "SCRAM-SHA-512";

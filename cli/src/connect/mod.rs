@@ -7,7 +7,6 @@
 mod args;
 mod child;
 mod client_config;
-mod credentials;
 mod http_proxy;
 mod kafka;
 mod kinds;

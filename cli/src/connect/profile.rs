@@ -2,10 +2,10 @@
 
 use anyhow::{Result, bail, ensure};
 use futures::future::LocalBoxFuture;
+use quorate_kind_clients::credentials::Credentials;
 use quorate_resource_client::Access;
 
 use super::args::ConnectArgs;
-use super::credentials::Credentials;
 
 /// The address of every listener.
 pub(super) const LOOPBACK: &str = "127.0.0.1";

@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Write, stdout};
 
 use anyhow::Result;
-use quorate_kind_clients::kv::decode;
+use quorate_kind_clients::kv::{decode, printable};
 use serde_json::Value;
 
 pub(super) fn pair(entry: &Value) -> Result<String> {
@@ -12,21 +12,6 @@ pub(super) fn pair(entry: &Value) -> Result<String> {
         printable(&decode(&entry["key"])?),
         printable(&decode(&entry["value"])?)
     ))
-}
-
-/// Escapes what would break a line or control a terminal.
-fn printable(bytes: &[u8]) -> String {
-    let mut text = String::new();
-    for chunk in bytes.utf8_chunks() {
-        for character in chunk.valid().chars() {
-            match character.is_control() || character == '\\' {
-                true => text.extend(character.escape_default()),
-                false => text.push(character),
-            }
-        }
-        text += &chunk.invalid().escape_ascii().to_string();
-    }
-    text
 }
 
 /// The reader of the output has gone, as after `| head`. It ends the command without an error.
@@ -48,16 +33,5 @@ pub(super) fn emit(bytes: impl AsRef<[u8]>) -> Result<()> {
             Err(anyhow::Error::msg(OutputClosed))
         }
         result => Ok(result?),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn text_output_keeps_one_entry_on_one_line() {
-        assert_eq!(
-            super::printable(b"\"\xc3\xa9\"\t\n\\\x1b\xff"),
-            r#""é"\t\n\\\u{1b}\xff"#
-        );
     }
 }

@@ -5,13 +5,12 @@ use std::collections::BTreeMap;
 use futures::future::try_join_all;
 use jiff::Timestamp;
 use quorate_client::{QueryRange, TimeSeries};
+use quorate_operations::status::objectives::{Alert, firing, label};
+use quorate_operations::status::prometheus::{PrometheusSource, matchers};
+use quorate_operations::status::reader::Reader;
+use quorate_operations::status::snapshot::Snapshot;
 use serde::Serialize;
 use serde_json::Value;
-
-use crate::status::objectives::{Alert, firing, label};
-use crate::status::prometheus::{PrometheusSource, matchers};
-use crate::status::reader::Reader;
-use crate::status::snapshot::Snapshot;
 
 /// Prometheus refuses more than 11,000 points per series.
 const MAX_POINTS: u64 = 2_000;

@@ -3,12 +3,11 @@
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use quorate_local::{ResourceType, resource_types};
+use quorate_operations::status::fields::{name, namespace, text};
+use quorate_operations::status::reader::{MAX_CONCURRENT_READS, Reader};
+use quorate_operations::status::snapshot::Snapshot;
 use quorate_resource_client::{LogOptions, container_status, containers, main_container};
 use serde_json::Value;
-
-use crate::status::fields::{name, namespace, text};
-use crate::status::reader::{MAX_CONCURRENT_READS, Reader};
-use crate::status::snapshot::Snapshot;
 
 const MAX_LOG_BYTES: usize = 32 << 20;
 

@@ -6,7 +6,6 @@ mod log_events;
 mod logs;
 mod objects;
 mod postmortem;
-mod secrets;
 mod timeline;
 
 use std::path::PathBuf;
@@ -15,14 +14,14 @@ use std::time::Duration;
 use anyhow::Result;
 use clap::Args;
 use quorate_kind_clients::table::printable;
+use quorate_operations::secrets;
+use quorate_operations::status::fields::{name, namespace, text};
 use quorate_resource_client::ResourceClient;
 use serde_json::json;
 
 use crate::output::print;
-use crate::status::fields::{name, namespace, text};
-use crate::status::reader::Reader;
+use crate::status::args::{SnapshotArgs, positive_duration};
 use crate::status::screen;
-use crate::status::snapshot::{Snapshot, SnapshotArgs, positive_duration};
 use archive::Archive;
 use history::History;
 use postmortem::Postmortem;
@@ -44,15 +43,22 @@ pub(crate) struct ReportArgs {
 }
 
 pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<()> {
-    let reader = Reader::new(client, args.snapshot.timeout);
-    let snapshot = Snapshot::read(&reader, &args.snapshot).await?;
+    let reader = args.snapshot.reader(client);
+    let snapshot = args.snapshot.read(&reader).await?;
     let (resource, start) = (&snapshot.resource, snapshot.time.checked_sub(args.since)?);
     let (objects, logs, history) = tokio::join!(
         objects::read(&reader, &snapshot),
         logs::read(&reader, &snapshot, start, args.tail as usize),
         History::read(&reader, &snapshot, start),
     );
-    let redactor = secrets::redactor(&reader, &snapshot, &objects).await;
+    let mut redactor = secrets::redactor(&reader, resource, objects.values().flatten()).await;
+    if let Some(token) = snapshot
+        .prometheus
+        .as_ref()
+        .and_then(|it| it.token.as_ref())
+    {
+        redactor.learn_secret(token);
+    }
     let failures = reader.failures();
     let timeline = Timeline::new(start, resource, &objects, &logs, &history);
     let postmortem = Postmortem {

@@ -4,12 +4,11 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use quorate_local::resource_types;
+use quorate_operations::status::fields::{name, namespace, text};
+use quorate_operations::status::reader::Reader;
+use quorate_operations::status::snapshot::Snapshot;
 use quorate_resource_client::Query;
 use serde_json::Value;
-
-use crate::status::fields::{name, namespace, text};
-use crate::status::reader::Reader;
-use crate::status::snapshot::Snapshot;
 
 /// ConfigMaps are left out: they repeat the spec as free text, which is harder to redact.
 const OWNED: [&str; 5] = [

@@ -4,15 +4,15 @@ use std::fmt::{self, Display, Formatter};
 
 use jiff::Timestamp;
 use quorate_kind_clients::table::{age, printable};
+use quorate_operations::status::fields::{name, namespace, text};
+use quorate_operations::status::objectives::percent;
+use quorate_operations::status::reader::ReadFailure;
+use quorate_operations::status::snapshot::Snapshot;
 
 use super::history::History;
 use super::log_events::MAX_PER_LOG;
 use super::timeline::Timeline;
-use crate::status::fields::{name, namespace, text};
-use crate::status::objectives::percent;
-use crate::status::reader::ReadFailure;
 use crate::status::screen;
-use crate::status::snapshot::Snapshot;
 use quorate_kind_clients::redactor::Redactor;
 
 const UNKNOWN: &str = "Unknown: see [Missing data](#missing-data).";

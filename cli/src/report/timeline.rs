@@ -1,6 +1,8 @@
 //! Merges events, rollouts, restarts, logs, alerts and budget burn into one list, oldest first.
 
 use jiff::Timestamp;
+use quorate_operations::rollout::status_line;
+use quorate_operations::status::fields::{items, name, text};
 use quorate_resource_client::{event_time, main_container};
 use serde::Serialize;
 use serde_json::Value;
@@ -9,8 +11,6 @@ use super::history::History;
 use super::log_events::notable;
 use super::logs::Log;
 use super::objects::Objects;
-use crate::rollout::status_line;
-use crate::status::fields::{items, name, text};
 
 #[derive(Debug, Serialize)]
 pub(super) struct Entry {

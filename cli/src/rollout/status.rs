@@ -3,10 +3,11 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use quorate_operations::rollout::{ensure_unpaused, status_line};
 use quorate_resource_client::{Query, ResourceClient};
 use serde_json::Value;
 
-use super::{ensure_unpaused, fetch, unpaused};
+use super::{fetch, unpaused};
 use crate::args::RolloutStatusArgs;
 use crate::output::print;
 
@@ -78,72 +79,11 @@ fn assess(object: &Value) -> (State, String) {
     (state, status_line(status))
 }
 
-/// The rollout status in one line.
-pub(crate) fn status_line(status: &Value) -> String {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let rollout = &status["rollout"];
-    if rollout.is_null() {
-        let image = text(&status["stable"]["image"]);
-        return match image.is_empty() {
-            true => "no rollout in progress".to_owned(),
-            false => format!("no rollout in progress: all members run {image}"),
-        };
-    }
-    let image = text(&rollout["target"]["image"]);
-    // It counts members by revision, not by image: a restart keeps the image.
-    let updated = match rollout["updated"].as_i64().unwrap_or(0) {
-        1 => "1 member updated".to_owned(),
-        count => format!("{count} members updated"),
-    };
-    let progress = &rollout["progress"];
-    // Argo Rollouts' progress is only in the conditions.
-    let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let stopped =
-        conditions.find(|it| it["reason"] == "RolledBack" || it["reason"] == "RolloutPaused");
-    if let Some(stopped) = stopped.filter(|_| progress.is_null()) {
-        return format!("{image}: {}", text(&stopped["message"]));
-    }
-    let mut line = match progress["phase"].as_str() {
-        Some("RolledBack") => format!("{image} was rolled back"),
-        Some(phase) => {
-            let step = progress["step"].as_i64().unwrap_or(0) + 1;
-            format!("{image}: {phase} in step {step}, {updated}")
-        }
-        None => format!("{image}: rollout in progress, {updated}"),
-    };
-    let message = text(&progress["message"]);
-    if !message.is_empty() {
-        line = format!("{line}: {message}");
-    }
-    line
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
     use super::*;
-
-    #[test]
-    fn the_rollout_status_is_one_line() {
-        let target = json!({ "image": "member:2" });
-        let status = |progress: Value| {
-            let rollout = json!({ "target": target, "updated": 1, "progress": progress });
-            json!({ "stable": { "image": "member:1" }, "rollout": rollout })
-        };
-        assert_eq!(
-            status_line(&json!({ "stable": { "image": "member:1" } })),
-            "no rollout in progress: all members run member:1"
-        );
-        assert_eq!(
-            status_line(&status(json!({ "phase": "Analysing", "step": 0 }))),
-            "member:2: Analysing in step 1, 1 member updated"
-        );
-        assert_eq!(
-            status_line(&status(json!({ "phase": "RolledBack", "message": "slow" }))),
-            "member:2 was rolled back: slow"
-        );
-    }
 
     #[test]
     fn a_watch_ends_when_the_rollout_finishes_pauses_or_fails() {

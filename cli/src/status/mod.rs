@@ -1,15 +1,7 @@
 //! `quorate status`: the health of one resource on one screen.
 
-mod certificate;
-mod discovery;
-pub(crate) mod fields;
-mod member_row;
-mod members;
-pub(crate) mod objectives;
-pub(crate) mod prometheus;
-pub(crate) mod reader;
+pub(crate) mod args;
 pub(crate) mod screen;
-pub(crate) mod snapshot;
 
 use anyhow::Result;
 use clap::{Args, ValueEnum};
@@ -17,8 +9,7 @@ use quorate_kind_clients::table::printable;
 use quorate_resource_client::ResourceClient;
 
 use crate::output::{print, yaml};
-use reader::Reader;
-use snapshot::{Snapshot, SnapshotArgs};
+use args::SnapshotArgs;
 
 #[derive(Debug, Args)]
 pub(crate) struct StatusArgs {
@@ -36,8 +27,8 @@ enum Format {
 }
 
 pub(crate) async fn status(client: &ResourceClient, args: StatusArgs) -> Result<()> {
-    let reader = Reader::new(client, args.snapshot.timeout);
-    let snapshot = Snapshot::read(&reader, &args.snapshot).await?;
+    let reader = args.snapshot.reader(client);
+    let snapshot = args.snapshot.read(&reader).await?;
     let failures = reader.failures();
     let text = match args.output {
         None => screen::render(&snapshot) + &screen::not_read(&failures),

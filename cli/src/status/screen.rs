@@ -2,15 +2,14 @@
 
 use jiff::Timestamp;
 use quorate_kind_clients::table::{age, lines};
+use quorate_operations::rollout::status_line;
+use quorate_operations::status::fields::{items, name, namespace, text};
+use quorate_operations::status::member_row::MemberRow;
+use quorate_operations::status::objectives::percent;
+use quorate_operations::status::reader::ReadFailure;
+use quorate_operations::status::snapshot::Snapshot;
+use quorate_operations::status::summary::{backup, certificate};
 use serde_json::Value;
-
-use super::certificate::Certificate;
-use super::fields::{items, name, namespace, text};
-use super::member_row::MemberRow;
-use super::objectives::percent;
-use super::reader::ReadFailure;
-use super::snapshot::Snapshot;
-use crate::rollout::status_line;
 
 const MAX_ROWS: usize = 20;
 
@@ -87,62 +86,6 @@ fn conditions(resource: &Value, now: Timestamp) -> Vec<(&str, String)> {
         facts.push((kind, line));
     }
     facts
-}
-
-fn backup(resource: &Value, now: Timestamp) -> String {
-    let status = &resource["status"]["backup"];
-    let last = items(&status["backups"]).last();
-    let mut line = match last {
-        Some(last) => format!(
-            "{}, {} ago",
-            text(&last["name"]),
-            age(text(&last["time"]), now)
-        ),
-        None if resource["spec"]["backup"].is_null() => return "not configured".into(),
-        None => "none yet".into(),
-    };
-    for (flag, note) in [
-        ("suspect", " (suspect)"),
-        ("failedVerification", " (failed verification)"),
-    ] {
-        if last.is_some_and(|last| last[flag] == true) {
-            line += note;
-        }
-    }
-    for trigger in ["scheduled", "requested"] {
-        let operation = &status[trigger];
-        let Some(start) = operation["startTime"].as_str() else {
-            continue;
-        };
-        if operation["completionTime"].is_null() {
-            line += &format!("; a {trigger} operation has run for {}", age(start, now));
-        } else if let Some(error) = operation["error"].as_str()
-            && start >= text(&status["lastSuccessTime"])
-        {
-            line += &format!(
-                "; a {trigger} operation failed {} ago: {error}",
-                age(start, now)
-            );
-        }
-    }
-    line
-}
-
-fn certificate(certificate: Option<&Certificate>, now: Timestamp) -> String {
-    let Some(Certificate { not_after, source }) = certificate else {
-        return "none (no TLS)".into();
-    };
-    match *not_after {
-        None => "unknown".into(),
-        Some(end) if end <= now => format!(
-            "EXPIRED {} ago, at {end} ({source})",
-            age(&end.to_string(), now)
-        ),
-        Some(end) => format!(
-            "expires in {}, at {end} ({source})",
-            age(&now.to_string(), end)
-        ),
-    }
 }
 
 fn budget(snapshot: &Snapshot) -> String {
@@ -244,27 +187,6 @@ mod tests {
         assert!(
             screen.contains("w-99 ") && screen.contains("and 80 more"),
             "{screen}"
-        );
-    }
-
-    #[test]
-    fn a_failed_backup_is_shown_until_a_later_one_succeeds() {
-        let at = |hour: u8| format!("2026-01-01T0{hour}:00:00Z");
-        let line = |hour| {
-            let status = json!({
-                "lastSuccessTime": at(2),
-                "backups": [{ "name": "b", "time": at(2) }],
-                "scheduled": { "startTime": at(hour), "completionTime": at(hour), "error": "403" },
-            });
-            backup(
-                &json!({ "status": { "backup": status } }),
-                at(6).parse().unwrap(),
-            )
-        };
-        assert_eq!(line(1), "b, 4h ago");
-        assert_eq!(
-            line(3),
-            "b, 4h ago; a scheduled operation failed 3h ago: 403"
         );
     }
 }

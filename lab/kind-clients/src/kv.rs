@@ -41,3 +41,30 @@ pub async fn scan(
 pub fn decode(field: &Value) -> Result<Vec<u8>> {
     Ok(base64::engine::general_purpose::STANDARD.decode(field.as_str().unwrap_or_default())?)
 }
+
+/// Escapes what would break a line or control a terminal.
+pub fn printable(bytes: &[u8]) -> String {
+    let mut text = String::new();
+    for chunk in bytes.utf8_chunks() {
+        for character in chunk.valid().chars() {
+            if character.is_control() || character == '\\' {
+                text.extend(character.escape_default());
+            } else {
+                text.push(character);
+            }
+        }
+        text += &chunk.invalid().escape_ascii().to_string();
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn text_output_keeps_one_entry_on_one_line() {
+        assert_eq!(
+            super::printable(b"\"\xc3\xa9\"\t\n\\\x1b\xff"),
+            r#""é"\t\n\\\u{1b}\xff"#
+        );
+    }
+}

@@ -2,7 +2,9 @@
 //! members, and text tables.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+pub mod cache;
 pub mod commit_log;
+pub mod credentials;
 pub mod discovery;
 pub mod job_queue;
 pub mod kv;

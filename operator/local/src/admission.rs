@@ -170,14 +170,15 @@ pub fn scale(
 /// Applies a JSON merge patch to an object.
 ///
 /// # Errors
-/// When there is no such object, or the result is not valid.
+/// When there is no such object, the result is not valid, or a resourceVersion in the patch is not
+/// that of the object.
 pub(crate) fn patch(
     node: &Node,
     resource: &ResourceType,
     key: &ObjectKey,
     patch: &Value,
 ) -> Result<Value, StoreError> {
-    retry_on_conflict(true, || {
+    retry_on_conflict(patch["metadata"]["resourceVersion"].is_null(), || {
         let old = node.store.require(key)?;
         let mut new = old.clone();
         merge_patch(&mut new, patch);

@@ -79,6 +79,7 @@ struct Parameters {
     watch: bool,
     resource_version: Option<u64>,
     timeout_seconds: Option<u64>,
+    field_selector: Option<String>,
 }
 
 async fn handle(
@@ -132,7 +133,7 @@ async fn handle(
             };
             Ok(watch(node, version, timeout, selects).into_response())
         }
-        (Method::GET, target) => read(&node, resource, &target),
+        (Method::GET, target) => read(&node, resource, &target, &parameters),
         (Method::PATCH, target) if target.subresource.as_deref() == Some("forecast") => {
             handle_dry_run(&node, &body).await
         }
@@ -179,11 +180,27 @@ fn key(target: &Target) -> Result<ObjectKey, StoreError> {
     }
 }
 
-fn read(node: &Node, resource: &ResourceType, target: &Target) -> Result<Response, StoreError> {
+fn read(
+    node: &Node,
+    resource: &ResourceType,
+    target: &Target,
+    parameters: &Parameters,
+) -> Result<Response, StoreError> {
     if target.name.is_none() {
+        // The client evaluates all selectors. This one is also applied here, because the events of
+        // all resources are too many to send for each refresh of the console.
+        let selector = parameters.field_selector.as_deref().unwrap_or_default();
+        let subject = selector
+            .split(',')
+            .find_map(|it| it.strip_prefix("involvedObject.uid="));
+        let pick = |object: &Value| {
+            let is_selected = subject.is_none_or(|uid| object["involvedObject"]["uid"] == uid);
+            is_selected.then(|| object.clone())
+        };
+        let namespace = target.namespace.as_deref();
         let (items, version) = node
             .store
-            .list_with_version(&resource.plural, target.namespace.as_deref());
+            .select_with_version(&resource.plural, namespace, pick);
         let metadata = json!({ "resourceVersion": version.to_string() });
         let list = json!({ "apiVersion": resource.api_version, "kind": format!("{}List", resource.kind), "metadata": metadata, "items": items });
         return Ok(axum::Json(list).into_response());
@@ -266,15 +283,26 @@ fn merge(
     }
     let key = key(target)?;
     let changes = parse_body(body)?;
-    let annotations = changes["metadata"]["annotations"].as_object();
-    if changes != json!({ "metadata": { "annotations": annotations } })
-        && changes != json!({ "spec": changes["spec"] })
-    {
+    if !is_supported_patch(&changes) {
         return Err(StoreError::Invalid(
             "a merge patch changes either metadata.annotations or spec".to_owned(),
         ));
     }
     Ok(axum::Json(patch(node, resource, &key, &changes)?).into_response())
+}
+
+/// Whether a patch changes only the annotations or only the spec. It may have a precondition.
+fn is_supported_patch(patch: &Value) -> bool {
+    let mut expected = match patch.get("spec") {
+        Some(spec) => json!({ "spec": spec }),
+        None => {
+            json!({ "metadata": { "annotations": patch["metadata"]["annotations"].as_object() } })
+        }
+    };
+    if let Some(version) = patch["metadata"]["resourceVersion"].as_str() {
+        expected["metadata"]["resourceVersion"] = json!(version);
+    }
+    *patch == expected
 }
 
 fn delete(
@@ -335,6 +363,20 @@ fn status_response(code: StatusCode, reason: &str, message: String) -> Response 
 mod tests {
     use super::*;
     use crate::resources::resource_types;
+
+    #[test]
+    fn a_merge_patch_may_have_a_precondition_but_no_other_metadata() {
+        for (metadata, is_supported) in [
+            (json!({ "resourceVersion": "7" }), true),
+            (json!({ "resourceVersion": 7 }), false),
+            (json!({ "resourceVersion": "7", "uid": "other" }), false),
+            (json!({ "annotations": {} }), false),
+        ] {
+            let patch = json!({ "metadata": metadata, "spec": {} });
+            assert_eq!(is_supported_patch(&patch), is_supported, "{patch}");
+        }
+        assert!(!is_supported_patch(&json!([])));
+    }
 
     #[test]
     fn paths_match_the_kubernetes_api() {

@@ -85,7 +85,7 @@ impl Difference {
             && resource.custom.is_none_or(|kind| kind.has_members())
         {
             let data = match after.pointer("/spec/storage/retention/whenScaled") {
-                Some(policy) if policy == "Delete" => "with their data",
+                Some(policy) if policy == "Delete" => "with their volumes",
                 _ => "their data is kept",
             };
             let unit = path.last().map_or("members", String::as_str);
@@ -147,7 +147,7 @@ mod tests {
         assert!(
             data.warnings
                 .iter()
-                .any(|words| words.ends_with("with their data")),
+                .any(|words| words.ends_with("with their volumes")),
             "{data:?}"
         );
         assert!(between(&object(3, "Retain"), &object(3, "Retain")).is_empty());

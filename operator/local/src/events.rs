@@ -90,8 +90,9 @@ fn record(
         "source": { "component": "quorate" },
     });
     store.create("events", object)?;
-    let mut events = store.list("events", Some(&key.namespace));
-    events.retain(|event| event["involvedObject"]["uid"] == uid);
+    let mut events = store.select("events", Some(&key.namespace), |event| {
+        (event["involvedObject"]["uid"] == uid).then(|| event.clone())
+    });
     events.sort_by_key(|event| {
         let version = event["metadata"]["resourceVersion"].as_str();
         version.and_then(|version| version.parse::<u64>().ok())

@@ -60,6 +60,14 @@ impl LocalHost {
         ))
     }
 
+    /// The resource and its resourceVersion, if it was last seen paused and without a StatefulSet.
+    /// Only an edit then gives the operator something to do or to report.
+    pub fn dormant_version(&self) -> Option<(&ObjectKey, &str)> {
+        let (key, resource) = self.seen.as_ref()?;
+        let version = resource["metadata"]["resourceVersion"].as_str()?;
+        (resource["spec"]["paused"] == true && self.sets.is_empty()).then_some((key, version))
+    }
+
     /// The objects that earlier resources of the same name left behind.
     pub fn leftovers(&self, kind: &dyn AnyKind, key: &Key) -> Observed {
         self.members_of(kind.kind_names().app, &key.namespace, "", &key.name)
@@ -85,9 +93,10 @@ impl LocalHost {
         let stateful_sets = named(owned("statefulsets"));
         let mut pods: BTreeMap<String, Pod> = named(store.list("pods", Some(namespace)));
         pods.retain(|_, pod| is_pod_of(pod, uid, &stateful_sets));
-        let claims = store
-            .list("persistentvolumeclaims", Some(namespace))
-            .into_iter();
+        let claims = store.select("persistentvolumeclaims", Some(namespace), |claim| {
+            let labels = &claim["metadata"]["labels"];
+            (labels[APP] == app && labels[INSTANCE] == name).then(|| claim.clone())
+        });
         let response = |name: &String| {
             let key = ObjectKey::new("pods", namespace, name);
             Some((name.clone(), self.node.members.latest_status(&key)?))
@@ -103,14 +112,7 @@ impl LocalHost {
             members: pods.keys().filter_map(response).collect(),
             stateful_sets,
             pods,
-            claims: named(
-                claims
-                    .filter(|claim| {
-                        let labels = &claim["metadata"]["labels"];
-                        labels[APP] == app && labels[INSTANCE] == name
-                    })
-                    .collect(),
-            ),
+            claims: named(claims),
             objects: others
                 .into_iter()
                 .flat_map(owned)

@@ -57,10 +57,12 @@ pub use images::{ImageError, Images};
 pub use launch::exec_member;
 pub use logs::{LogOptions, stream_log};
 pub use monitoring::{
-    MonitoredResource, fired_alerts, monitored_resources, poll_error_budgets, scrape_targets,
+    MonitoredResource, fired_alerts, monitored_resources, poll_error_budgets, prometheus_address,
+    scrape_targets,
 };
 pub use network::{NetworkError, Subnet, claim_subnet};
 pub use node::{Node, Notice, RunMode};
+pub use ownership::merge_patch;
 pub use pod_process::{PodProcess, RestartHold};
 pub use pod_status::PID_ANNOTATION;
 pub use predict::{predict_creation, predict_data_change};

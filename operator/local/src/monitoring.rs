@@ -6,10 +6,13 @@ use std::time::Duration;
 
 use quorate_client::Prometheus;
 use quorate_plan::slo::{BUDGETS, Slo};
+use quorate_plan::{Env, Platform};
 use serde_json::{Value, json};
 
 use crate::env::env;
 use crate::node::Node;
+use crate::resources::ResourceType;
+use crate::state_dir::StateDir;
 
 /// How often error budgets are polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
@@ -27,16 +30,34 @@ pub struct MonitoredResource {
 }
 
 impl MonitoredResource {
+    /// `None` if the spec is invalid on this platform.
+    #[must_use]
+    pub fn of(resource_type: &ResourceType, resource: &Value, platform: Platform) -> Option<Self> {
+        let env = Env { platform, ..env() };
+        let desired = resource_type.custom?.validate(resource, &env).ok()?;
+        let text = |field: &str| resource["metadata"][field].as_str().map(str::to_owned);
+        Some(Self {
+            kind: resource_type.kind.clone(),
+            namespace: text("namespace")?,
+            name: text("name")?,
+            slo: desired.slo(),
+        })
+    }
+
     /// Its Prometheus recording and alerting rules.
     #[must_use]
     pub fn rules(&self) -> Value {
         serde_json::to_value(self.slo.rules()).unwrap_or_default()
     }
 
-    /// Its Grafana dashboard.
+    /// Its name and the panels of its Grafana dashboard, as the console's script draws them.
     #[must_use]
-    pub fn dashboard(&self) -> Value {
-        serde_json::to_value(self.slo.dashboard("")).unwrap_or_default()
+    pub fn panels(&self) -> Value {
+        let dashboard = serde_json::to_value(self.slo.dashboard("")).unwrap_or_default();
+        json!({
+            "kind": self.kind, "namespace": self.namespace, "name": self.name,
+            "panels": dashboard["panels"],
+        })
     }
 }
 
@@ -45,16 +66,16 @@ impl MonitoredResource {
 pub fn monitored_resources(node: &Node) -> Vec<MonitoredResource> {
     let resources = node.resources().into_iter();
     let valid = resources.filter_map(|(resource_type, resource)| {
-        let desired = resource_type.custom?.validate(&resource, &env()).ok()?;
-        let text = |field: &str| resource["metadata"][field].as_str().map(str::to_owned);
-        Some(MonitoredResource {
-            kind: resource_type.kind.clone(),
-            namespace: text("namespace")?,
-            name: text("name")?,
-            slo: desired.slo(),
-        })
+        MonitoredResource::of(resource_type, &resource, Platform::Local)
     });
     valid.collect()
+}
+
+/// The last recorded Prometheus address of this state folder. It may be stale.
+#[must_use]
+pub fn prometheus_address(dir: &StateDir) -> Option<SocketAddr> {
+    let address = std::fs::read_to_string(dir.prometheus_address_file()).ok()?;
+    address.parse().ok()
 }
 
 /// Polls the Prometheus at this address for error budgets, for ever. They appear in the status, and gate upgrades.

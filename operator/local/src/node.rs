@@ -181,23 +181,28 @@ impl Node {
 
     /// The objects of a type that name this owner.
     pub(crate) fn owned(&self, plural: &str, namespace: &str, uid: &str) -> Vec<Value> {
-        let mut objects = self.store.list(plural, Some(namespace));
-        objects.retain(|object| is_owned_by(object, uid));
-        objects
+        self.store.select(plural, Some(namespace), |object| {
+            is_owned_by(object, uid).then(|| object.clone())
+        })
     }
 
     /// The custom resources, with their types.
     pub fn resources(&self) -> Vec<(&'static ResourceType, Value)> {
-        let custom = self.store.types.iter();
-        let custom = custom.filter(|resource| resource.custom.is_some());
-        custom
-            .flat_map(|resource| {
-                self.store
-                    .list(&resource.plural, None)
-                    .into_iter()
-                    .map(move |object| (resource, object))
-            })
-            .collect()
+        self.select_resources(|resource_type, object| Some((resource_type, object.clone())))
+    }
+
+    /// Like [`Node::resources`], but copies only what `pick` returns. `pick` must not use the node.
+    pub fn select_resources<T>(
+        &self,
+        mut pick: impl FnMut(&'static ResourceType, &Value) -> Option<T>,
+    ) -> Vec<T> {
+        let custom = self.store.types.iter().filter(|it| it.custom.is_some());
+        let picked = custom.flat_map(|resource_type| {
+            let plural = &resource_type.plural;
+            self.store
+                .select(plural, None, |object| pick(resource_type, object))
+        });
+        picked.collect()
     }
 }
 

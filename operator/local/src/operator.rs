@@ -10,7 +10,7 @@ use quorate_plan::AnyKind;
 use quorate_telemetry::Span;
 use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use crate::controllers::run_controllers;
 use crate::host::LocalHost;
@@ -24,6 +24,8 @@ use crate::supervisor::Supervisor;
 const MIN_RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum time between reconciles when nothing changes.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
+/// The same for a resource that is paused and has no StatefulSet.
+const DORMANT_RESYNC_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum time between runs of the built-in controllers.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay after a host error.
@@ -121,20 +123,12 @@ struct Reconcilers(BTreeMap<(String, Key), AbortHandle>);
 impl Reconcilers {
     fn sync(&mut self, node: &Arc<Node>) {
         self.0.retain(|_, task| !task.is_finished());
-        for (resource, object) in node.resources() {
-            let Some(kind) = resource.custom else {
-                continue;
-            };
-            let text = |field: &str| {
-                object["metadata"][field]
-                    .as_str()
-                    .unwrap_or_default()
-                    .to_owned()
-            };
-            let key = Key {
-                namespace: text("namespace"),
-                name: text("name"),
-            };
+        let resources = node.select_resources(|resource, object| {
+            let text = |field: &str| object["metadata"][field].as_str().map(str::to_owned);
+            let (namespace, name) = (text("namespace")?, text("name")?);
+            Some((resource, resource.custom?, Key { namespace, name }))
+        });
+        for (resource, kind, key) in resources {
             self.0
                 .entry((resource.plural.clone(), key.clone()))
                 .or_insert_with(|| {
@@ -171,6 +165,7 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
             Err(failure) => span.fail(failure),
         }
         drop(span);
+        let is_settled = matches!(result, Ok(ReconcileOutcome::Done { .. }));
         let pause = match result {
             Ok(ReconcileOutcome::Gone) => return,
             Ok(ReconcileOutcome::Rejected(message)) => {
@@ -186,6 +181,16 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
             }
         };
         sleep_until(started_at + MIN_RECONCILE_INTERVAL).await;
+        if is_settled && let Some((key, version)) = host.dormant_version() {
+            // Every change wakes every loop, which a thousand dormant resources would make slow.
+            let edited = async {
+                while node.store.is_at_version(key, version) && objects.changed().await.is_ok() {
+                    sleep(MIN_RECONCILE_INTERVAL).await;
+                }
+            };
+            let _ = timeout(DORMANT_RESYNC_INTERVAL, edited).await;
+            continue;
+        }
         tokio::select! {
             () = sleep(pause) => {}
             _ = objects.changed() => {}

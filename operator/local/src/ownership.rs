@@ -104,7 +104,7 @@ fn paths(value: &Value) -> Value {
 }
 
 /// Applies a JSON merge patch (RFC 7386). Field ownership does not change.
-pub(crate) fn merge_patch(object: &mut Value, patch: &Value) {
+pub fn merge_patch(object: &mut Value, patch: &Value) {
     merge(object, patch, &Value::Null);
 }
 

@@ -35,14 +35,12 @@ pub struct MemberRow {
 #[must_use]
 pub fn member_rows(node: &Node) -> Vec<MemberRow> {
     let mut rows = Vec::new();
-    for (resource, object) in node.resources() {
-        let uid = object["metadata"]["uid"].as_str().unwrap_or_default();
-        let namespace = object["metadata"]["namespace"].as_str().unwrap_or_default();
-        let label = format!(
-            "{}/{}",
-            resource.singular,
-            object["metadata"]["name"].as_str().unwrap_or_default()
-        );
+    let resources = node.select_resources(|resource_type, object| {
+        let text = |field: &str| object["metadata"][field].as_str().map(str::to_owned);
+        let label = format!("{}/{}", resource_type.singular, text("name")?);
+        Some((label, text("namespace")?, text("uid")?))
+    });
+    for (label, namespace, uid) in &resources {
         let owned = |plural: &str, uid: &str| node.owned(plural, namespace, uid);
         let sets = owned("statefulsets", uid);
         let pods: Vec<Value> = sets
@@ -51,7 +49,7 @@ pub fn member_rows(node: &Node) -> Vec<MemberRow> {
             .collect();
         rows.extend(pods.iter().map(|pod| {
             let status = status_of(node, namespace, pod);
-            row(&label, pod, status.as_ref())
+            row(label, pod, status.as_ref())
         }));
     }
     rows
@@ -118,11 +116,7 @@ pub struct ResourceRow {
 /// Every resource, with its condition `Ready`.
 #[must_use]
 pub fn resource_rows(node: &Node) -> Vec<ResourceRow> {
-    let resources = node.resources();
-    resources
-        .iter()
-        .map(|(resource_type, resource)| resource_row(&resource_type.singular, resource))
-        .collect()
+    node.select_resources(|resource_type, it| Some(resource_row(&resource_type.singular, it)))
 }
 
 fn resource_row(singular: &str, resource: &Value) -> ResourceRow {

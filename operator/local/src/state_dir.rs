@@ -5,6 +5,7 @@
 //! up.lock                      held by the running `up`; names its process
 //! control.sock                 where the other commands speak to it
 //! hooks.sock                   where members reach the chaos lab, in a folder that it created
+//! console.json                 the port and the token of its console
 //! subnet                       the /24 of loopback addresses that this folder has
 //! hosts                        names of the pods, for the members
 //! objects/PLURAL/NAMESPACE/NAME.json
@@ -192,6 +193,18 @@ impl StateDir {
     #[must_use]
     pub fn observe(&self) -> PathBuf {
         self.root.join("observe")
+    }
+
+    /// The file that records the address of the Prometheus of `up --observe`.
+    #[must_use]
+    pub fn prometheus_address_file(&self) -> PathBuf {
+        self.observe().join("address")
+    }
+
+    /// The file that records the port and the token of the console of `up`.
+    #[must_use]
+    pub fn console_file(&self) -> PathBuf {
+        self.root.join("console.json")
     }
 
     /// Records of injected faults.

@@ -118,24 +118,38 @@ impl Store {
 
     /// All objects of a type, ordered by namespace and name.
     pub fn list(&self, plural: &str, namespace: Option<&str>) -> Vec<Value> {
-        self.list_with_version(plural, namespace).0
+        self.select(plural, namespace, |object| Some(object.clone()))
     }
 
-    /// [`Store::list`], and the resourceVersion at which it was taken.
-    pub(crate) fn list_with_version(
+    /// Like [`Store::list`], but copies only what `pick` returns. `pick` must not use the store.
+    pub(crate) fn select<T>(
         &self,
         plural: &str,
         namespace: Option<&str>,
-    ) -> (Vec<Value>, u64) {
+        pick: impl FnMut(&Value) -> Option<T>,
+    ) -> Vec<T> {
+        self.select_with_version(plural, namespace, pick).0
+    }
+
+    /// [`Store::select`], and the resourceVersion at which it was taken.
+    pub(crate) fn select_with_version<T>(
+        &self,
+        plural: &str,
+        namespace: Option<&str>,
+        pick: impl FnMut(&Value) -> Option<T>,
+    ) -> (Vec<T>, u64) {
         let state = self.lock();
-        let of_type = state
-            .objects
-            .range(ObjectKey::new(plural, "", "")..)
-            .take_while(|(key, _)| key.plural == plural);
-        let wanted =
-            of_type.filter(|(key, _)| namespace.is_none_or(|namespace| key.namespace == namespace));
-        let objects = wanted.map(|(_, object)| object.clone()).collect();
-        (objects, state.version)
+        let first = ObjectKey::new(plural, namespace.unwrap_or_default(), "");
+        let wanted = state.objects.range(first..).take_while(|(key, _)| {
+            key.plural == plural && namespace.is_none_or(|namespace| key.namespace == namespace)
+        });
+        let picked = wanted.map(|(_, object)| object).filter_map(pick).collect();
+        (picked, state.version)
+    }
+
+    /// Whether the object exists with this resourceVersion.
+    pub(crate) fn is_at_version(&self, key: &ObjectKey, version: &str) -> bool {
+        self.lock().checked(key, None, Some(version)).is_ok()
     }
 
     /// [`Store::list`] in their own type.

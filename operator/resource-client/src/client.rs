@@ -5,6 +5,7 @@ use std::fmt;
 use quorate_local::StateDir;
 
 use crate::error::ClientError;
+use crate::http_pool::HttpPool;
 use crate::kubeconfig::{KubeOptions, connect};
 
 /// A client of one host: a Kubernetes cluster, or the `quorate up` of one state folder.
@@ -13,6 +14,7 @@ pub struct ResourceClient {
     pub(crate) host: Host,
     namespace: Option<String>,
     warn: fn(&str),
+    pub(crate) http_pool: HttpPool,
 }
 
 #[derive(Clone)]
@@ -48,7 +50,14 @@ impl ResourceClient {
             host,
             namespace: None,
             warn,
+            http_pool: HttpPool::default(),
         }
+    }
+
+    /// Sends the warnings to another function.
+    #[must_use]
+    pub fn with_warn(self, warn: fn(&str)) -> Self {
+        Self { warn, ..self }
     }
 
     /// Overrides the default namespace, unless `namespace` is `None` or empty.

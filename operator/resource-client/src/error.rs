@@ -43,6 +43,11 @@ impl ClientError {
         matches!(self, Self::Refused { code: 404, .. })
     }
 
+    /// Whether the object has changed since it was read.
+    pub fn is_conflict(&self) -> bool {
+        matches!(self, Self::Refused { code: 409, .. })
+    }
+
     /// Whether the user may not make the request.
     pub fn is_forbidden(&self) -> bool {
         matches!(self, Self::Refused { code: 403, .. })
@@ -59,7 +64,8 @@ impl ClientError {
         )
     }
 
-    pub(crate) fn is_transient(&self) -> bool {
+    /// Whether the same request may succeed later.
+    pub fn is_transient(&self) -> bool {
         matches!(
             self,
             Self::Connection(_)

@@ -7,14 +7,13 @@ use std::io;
 use std::time::Duration;
 
 use futures::{SinkExt, TryStreamExt, future};
-use http_body_util::{BodyExt, Empty, Limited};
+use http::{Request, Response};
 use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-use crate::error::causes;
+use crate::http_pool::HttpConnection;
 use crate::{ClientError, Member, ResourceClient};
 use tunnel::Tunnel;
 
@@ -22,7 +21,6 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Below the idle timeout of common load balancers in front of an API server.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-const MAX_RESPONSE_BYTES: usize = 64 << 20;
 
 /// A bidirectional byte stream.
 pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
@@ -69,11 +67,44 @@ impl ResourceClient {
         port: u16,
         path: &str,
     ) -> Result<Bytes, ClientError> {
-        let stream = self.open(member, port).await?;
-        timeout(RESPONSE_TIMEOUT, get(stream, path))
+        let request = Request::get(path).body(Bytes::new());
+        let request = request.map_err(|error| port_error(member, port, error))?;
+        let response = self
+            .http_send(member, port, &request, self.open(member, port))
+            .await?;
+        if !response.status().is_success() {
+            let cause = format!("GET {path} returned {}", response.status());
+            return Err(port_error(member, port, cause));
+        }
+        Ok(response.into_body())
+    }
+
+    /// Sends a request that is safe to repeat in HTTP/1.1, and reads the response, whatever its
+    /// status. It reuses an idle connection to that port, and otherwise awaits `connect`.
+    pub async fn http_send(
+        &self,
+        member: &Member,
+        port: u16,
+        request: &Request<Bytes>,
+        connect: impl Future<Output = Result<MemberStream, ClientError>>,
+    ) -> Result<Response<Bytes>, ClientError> {
+        let timed_out = |_| port_error(member, port, "the request timed out");
+        if let Some(mut idle) = self.http_pool.take(member, port) {
+            let result = timeout(RESPONSE_TIMEOUT, idle.send(request)).await;
+            // The member may have closed the connection meanwhile, so an error proves nothing.
+            if let Ok(response) = result.map_err(timed_out)? {
+                self.http_pool.put(member, port, idle);
+                return Ok(response);
+            }
+        }
+        let failed = |cause| port_error(member, port, cause);
+        let mut connection = HttpConnection::start(connect.await?)
             .await
-            .unwrap_or_else(|_| Err("the request timed out".into()))
-            .map_err(|error| port_error(member, port, error))
+            .map_err(failed)?;
+        let result = timeout(RESPONSE_TIMEOUT, connection.send(request)).await;
+        let response = result.map_err(timed_out)?.map_err(failed)?;
+        self.http_pool.put(member, port, connection);
+        Ok(response)
     }
 
     async fn port_forward(
@@ -111,28 +142,6 @@ async fn connect(member: &Member, port: u16) -> io::Result<MemberStream> {
     let stream = TcpStream::connect((ip, port)).await?;
     stream.set_nodelay(true)?;
     Ok(Box::new(stream))
-}
-
-async fn get(stream: MemberStream, path: &str) -> Result<Bytes, String> {
-    let cause = |error: hyper::Error| causes(&error).last().unwrap_or(&error).to_string();
-    let request = hyper::Request::get(path)
-        .header("host", "localhost")
-        .body(Empty::<Bytes>::new())
-        .map_err(|error| error.to_string())?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream))
-        .await
-        .map_err(cause)?;
-    tokio::spawn(connection);
-    let response = sender.send_request(request).await.map_err(cause)?;
-    if !response.status().is_success() {
-        return Err(format!("GET {path} returned {}", response.status()));
-    }
-    let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
-    Ok(body
-        .collect()
-        .await
-        .map_err(|error| error.to_string())?
-        .to_bytes())
 }
 
 fn port_error(member: &Member, port: u16, cause: impl Display) -> ClientError {

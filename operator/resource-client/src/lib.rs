@@ -11,6 +11,7 @@ mod container;
 mod error;
 mod follow;
 mod forward;
+mod http_pool;
 mod kubeconfig;
 mod label_selector;
 mod last_applied;

@@ -83,6 +83,20 @@ impl ResourceClient {
         Ok(Difference::between(resource, &before, &after))
     }
 
+    /// Applies a JSON merge patch to the spec or the annotations of `object`, and returns the
+    /// result. It fails with 409 if the object was written after it was read.
+    pub async fn patch_unchanged(
+        &self,
+        resource: &ResourceType,
+        object: &Value,
+        mut patch: Value,
+    ) -> Result<Value, ClientError> {
+        patch["metadata"]["resourceVersion"] = json!(metadata(object, "resourceVersion"));
+        let (namespace, name) = (metadata(object, "namespace"), metadata(object, "name"));
+        self.merge(&object_path(resource, namespace, name)?, &patch)
+            .await
+    }
+
     /// Starts the deletion of an object.
     pub async fn delete(
         &self,

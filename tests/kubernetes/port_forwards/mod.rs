@@ -1,4 +1,4 @@
-//! `kv`, `kafka` and `jobs` with `-k`: TLS, credentials, refusals, large transfers and killed pods.
+//! `kv`, `kafka`, `jobs` and `console` with `-k`: TLS, credentials, refusals, large transfers and killed pods.
 
 use std::process::Command;
 
@@ -7,14 +7,15 @@ use anyhow::{Result, ensure};
 use crate::cluster::{Cluster, RunningCluster, lock_machine};
 use crate::install::{install_crds, install_operator_chart};
 
-const SCENARIOS: [(&str, &str); 3] = [
+const SCENARIOS: [(&str, &str); 4] = [
     ("kv", include_str!("kv.sh")),
     ("kafka", include_str!("kafka.sh")),
     ("jobs", include_str!("jobs.sh")),
+    ("console", include_str!("console.sh")),
 ];
 
 #[test]
-#[ignore = "it kills nine pods in turn: make soak PART=port-forwards"]
+#[ignore = "it kills ten pods in turn: make soak PART=port-forwards"]
 fn clients_outlive_their_port_forwards() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use quorate_kind_clients::commit_log::login;
+use quorate_kind_clients::credentials::Credentials;
 use quorate_resource_client::Access;
 use serde::Deserialize;
 
 use crate::connect::args::ConnectArgs;
-use crate::connect::credentials::Credentials;
 use crate::connect::profile::{BodyLinks, Profile, Protocol, Service};
 
 pub(super) const PROFILE: Profile = Profile {

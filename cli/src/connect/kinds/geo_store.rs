@@ -1,6 +1,7 @@
 //! The client ports and credentials of a GeoStore.
 
-use crate::connect::credentials::Credentials;
+use quorate_kind_clients::credentials::Credentials;
+
 use crate::connect::profile::{Profile, Protocol, Service};
 
 pub(super) const PROFILE: Profile = Profile {

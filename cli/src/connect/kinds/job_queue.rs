@@ -1,11 +1,11 @@
 //! The client ports and credentials of a JobQueue.
 
 use anyhow::Result;
+use quorate_kind_clients::credentials::Credentials;
 use quorate_kind_clients::job_queue::token;
 use quorate_resource_client::Access;
 
 use crate::connect::args::ConnectArgs;
-use crate::connect::credentials::Credentials;
 use crate::connect::profile::{Profile, Protocol, Service};
 
 pub(super) const PROFILE: Profile = Profile {

@@ -20,10 +20,12 @@ use super::auth::require;
 use super::error::{moved, unavailable};
 use super::topics::no_topic;
 use super::{Api, Name, name};
+use crate::registry::{Decoded, Framed, Store, decode};
 
 const PARTITION: &str = "partition";
 const FROM: &str = "from";
 const LIMIT: &str = "limit";
+const DECODE: &str = "decode";
 
 /// The default and the maximum of `limit`.
 const DEFAULT_LIMIT: usize = 10;
@@ -87,6 +89,11 @@ struct Record {
     /// The full length of a truncated value.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_bytes: Option<usize>,
+    /// With `decode=true`, if the key begins with a schema ID.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_key: Option<Decoded>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    decoded_value: Option<Decoded>,
 }
 
 /// A key or a value.
@@ -157,7 +164,35 @@ impl Record {
             key: key.map(Payload::of),
             value: value.map(Payload::of),
             value_bytes: length.filter(|length| *length > MAX_SHOWN_BYTES),
+            decoded_key: None,
+            decoded_value: None,
         }
+    }
+}
+
+/// Decodes the keys and values that begin with a schema ID.
+async fn decode_records(partitions: &mut [Partition], registry: &Store, access: Access) {
+    let records = partitions.iter_mut().flat_map(|partition| match partition {
+        Partition::Here(here) => &mut here.records[..],
+        Partition::Elsewhere(_) => &mut [],
+    });
+    let (mut payloads, mut targets) = (Vec::new(), Vec::new());
+    for record in records {
+        let is_truncated = record.value_bytes.is_some();
+        for (payload, is_truncated, target) in [
+            (&record.key, false, &mut record.decoded_key),
+            (&record.value, is_truncated, &mut record.decoded_value),
+        ] {
+            let payload = payload.as_ref();
+            if let Some(framed) = payload.and_then(|it| Framed::parse(it.bytes(), is_truncated)) {
+                payloads.push(framed);
+                targets.push(target);
+            }
+        }
+    }
+    let decoded = decode(registry, access, payloads).await;
+    for (target, decoded) in targets.into_iter().zip(decoded) {
+        *target = Some(decoded);
     }
 }
 
@@ -199,20 +234,27 @@ struct Query {
     partition: Option<usize>,
     from: Option<usize>,
     limit: usize,
+    decodes: bool,
 }
 
 impl Query {
     fn of(uri: &Uri) -> Result<Self, ApiError> {
-        let given = Parameters::of(uri, &[PARTITION, FROM, LIMIT])?;
+        let given = Parameters::of(uri, &[PARTITION, FROM, LIMIT, DECODE])?;
         let limit = given.number(LIMIT)?.unwrap_or(DEFAULT_LIMIT);
         if !(1..=MAX_LIMIT).contains(&limit) {
             let message = format!("It must be 1 to {MAX_LIMIT}.");
             return Err(bad_request(LIMIT, message));
         }
+        let decodes = match given.value(DECODE) {
+            None | Some(b"false") => false,
+            Some(b"true") => true,
+            Some(_) => return Err(bad_request(DECODE, "It must be true or false.")),
+        };
         Ok(Self {
             partition: given.number(PARTITION)?,
             from: given.number(FROM)?,
             limit,
+            decodes,
         })
     }
 
@@ -231,7 +273,8 @@ impl Query {
     fn path(&self, path: &str, partition: usize) -> String {
         let from = self.from.map(|from| format!("&{FROM}={from}"));
         let (from, limit) = (from.unwrap_or_default(), self.limit);
-        format!("{path}?{PARTITION}={partition}{from}&{LIMIT}={limit}")
+        let decode = if self.decodes { "&decode=true" } else { "" };
+        format!("{path}?{PARTITION}={partition}{from}&{LIMIT}={limit}{decode}")
     }
 }
 
@@ -243,6 +286,7 @@ impl Query {
         ("partition" = Option<usize>, Query),
         ("from" = Option<u64>, Query, description = "The first offset"),
         ("limit" = Option<usize>, Query, minimum = 1, maximum = 1000),
+        ("decode" = Option<bool>, Query, description = "Reads records with their registered schemas"),
     ),
     responses(
         (status = 200, description = "The records", body = Records),
@@ -252,6 +296,7 @@ impl Query {
 pub async fn records(
     State(api): State<Arc<Api>>,
     Extension(access): Extension<Access>,
+    Extension(registry): Extension<Arc<Store>>,
     uri: Uri,
     topic: Name,
 ) -> Result<Json<Records>, HttpError> {
@@ -303,6 +348,9 @@ pub async fn records(
                 partitions.push(Partition::Elsewhere(RemotePartition { partition, at }));
             }
         }
+    }
+    if query.decodes {
+        decode_records(&mut partitions, &registry, access).await;
     }
     Ok(Json(Records { topic, partitions }))
 }

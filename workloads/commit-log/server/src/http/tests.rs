@@ -96,6 +96,42 @@ fn records_are_returned_as_text_or_base64_within_limits() {
 }
 
 #[test]
+fn records_are_decoded_with_their_schemas() {
+    let server = TestServer::start();
+    let avro = r#"{"type": "record", "name": "R", "fields":
+        [{"name": "z", "type": "int"}, {"name": "a", "type": "string"}]}"#;
+    let protobuf = "syntax = 'proto3'; message A { int32 a = 1; } \
+        message B { message C { string c = 1; } }";
+    for (format, schema) in [("AVRO", avro), ("PROTOBUF", protobuf), ("JSON", "{}")] {
+        let body = json!({ "schemaType": format, "schema": schema });
+        server.send(&format!("POST /subjects/{format}/versions"), &body);
+    }
+    server.member.write(&[
+        b"\0\0\0\0\x01\x0e\x02x",
+        b"\0\0\0\0\x02\x00\x08\x07",
+        b"\0\0\0\0\x02\x04\x02\x00\x0a\x01x",
+        b"\0\0\0\0\x03[1]",
+        b"\0\0\0\0\x01\x0e",
+        b"\0\0\0\0\x09",
+        b"plain",
+    ]);
+    let mut page = server.get("/topics/t/records?decode=true");
+    let records = page["partitions"][0]["records"].take();
+    let decoded = |index: usize, field: &str| records[index]["decodedValue"][field].as_str();
+    assert_eq!(
+        [0, 1, 2, 3].map(|index| decoded(index, "text").unwrap()),
+        [r#"{"z": 7, "a": "x"}"#, "a: 7", r#"c: "x""#, "[1]"]
+    );
+    assert_eq!(decoded(1, "schemaType"), Some("PROTOBUF"));
+    assert_eq!(decoded(4, "error"), Some("it ends too early"));
+    assert!(decoded(5, "error").unwrap().contains("no such schema"));
+    assert_eq!(records[6].get("decodedValue"), None);
+    let undecoded = server.get("/topics/t/records").to_string();
+    assert!(!undecoded.contains("decoded"));
+    server.member.stop();
+}
+
+#[test]
 fn topics_and_groups_are_listed_and_errors_name_the_field() {
     let server = TestServer::start();
     server.member.write(&[b"a"]);

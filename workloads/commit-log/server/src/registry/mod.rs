@@ -7,8 +7,10 @@
 //! | `state` | subjects, versions and compatibility levels, as the records define them |
 //! | `subjects` | registration, lookup and deletion |
 //! | `formats` | parsing, equality and compatibility of Avro, Protobuf and JSON Schema |
+//! | `decode` | reads records with their schemas, for the HTTP API |
 
 mod body;
+mod decode;
 mod error;
 mod formats;
 mod openapi;
@@ -19,4 +21,6 @@ mod subjects;
 #[cfg(test)]
 mod tests;
 
+pub use decode::{Decoded, Framed, decode};
 pub use routes::{extensions, routes};
+pub use store::Store;

@@ -77,6 +77,14 @@ pub fn extensions(broker: BrokerHandle) -> (Extension<BodyBudget>, Extension<Arc
     )
 }
 
+/// The topic whose ACLs protect a subject.
+pub(super) fn topic_of(subject: &str) -> &str {
+    subject
+        .strip_suffix("-key")
+        .or(subject.strip_suffix("-value"))
+        .unwrap_or(subject)
+}
+
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Target {
@@ -154,13 +162,7 @@ impl Call {
     }
 
     fn allows(&self, operation: Operation, subject: &str) -> bool {
-        self.access.topic(
-            operation,
-            subject
-                .strip_suffix("-key")
-                .or(subject.strip_suffix("-value"))
-                .unwrap_or(subject),
-        )
+        self.access.topic(operation, topic_of(subject))
     }
 
     /// Applies `offset` and `limit` to a list.

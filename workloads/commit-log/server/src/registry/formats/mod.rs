@@ -1,5 +1,6 @@
 //! The schema formats of the registry. No parser reads a file or a URL.
 
+mod avro_json;
 mod json_schema;
 mod known_types;
 mod proto_printer;
@@ -115,6 +116,15 @@ impl Parsed {
             (Self::Protobuf(reader), Self::Protobuf(writer)) => protobuf::can_read(reader, writer),
             (Self::Json(reader), Self::Json(writer)) => reader.can_read(writer),
             _ => anyhow::bail!("the schema types differ"),
+        }
+    }
+
+    /// Data that was written with this schema, as text.
+    pub fn decode(&self, data: &[u8]) -> anyhow::Result<String> {
+        match self {
+            Self::Avro(schema) => avro_json::to_json(schema, data),
+            Self::Protobuf(file) => protobuf::to_text(file, data),
+            Self::Json(_) => Ok(str::from_utf8(data)?.to_owned()),
         }
     }
 

@@ -6,9 +6,11 @@ use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use protox::file::{File, FileResolver, GoogleFileResolver};
 use protox::prost::Message;
+use protox::prost::encoding::decode_varint;
 use protox::prost_reflect::prost_types::FileDescriptorProto;
+use protox::prost_reflect::text_format::FormatOptions;
 use protox::prost_reflect::{
-    Cardinality, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
+    Cardinality, DynamicMessage, FieldDescriptor, FileDescriptor, Kind, MessageDescriptor,
 };
 
 use super::{Imports, known_types};
@@ -102,6 +104,25 @@ pub fn is_serialized(text: &str) -> bool {
 
 pub fn serialized(file: &FileDescriptor) -> String {
     BASE64_STANDARD.encode(file.encode_to_vec())
+}
+
+/// A message in the text format. `data` begins with the path to its type: the number of indexes,
+/// and each index, in zigzag encoding. An empty path stands for the file's first message.
+pub fn to_text(file: &FileDescriptor, mut data: &[u8]) -> Result<String> {
+    let mut next_number = || anyhow::Ok(usize::try_from(decode_varint(&mut data)? >> 1)?);
+    let length = next_number()?;
+    let first = if length == 0 { 0 } else { next_number()? };
+    let mut message = file.messages().nth(first);
+    for _ in 1..length {
+        let index = next_number()?;
+        message = message.and_then(|outer| outer.child_messages().nth(index));
+    }
+    let message = message.context("the schema has no such message")?;
+    // The built-in files of `google/type` declare no fields, so theirs count as unknown.
+    let options = FormatOptions::new().pretty(true).skip_unknown_fields(false);
+    // Expanding an `Any` would decode it again, outside the limit on recursion.
+    let options = options.expand_any(false);
+    Ok(DynamicMessage::decode(message, data)?.to_text_format_with_options(&options))
 }
 
 pub fn can_read(reader: &FileDescriptor, writer: &FileDescriptor) -> Result<()> {

@@ -1,0 +1,303 @@
+//! The actions that are a patch of the resource: scale, restart, rollout commands and backups.
+
+use anyhow::{Context, Result, bail};
+use maud::{Markup, html};
+use quorate_dry_run::{ActionKind, DryRunResult};
+use quorate_faults::restart_patch;
+use quorate_kind_clients::redactor::Redactor;
+use quorate_local::{BACKUP, Difference, ROLLOUT, RolloutVerb, merge_patch};
+use quorate_operations::plan::{action_line, final_line, predict};
+use quorate_operations::status::fields::{items, text};
+use quorate_operations::{backup, rollout};
+use quorate_resource_client::Member;
+use serde_json::{Value, json};
+
+use super::{ROLLOUT_VERBS, basis, cancel_button, confirmation, ensure_basis, has_volume};
+use crate::page::Page;
+use crate::params::Params;
+use crate::widgets::{Tone, error_box, hidden_field, message, notice, text_block};
+
+/// How often a patch is repeated because the operator wrote the status in between.
+const MAX_ATTEMPTS: usize = 10;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Change {
+    Scale,
+    Restart,
+    Rollout(RolloutVerb),
+    Backup,
+}
+
+impl Change {
+    pub fn named(name: &str) -> Option<Self> {
+        match name {
+            "scale" => Some(Self::Scale),
+            "restart" => Some(Self::Restart),
+            "backup" => Some(Self::Backup),
+            _ => ROLLOUT_VERBS
+                .iter()
+                .find(|(verb, _)| verb.name() == name)
+                .map(|(verb, _)| Self::Rollout(*verb)),
+        }
+    }
+
+    fn verb(self) -> &'static str {
+        match self {
+            Self::Scale => "Scale",
+            Self::Restart => "Restart",
+            Self::Backup => "Back up",
+            Self::Rollout(verb) => {
+                let listed = ROLLOUT_VERBS.iter().find(|(listed, _)| *listed == verb);
+                listed.expect("only listed verbs are parsed").1
+            }
+        }
+    }
+
+    pub fn title(self, name: &str) -> String {
+        match self {
+            Self::Rollout(_) => format!("{} the rollout of {name}", self.verb()),
+            _ => format!("{} {name}", self.verb()),
+        }
+    }
+
+    /// The JSON merge patch of the resource.
+    fn patch(self, page: &Page, params: &Params) -> Result<Value> {
+        let resource = page.resource();
+        let annotation =
+            |name: &str, value: String| json!({ "metadata": { "annotations": { name: value } } });
+        // A new size is kept until the resource is resumed, as with `quorate scale`.
+        if self != Self::Scale {
+            rollout::ensure_unpaused(resource)?;
+        }
+        Ok(match self {
+            Self::Scale => {
+                let size: u32 = params.number("size")?.context("enter the new size")?;
+                size_path(page)?
+                    .iter()
+                    .rfold(json!(size), |inner, field| json!({ field: inner }))
+            }
+            Self::Restart => json!({ "spec": restart_patch() }),
+            Self::Rollout(verb) => annotation(
+                ROLLOUT,
+                rollout::command(page.resource_type, resource, verb)?,
+            ),
+            Self::Backup => {
+                backup::ensure_configured(resource)?;
+                annotation(BACKUP, backup::request("create"))
+            }
+        })
+    }
+
+    pub async fn plan(self, page: &Page) -> Result<Markup> {
+        if self != Self::Scale {
+            return self.steps_and_confirmation(page).await;
+        }
+        let plan = match page.params.get("size") {
+            Some(_) => self.steps_and_confirmation(page).await,
+            None => Ok(html! { div.buttons { (cancel_button()) } }),
+        };
+        // The field stays beside an error, so that the size can be corrected.
+        let plan = match plan {
+            Ok(plan) => plan,
+            Err(error) => {
+                let text = page.redactor().await.text(&format!("{error:#}"));
+                html! { (error_box(&anyhow::anyhow!(text))) div.buttons { (cancel_button()) } }
+            }
+        };
+        Ok(html! { (size_form(page)?) (plan) })
+    }
+
+    async fn steps_and_confirmation(self, page: &Page) -> Result<Markup> {
+        let resource = page.resource();
+        let patch = self.patch(page, &page.params)?;
+        let (steps, is_harmful) = if self == Self::Backup {
+            (backup_steps(resource), false)
+        } else {
+            dry_run(page, &patch).await?
+        };
+        let label = match page.params.get("size").filter(|_| self == Self::Scale) {
+            Some(size) => format!("Scale to {size}"),
+            None => self.verb().to_owned(),
+        };
+        Ok(html! { (steps) (confirmation(page, &basis(resource), html! {}, &label, is_harmful)) })
+    }
+
+    /// Returns a sentence that confirms it.
+    pub async fn apply(self, page: &Page, form: &Params) -> Result<String> {
+        let (client, mut current) = (page.client(), page.resource().clone());
+        ensure_basis(form, &basis(&current))?;
+        let patch = self.patch(page, form)?;
+        for _ in 0..MAX_ATTEMPTS {
+            match client
+                .patch_unchanged(page.resource_type, &current, patch.clone())
+                .await
+            {
+                Ok(_) => return Ok(format!("Requested: {}.", self.title(page.name()))),
+                Err(error) if error.is_conflict() => {}
+                Err(error) => return Err(error.into()),
+            }
+            current = client
+                .get(page.resource_type, None, Some(page.name()))
+                .await?;
+            ensure_basis(form, &basis(&current))?;
+        }
+        bail!("the resource is written too often to change it safely; try again")
+    }
+}
+
+fn size_path(page: &Page) -> Result<Vec<String>> {
+    let path = page.resource_type.replicas_path();
+    path.with_context(|| format!("a {} cannot be scaled", page.resource_type.kind))
+}
+
+fn size_form(page: &Page) -> Result<Markup> {
+    let path = size_path(page)?;
+    let current = path
+        .iter()
+        .fold(page.resource(), |inner, field| &inner[field])
+        .as_u64();
+    let current = current.map(|size| size.to_string());
+    let wanted = page.params.get("size");
+    Ok(html! {
+        form.toolbar action=(page.tab_link("action", &[])) data-dialog {
+            (hidden_field("do", "scale"))
+            label {
+                (path.join(".")) @if let Some(current) = &current { " (now " (current) ")" }
+                input type="number" name="size" min="0" required autofocus[wanted.is_none()] value=[wanted.or(current.as_deref())];
+            }
+            button { "Show the plan" }
+        }
+    })
+}
+
+/// What `quorate plan` predicts for the patched resource, and whether that deserves a warning.
+async fn dry_run(page: &Page, patch: &Value) -> Result<(Markup, bool)> {
+    let resource = page.resource();
+    let mut changed = resource.clone();
+    merge_patch(&mut changed, patch);
+    let result = predict(page.client(), &manifest(&changed)).await?;
+    let difference = Difference::between(page.resource_type, resource, &changed);
+    page.client().warn_if_managed(resource, &difference);
+    let has_members = page
+        .resource_type
+        .custom
+        .is_some_and(|kind| kind.has_members());
+    let mut warnings = difference.warnings;
+    if has_members
+        && result
+            .actions
+            .iter()
+            .any(|it| it.kind == ActionKind::Restart)
+    {
+        warnings.extend(restart_warnings(page.pods().await?));
+    }
+    let is_harmful = !result.final_state.is_ready || !warnings.is_empty();
+    let plan = html! {
+        @for warning in &warnings { (notice(Tone::Warn, warning)) }
+        (steps(&result, has_members, &*page.redactor().await))
+    };
+    Ok((plan, is_harmful))
+}
+
+/// What a restart costs members that no other member can stand in for.
+fn restart_warnings(pods: &[Value]) -> Vec<String> {
+    let has_peers = |pod| {
+        Member::of(pod)
+            .port("peer")
+            .or(Member::of(pod).port("bus"))
+            .is_some()
+    };
+    let mut warnings = Vec::new();
+    if pods.len() == 1 {
+        warnings.push("Its only member serves no requests while it restarts.".to_owned());
+    }
+    if !pods.iter().any(|pod| has_volume(pod) || has_peers(pod)) {
+        warnings.push(
+            "A restarted member loses all its data, because it has no volume and no replica."
+                .to_owned(),
+        );
+    }
+    warnings
+}
+
+/// The fields of a resource that a user writes.
+fn manifest(resource: &Value) -> Value {
+    let mut manifest = json!({ "apiVersion": resource["apiVersion"], "kind": resource["kind"], "spec": resource["spec"] });
+    for field in ["namespace", "name", "labels", "annotations"] {
+        if let Some(value) = resource["metadata"].get(field) {
+            manifest["metadata"][field] = value.clone();
+        }
+    }
+    manifest
+}
+
+fn steps(result: &DryRunResult, has_members: bool, redactor: &Redactor) -> Markup {
+    let end = &result.final_state;
+    let outcome = if has_members {
+        final_line(end)
+    } else {
+        end.message.clone()
+    };
+    html! {
+        p.muted { "A dry run of the operator predicts these steps. It assumes that nothing else fails." }
+        @if result.actions.is_empty() {
+            p { "No member is started, restarted or removed." }
+        } @else {
+            ol.steps {
+                @for action in &result.actions {
+                    li.refused[matches!(action.kind, ActionKind::Refuse(_))] { (message(&redactor.text(action_line(action).trim()))) }
+                }
+            }
+        }
+        (notice(if end.is_ready { Tone::Good } else { Tone::Warn }, message(&redactor.text(&outcome))))
+        @for object in &result.objects {
+            details {
+                summary { (object.object) @if object.is_new { " is created" } @else { " changes" } }
+                (text_block(&object.object, &redactor.text(&object.lines)))
+            }
+        }
+    }
+}
+
+/// Where `spec.backup` stores backups.
+pub(crate) fn backup_destination(spec: &Value) -> String {
+    match spec["s3"]["bucket"].as_str() {
+        Some(bucket) => format!("the bucket {bucket}"),
+        None => format!("the volume {}", text(&spec["volume"]["claimName"])),
+    }
+}
+
+fn backup_steps(resource: &Value) -> Markup {
+    let spec = &resource["spec"]["backup"];
+    let stored = items(&resource["status"]["backup"]["backups"]).len();
+    html! {
+        ol.steps {
+            @if backup::is_busy(resource) { li { "The request waits for the operation that runs now." } }
+            li { "The members write a complete backup to " (backup_destination(spec)) ". Writes continue meanwhile." }
+            li { "The backup is read back and verified." }
+            @if let Some(keep) = spec["keep"].as_u64() {
+                li { "Only the newest " (keep) " good backups are kept. Backups stored now: " (stored) "." }
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_restart_warns_of_data_that_is_only_in_memory() {
+        let loses_data = |spec: Value| {
+            let warnings = restart_warnings(&[json!({ "spec": spec })]);
+            warnings.iter().any(|it| it.contains("loses all its data"))
+        };
+        assert!(loses_data(json!({ "volumes": [{ "configMap": {} }] })));
+        assert!(!loses_data(
+            json!({ "volumes": [{ "persistentVolumeClaim": {} }] })
+        ));
+        assert!(!loses_data(
+            json!({ "containers": [{ "ports": [{ "name": "bus", "containerPort": 1 }] }] })
+        ));
+    }
+}

@@ -1,0 +1,200 @@
+//! One job: why it waits, its attempts and its log.
+
+use anyhow::Result;
+use maud::{Markup, html};
+use quorate_kind_clients::job_queue::show::cell;
+use quorate_kind_clients::redactor::Redactor;
+use quorate_kind_clients::table::printable;
+use quorate_operations::status::fields::{items, text};
+use serde_json::Value;
+
+use super::api::Api;
+use super::state::{state_badge, time, waits};
+use crate::page::Page;
+use crate::widgets::{Table, card, empty, facts, or_error, text_block};
+
+const MAX_LOG_BYTES: usize = 64 << 10;
+
+pub async fn render(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
+    let job = api.get(&format!("jobs/{id}")).await?;
+    let redactor = page.redactor().await;
+    let explanation = if waits(&job) {
+        Some(api.get(&format!("jobs/{id}/explain")).await?)
+    } else {
+        None
+    };
+    let title = format!("Job {id} {}", text(&job["name"]));
+    Ok(html! {
+        @if let Some(explanation) = explanation {
+            (card(&format!("Why job {id} waits"), explain(&explanation, &redactor)))
+        }
+        (card(&title, details(page, &job, &redactor)))
+        (card(&format!("Log of job {id}"), or_error(log(page, api, &job).await)))
+        @if !items(&job["pastAttempts"]).is_empty() {
+            (card("Finished attempts", attempts(page, &job, &redactor)?))
+        }
+    })
+}
+
+/// Amounts by resource, such as `cpu 2, memory 1Gi`.
+pub fn resources(amounts: &Value) -> String {
+    let amounts = amounts.as_object().into_iter().flatten();
+    let amounts: Vec<_> = amounts
+        .map(|(name, amount)| format!("{name}\u{a0}{}", cell(amount)))
+        .collect();
+    if amounts.is_empty() {
+        "–".into()
+    } else {
+        amounts.join(", ")
+    }
+}
+
+/// The facts that have a value.
+fn present<'a>(all: impl IntoIterator<Item = (&'a str, Markup)>) -> Markup {
+    facts(all.into_iter().filter(|(_, value)| !value.0.is_empty()))
+}
+
+fn explain(explanation: &Value, redactor: &Redactor) -> Markup {
+    let start = explanation["expectedStart"].as_str().unwrap_or("unknown");
+    present([
+        ("Blocked by", html! { (cell(&explanation["blockedBy"])) }),
+        (
+            "Reason",
+            html! { (redactor.text(text(&explanation["message"]))) },
+        ),
+        (
+            "Position in its queue",
+            html! { (cell(&explanation["position"])) },
+        ),
+        ("Expected start", html! { (start) }),
+    ])
+}
+
+/// The spec's `env` is left out, because it may hold credentials.
+fn details(page: &Page, job: &Value, redactor: &Redactor) -> Markup {
+    let field = |value: &Value| html! { (redactor.text(&cell(value))) };
+    let workflow = job["workflow"].as_u64().map(|id| id.to_string());
+    let mut command = job["spec"]["command"].clone();
+    redactor.document(&mut command);
+    present([
+        ("State", state_badge(job)),
+        ("Message", field(&job["message"])),
+        ("Exit code", field(&job["exitCode"])),
+        (
+            "Queue",
+            html! { (text(&job["tenant"])) "/" (text(&job["queue"])) },
+        ),
+        (
+            "Workflow",
+            html! {
+                @if let Some(id) = workflow { a href=(page.tab_link("workflows", &[("workflow", &id)])) { (id) } }
+            },
+        ),
+        ("Item", field(&job["item"])),
+        ("Image", field(&job["spec"]["image"])),
+        (
+            "Command",
+            html! { @if !command.is_null() { span.mono { (command.to_string()) } } },
+        ),
+        ("Resources", html! { (resources(&job["resources"])) }),
+        ("Nodes", field(&job["nodes"])),
+        ("Submitted", time(&job["submittedAt"])),
+        ("Started", time(&job["startedAt"])),
+        ("Finished", time(&job["finishedAt"])),
+    ])
+}
+
+/// Knows the Secrets in a tenant's own namespace, which its Pods mount. Fails if it cannot read one.
+async fn tenant_redactor(page: &Page, tenant: &Value) -> Result<Redactor> {
+    let mut redactor = Redactor::default();
+    let mut tenants = items(&page.resource()["spec"]["tenants"]).iter();
+    let tenant = tenants
+        .find(|it| it["name"] == *tenant)
+        .unwrap_or(&Value::Null);
+    let Some(namespace) = tenant["namespace"].as_str() else {
+        return Ok(redactor);
+    };
+    for name in items(&tenant["secrets"]) {
+        let secret = match page.client().secret(namespace, text(name)).await {
+            Err(error) if error.is_not_found() => continue,
+            secret => secret?,
+        };
+        for value in secret.values() {
+            redactor.learn_secret(&String::from_utf8_lossy(value));
+        }
+    }
+    Ok(redactor)
+}
+
+async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Markup> {
+    let id = job["id"].to_string();
+    let log = api.bytes(&format!("jobs/{id}/logs")).await?;
+    if log.is_empty() {
+        return Ok(empty("The job has written nothing."));
+    }
+    let end = last_lines(&log);
+    let mut shown = String::from_utf8_lossy(end).into_owned();
+    let tenant_redactor = tenant_redactor(page, &job["tenant"]).await;
+    if let Ok(redactor) = &tenant_redactor {
+        shown = redactor.text(&shown);
+    }
+    Ok(html! {
+        @if end.len() < log.len() {
+            p.muted { "This is the end of the log. " code { "quorate jobs logs " (id) } " prints all of it." }
+        }
+        @if let Err(error) = tenant_redactor {
+            p.muted { "The values of the tenant's Secrets are not masked: " (error) }
+        }
+        (text_block("Log", &printable(&page.redactor().await.text(&shown))))
+    })
+}
+
+/// Starts at a line if it can, so that the redactor sees a secret whole.
+fn last_lines(log: &[u8]) -> &[u8] {
+    if log.len() <= MAX_LOG_BYTES {
+        return log;
+    }
+    let end = &log[log.len() - MAX_LOG_BYTES..];
+    let line_end = end[..end.len() - 1].iter().position(|byte| *byte == b'\n');
+    line_end.map_or(end, |at| &end[at + 1..])
+}
+
+fn attempts(page: &Page, job: &Value, redactor: &Redactor) -> Result<Markup> {
+    let table = Table::new("Attempts")
+        .column("Attempt")
+        .column("Node")
+        .column("Started")
+        .column("Finished")
+        .column("Outcome")
+        .column("Message");
+    table.paged(
+        &page.params,
+        "attempts",
+        items(&job["pastAttempts"]),
+        |attempt| {
+            html! {
+                td { (cell(&attempt["attempt"])) }
+                td.nowrap { (text(&attempt["node"])) }
+                td.nowrap { (time(&attempt["startedAt"])) }
+                td.nowrap { (time(&attempt["finishedAt"])) }
+                td { (cell(&attempt["outcome"])) }
+                td { (redactor.text(text(&attempt["message"]))) }
+            }
+        },
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_long_log_is_cut_at_a_line_unless_it_has_only_one() {
+        let long = "x".repeat(MAX_LOG_BYTES);
+        assert_eq!(last_lines(format!("{long}\nlast\n").as_bytes()), b"last\n");
+        assert_eq!(
+            last_lines(format!("{long}\n").as_bytes()).len(),
+            MAX_LOG_BYTES
+        );
+    }
+}

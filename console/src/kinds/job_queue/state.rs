@@ -1,0 +1,59 @@
+//! The states and times of jobs, tasks and workflows.
+
+use maud::{Markup, html};
+use quorate_operations::status::fields::text;
+use serde_json::Value;
+
+use super::api::tenant_names;
+use crate::page::Page;
+use crate::widgets::format::ago;
+use crate::widgets::{Tone, badge, select_field};
+
+const STATES: [(&str, Tone); 9] = [
+    ("Pending", Tone::Warn),
+    ("Waiting", Tone::Neutral),
+    ("Suspended", Tone::Warn),
+    ("Running", Tone::Info),
+    ("Succeeded", Tone::Good),
+    ("Failed", Tone::Bad),
+    ("Cancelled", Tone::Neutral),
+    ("Skipped", Tone::Neutral),
+    ("UpstreamFailed", Tone::Bad),
+];
+
+pub fn tone(document: &Value) -> Tone {
+    let known = STATES.iter().find(|(state, _)| document["state"] == *state);
+    known.map_or(Tone::Neutral, |(_, tone)| *tone)
+}
+
+pub fn state_badge(document: &Value) -> Markup {
+    if document["stopping"].is_null() {
+        badge(tone(document), text(&document["state"]))
+    } else {
+        badge(Tone::Warn, "Stopping")
+    }
+}
+
+/// Whether the scheduler can explain why a job has not started.
+pub fn waits(job: &Value) -> bool {
+    matches!(text(&job["state"]), "Pending" | "Waiting" | "Suspended")
+}
+
+/// Nothing for a time that is absent.
+pub fn time(value: &Value) -> Markup {
+    html! { @if let Ok(time) = text(value).parse() { (ago(time)) } }
+}
+
+/// The form fields that select a state and a tenant.
+pub fn filter_fields(page: &Page) -> Markup {
+    let select = |label, name, values: Vec<&str>| {
+        let options = [("", "All")]
+            .into_iter()
+            .chain(values.into_iter().map(|it| (it, it)));
+        select_field(label, name, page.params.get(name), options)
+    };
+    html! {
+        (select("State", "state", STATES.map(|(state, _)| state).to_vec()))
+        (select("Tenant", "tenant", tenant_names(page).collect()))
+    }
+}

@@ -1,0 +1,18 @@
+//! Numbers that may be unknown, or may mean trouble.
+
+use maud::{Markup, html};
+
+use crate::widgets::Tone;
+use crate::widgets::format::count;
+
+/// A table cell with a number, or a dash if that is unknown.
+pub fn number_cell(text: Option<String>) -> Markup {
+    html! { td.num { (text.as_deref().unwrap_or("–")) } }
+}
+
+/// A count that stands out unless it is zero.
+pub fn problem_count(number: u64, tone: Tone) -> Markup {
+    html! {
+        @if number == 0 { "0" } @else { span class={ "toned " (tone.class()) } { (count(number)) } }
+    }
+}

@@ -1,0 +1,164 @@
+//! The job's state, and its plan with the rate and the watermark of each node.
+
+use anyhow::Result;
+use jiff::Timestamp;
+use maud::{Markup, html};
+use quorate_kind_clients::redactor::Redactor;
+use quorate_operations::status::member_row::MemberRow;
+use quorate_wire::stream_processor::{JobPhase, JobStatus, StreamProcessorMemberStatus};
+
+use super::report::{self, PlanNode, Report};
+use crate::kinds::shared::figures::{number_cell, problem_count};
+use crate::kinds::shared::graph::{self, Node};
+use crate::kinds::shared::members::Replies;
+use crate::page::Page;
+use crate::widgets::format::count;
+use crate::widgets::{Table, Tone, badge, card, empty, notice, stats, text_block};
+
+pub(super) async fn render(page: &Page) -> Result<Markup> {
+    let (rows, redactor) = (page.statuses().await, page.redactor().await);
+    let reports = report::read(page).await?;
+    let statuses = rows
+        .iter()
+        .filter_map(MemberRow::kind_status::<StreamProcessorMemberStatus>);
+    // A deposed coordinator may still report.
+    let job = statuses
+        .filter_map(|status| status.job)
+        .max_by_key(|job| job.attempt);
+    let job = match job {
+        Some(job) => job_summary(&job, &redactor),
+        None => notice(
+            Tone::Bad,
+            "No coordinator responds, so no checkpoint completes.",
+        ),
+    };
+    Ok(html! {
+        (reports.warning())
+        (card("Job", job))
+        (card("Plan", plan(page, &reports, &redactor)?))
+        (card("Members", member_table(page, rows, &reports)?))
+    })
+}
+
+/// In UTC. A watermark is event time, so its age may mean nothing.
+fn watermark(unix_ms: Option<i64>) -> Option<String> {
+    let time = Timestamp::from_millisecond(unix_ms?).ok()?;
+    Some(time.strftime("%F %T").to_string())
+}
+
+fn rate(node: &PlanNode) -> String {
+    match node.rows_per_second {
+        0.0 => "0".into(),
+        rate @ ..10.0 => format!("{rate:.1}"),
+        rate => count(rate.round()),
+    }
+}
+
+fn job_summary(job: &JobStatus, redactor: &Redactor) -> Markup {
+    let tone = match job.phase {
+        JobPhase::Running | JobPhase::Finished => Tone::Good,
+        JobPhase::Pending | JobPhase::Restoring => Tone::Warn,
+        JobPhase::Paused | JobPhase::Stopped => Tone::Bad,
+    };
+    let summary = stats([
+        ("Phase", badge(tone, format!("{:?}", job.phase))),
+        ("Attempt", html! { (count(job.attempt)) }),
+        ("Unread records", html! { (count(job.lag_records)) }),
+        ("Late records", problem_count(job.late_records, Tone::Warn)),
+        (
+            "Undecodable records",
+            problem_count(job.undecodable_records, Tone::Warn),
+        ),
+    ]);
+    html! {
+        @for problem in &job.problems {
+            (notice(Tone::Warn, format!("{}: {}", problem.code, redactor.text(&problem.message))))
+        }
+        (summary)
+        p {
+            @match watermark(job.watermark_ms) {
+                Some(time) => { "The watermark is " (time) " UTC." },
+                None => "There is no watermark.",
+            }
+            @if let Some(partition) = &job.watermark_held_by {
+                " The partition " span.mono { (partition) } " holds it back."
+            }
+        }
+    }
+}
+
+fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<Markup> {
+    let Some(first) = reports.values().find(|report| !report.nodes.is_empty()) else {
+        return Ok(empty("The members have no script yet."));
+    };
+    let nodes = report::merge(reports.values().map(|report| &report.nodes[..]));
+    let index_of = |id: &String| nodes.iter().position(|node| node.id == *id);
+    let drawn = nodes.iter().map(|node| Node {
+        title: node.id.clone(),
+        lines: Vec::from_iter(
+            [format!("{} rows/s", rate(node))]
+                .into_iter()
+                .chain(watermark(node.watermark_ms)),
+        ),
+        tone: if node.stateful {
+            Tone::Info
+        } else {
+            Tone::Neutral
+        },
+        href: None,
+        inputs: node.inputs.iter().filter_map(index_of).collect(),
+    });
+    let table = Table::new("Nodes")
+        .column("Node")
+        .column("Reads from")
+        .number("Rows/s")
+        .number("Rows in this attempt")
+        .number("Watermark (UTC)");
+    let table = table.paged(&page.params, "page", &nodes, |node| {
+        html! {
+            td { span.mono { (node.id) } @if node.stateful { " " (badge(Tone::Info, "Stateful")) } }
+            td.mono { (node.inputs.join(", ")) }
+            td.num { (rate(node)) }
+            td.num { (count(node.rows)) }
+            (number_cell(watermark(node.watermark_ms)))
+        }
+    })?;
+    Ok(html! {
+        (graph::draw("Graph of the plan", &Vec::from_iter(drawn)))
+        p.muted { "Each node has its output rate and its watermark. Blue ones keep state." }
+        (table)
+        details {
+            summary { "What each node computes" }
+            (text_block("Explanation", &redactor.text(&first.explanation)))
+        }
+    })
+}
+
+fn member_table(page: &Page, rows: &[MemberRow], reports: &Replies<Report>) -> Result<Markup> {
+    let table = Table::new("Members")
+        .column("Member")
+        .column("State")
+        .number("Key groups")
+        .number("Standby key groups");
+    table.paged(&page.params, "members", rows, |row| {
+        let status = row.kind_status::<StreamProcessorMemberStatus>();
+        let status = status.as_ref();
+        let report = reports.found.iter().find(|(member, _)| member.name == row.name);
+        html! {
+            td {
+                (row.name)
+                @if status.is_some_and(|it| it.job.is_some()) { " " (badge(Tone::Info, "Coordinator")) }
+            }
+            td {
+                @match report {
+                    None => (badge(Tone::Bad, "Unreachable")),
+                    Some((_, report)) if report.backpressured => (badge(Tone::Warn, "Backpressured")),
+                    Some(_) if row.ready => (badge(Tone::Good, "Ready")),
+                    Some(_) => (badge(Tone::Warn, "Not ready")),
+                }
+            }
+            (number_cell(status.map(|it| count(it.key_groups))))
+            (number_cell(status.map(|it| count(it.standby_key_groups))))
+        }
+    })
+}

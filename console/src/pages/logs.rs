@@ -1,0 +1,98 @@
+//! The end of a member's log.
+
+use std::io;
+
+use anyhow::{Context, Result, ensure};
+use maud::{Markup, html};
+use quorate_kind_clients::table::printable;
+use quorate_operations::status::fields::{name, text};
+use quorate_resource_client::{LogOptions, containers};
+use serde_json::Value;
+
+use crate::page::Page;
+use crate::widgets::{
+    Tone, card, empty, filter_form, notice, or_error, select_field, text_block, text_field,
+};
+
+const DEFAULT_LINES: usize = 200;
+const MAX_LINES: usize = 5000;
+const MAX_BYTES: usize = 8 << 20;
+
+/// Only the resource's own pods are shown, because the redactor knows only their Secrets.
+pub(super) async fn find_pod<'a>(page: &'a Page, wanted: &str) -> Result<&'a Value> {
+    let found = page.pods().await?.iter().find(|pod| name(pod) == wanted);
+    found.with_context(|| format!("{} has no pod {wanted}", page.name()))
+}
+
+pub(super) async fn render(page: &Page) -> Result<Markup> {
+    let (params, pods) = (&page.params, page.pods().await?);
+    let Some(wanted) = params.get("pod").or(pods.first().map(name)) else {
+        return Ok(card("Logs", empty("No pods.")));
+    };
+    let pod = find_pod(page, wanted).await;
+    let containers = pod
+        .iter()
+        .flat_map(|pod| containers(pod))
+        .map(|it| text(&it["name"]));
+    let containers = Vec::from_iter(containers.map(|name| (name, name)));
+    let lengths = [("", "200"), ("1000", "1,000"), ("5000", "5,000")];
+    let runs = [("", "Current"), ("previous", "Before the last restart")];
+    let form = filter_form(
+        "Show",
+        html! {
+            (select_field("Pod", "pod", Some(wanted), pods.iter().map(|pod| (name(pod), name(pod)))))
+            @if containers.len() > 1 {
+                (select_field("Container", "container", params.get("container"), [("", "Main")].into_iter().chain(containers)))
+            }
+            (select_field("Run", "run", params.get("run"), runs))
+            (select_field("Last lines", "lines", params.get("lines"), lengths))
+            (text_field("Containing", "q", params.get("q")))
+        },
+    );
+    let log = match pod {
+        Ok(_) => log(page, wanted).await,
+        Err(error) => Err(error),
+    };
+    Ok(card("Logs", html! { (form) (or_error(log)) }))
+}
+
+async fn log(page: &Page, pod: &str) -> Result<Markup> {
+    let lines = page.params.number("lines")?.unwrap_or(DEFAULT_LINES);
+    ensure!(
+        lines <= MAX_LINES,
+        "at most {MAX_LINES} lines are shown; `quorate logs` prints all"
+    );
+    let options = LogOptions {
+        container: page.params.get("container").map(Into::into),
+        tail: Some(lines),
+        previous: page.params.get("run") == Some("previous"),
+        ..LogOptions::default()
+    };
+    let mut bytes = Vec::new();
+    let sink = |chunk: &[u8]| {
+        bytes.extend_from_slice(chunk);
+        if bytes.len() > MAX_BYTES {
+            return Err(io::Error::other("it exceeds 8 MiB; choose fewer lines"));
+        }
+        Ok(())
+    };
+    page.client()
+        .logs(page.namespace(), pod, &options, sink)
+        .await?;
+    let (redactor, failures) = &*page.redactor_and_failures().await;
+    // Filtering comes second, or a search could reveal a secret character by character.
+    let log = printable(&redactor.text(&String::from_utf8_lossy(&bytes)));
+    let wanted = page.params.get("q").unwrap_or_default();
+    let log = String::from_iter(
+        log.split_inclusive('\n')
+            .filter(|line| line.contains(wanted)),
+    );
+    Ok(html! {
+        @for failure in failures { (notice(Tone::Warn, format!("Could not read {failure}"))) }
+        @if log.is_empty() {
+            (empty("No lines."))
+        } @else {
+            div.log { (text_block(&format!("Log of {pod}"), &log)) }
+        }
+    })
+}

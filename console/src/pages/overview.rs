@@ -1,0 +1,176 @@
+//! The first tab of a resource: its health in words, its members and what happened last.
+
+use anyhow::Result;
+use jiff::Timestamp;
+use maud::{Markup, html};
+use quorate_kind_clients::redactor::Redactor;
+use quorate_operations::rollout::status_line;
+use quorate_operations::status::certificate::Certificate;
+use quorate_operations::status::fields::{items, text};
+use quorate_operations::status::member_row::MemberRow;
+use quorate_operations::status::{members::leader, members::term, summary};
+use quorate_wire::Suffrage;
+
+use super::{events, members, objectives};
+use crate::actions;
+use crate::health::Health;
+use crate::page::Page;
+use crate::widgets::{Table, Tone, badge, card, facts, message, meter, notice, or_error, stats};
+
+const RECENT_EVENTS: usize = 6;
+
+pub(super) async fn render(page: &Page) -> Result<Markup> {
+    let (rows, redactor, alerts, events) = tokio::join!(
+        page.statuses(),
+        page.redactor(),
+        objectives::alerts_if_quick(page),
+        page.client().events_of(page.resource()),
+    );
+    let events = events.map(|events| {
+        let recent = events.iter().rev().take(RECENT_EVENTS);
+        events::table().rows(recent.map(|event| events::row(event, &redactor)))
+    });
+    Ok(html! {
+        (lost_quorum(rows).unwrap_or_default())
+        (health(page, &redactor))
+        (alerts)
+        (actions::active_faults(page))
+        (figures(page, rows))
+        (rollout(page, rows, &redactor))
+        (card("Members", members::render(page, &redactor).await?))
+        (card("Operations", state(page, rows, &redactor).await))
+        (card("Recent events", or_error(events.map_err(Into::into))))
+    })
+}
+
+fn health(page: &Page, redactor: &Redactor) -> Markup {
+    let health = Health::of(page.resource());
+    html! {
+        div #health {
+            (notice(health.tone, html! { strong { (health.word) ": " } (message(&redactor.text(&health.message))) }))
+        }
+    }
+}
+
+/// A notice if too few voters respond to elect a leader. The members show that before the operator.
+fn lost_quorum(rows: &[MemberRow]) -> Option<Markup> {
+    let groups = rows.iter().filter_map(MemberRow::group);
+    let newest = &groups
+        .max_by_key(|it| it.configuration.index)?
+        .configuration;
+    let voters = Vec::from_iter(
+        newest
+            .members
+            .iter()
+            .filter(|it| it.suffrage == Suffrage::Voter),
+    );
+    let responds = |name: &str| rows.iter().any(|row| row.name == name && row.reachable);
+    let responding = voters.iter().filter(|it| responds(&it.name)).count();
+    let needed = voters.len() / 2 + 1;
+    let is_lost = !voters.is_empty() && responding < needed && leader(rows).is_none();
+    is_lost.then(|| notice(Tone::Bad, html! {
+        strong { "No quorum: " } (responding) " of " (voters.len()) " voters respond, and " (needed)
+        " are needed. Nothing that goes through the Raft group can be written."
+    }))
+}
+
+fn figures(page: &Page, rows: &[MemberRow]) -> Markup {
+    let status = &page.resource()["status"];
+    let ready = rows.iter().filter(|row| row.ready && row.reachable).count();
+    let mut figures = vec![(
+        "Members ready",
+        html! { span #ready { (ready) " of " (rows.len()) } },
+    )];
+    if let Some(term) = term(rows) {
+        let leader = match leader(rows) {
+            Some(leader) => html! { span #leader { (leader.name) } },
+            None => html! { span.toned.warn #leader { "None elected" } },
+        };
+        figures.extend([
+            ("Raft leader", leader),
+            ("Term", html! { span #term { (term) } }),
+        ]);
+    }
+    for (title, field) in [
+        ("Version", "currentVersion"),
+        ("Error budget left", "errorBudgetRemaining"),
+    ] {
+        figures.extend(
+            status[field]
+                .as_str()
+                .map(|value| (title, html! { (value) })),
+        );
+    }
+    stats(figures)
+}
+
+/// Nothing unless a rollout is in progress.
+fn rollout(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Markup {
+    let status = &page.resource()["status"];
+    let rollout = &status["rollout"];
+    if rollout.is_null() {
+        return html! {};
+    }
+    let updated = rollout["updated"].as_u64().unwrap_or(0);
+    let tone = match text(&rollout["progress"]["phase"]) {
+        "RolledBack" => Tone::Bad,
+        "Paused" => Tone::Warn,
+        _ => Tone::Info,
+    };
+    // The count includes members whose pods are being replaced.
+    let total = updated.max(rows.len() as u64);
+    let progress = format!("{updated} of {total} members updated");
+    card(
+        "Rollout",
+        html! {
+            p { (message(&redactor.text(&status_line(status)))) }
+            div.toolbar {
+                (meter(updated as f64 / total as f64, tone, progress))
+                (actions::rollout_buttons(page))
+            }
+        },
+    )
+}
+
+async fn state(page: &Page, rows: &[MemberRow], redactor: &Redactor) -> Markup {
+    let (resource, now) = (page.resource(), Timestamp::now());
+    let status = &resource["status"];
+    let certificate = match page.resource_type.certificates(resource) {
+        Some(secret) => Some(Certificate::read(&page.reader(), &secret, rows, now).await),
+        None => None,
+    };
+    let conditions = items(&status["conditions"]).iter().map(|it| {
+        html! {
+            td { (text(&it["type"])) }
+            td { (badge(Tone::Neutral, text(&it["status"]))) }
+            td { (text(&it["reason"])) }
+            td.message { (message(&redactor.text(text(&it["message"])))) }
+        }
+    });
+    let table = Table::new("Conditions")
+        .column("Condition")
+        .column("Status")
+        .column("Reason")
+        .column("Message");
+    let endpoints = items(&status["endpoints"]["client"]);
+    let mut lines = vec![
+        (
+            "Last backup",
+            html! { (redactor.text(&summary::backup(resource, now))) },
+        ),
+        (
+            "Certificate",
+            html! { (summary::certificate(certificate.as_ref(), now)) },
+        ),
+    ];
+    if status["rollout"].is_null() {
+        lines.push(("Rollout", html! { (status_line(status)) }));
+    }
+    if let Some(first) = endpoints.first() {
+        lines.push(("Endpoint", html! { span.mono { (text(first)) } }));
+    }
+    html! {
+        (facts(lines))
+        details { summary { "Conditions" } (table.rows(conditions)) }
+    }
+}
