@@ -66,10 +66,9 @@ fn write(up: &Up, case: &Case) -> Result<()> {
             schema,
         )?;
     }
-    let source = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/src/commit_log/WriteTransactions.java"
-    );
+    let folder = tempfile::tempdir()?;
+    let source = format!("{}/WriteTransactions.java", folder.path().display());
+    std::fs::write(&source, include_str!("WriteTransactions.java"))?;
     let kafka = Kafka::get()?;
     // The fixture must not expire.
     let create = [
@@ -82,7 +81,7 @@ fn write(up: &Up, case: &Case) -> Result<()> {
         "--config=retention.ms=-1",
     ];
     kafka.run("org.apache.kafka.tools.TopicCommand", &create)?;
-    kafka.run(source, &[&brokers, TOPIC]).map(drop)
+    kafka.run(&source, &[&brokers, TOPIC]).map(drop)
 }
 
 fn read(up: &Up, case: &Case) -> Result<Value> {
