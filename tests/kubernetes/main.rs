@@ -40,6 +40,7 @@ mod machine;
 mod many;
 mod misconfiguration;
 mod monitoring;
+mod network;
 mod network_policy;
 mod node_faults;
 mod pods;

@@ -1,4 +1,4 @@
-//! Kubernetes test: the generated NetworkPolicy follows `spec.networkPolicy`. The test cluster does not enforce it.
+//! Kubernetes test: the generated NetworkPolicy follows `spec.networkPolicy`. The module `network` sends packets.
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};

@@ -80,7 +80,16 @@ const MODULES: [Module; 6] = [
 ];
 
 /// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
-const SOAK_MODULES: [Module; 5] = [
+const SOAK_MODULES: [Module; 6] = [
+    Module {
+        name: "network-tests",
+        conda: &[],
+        binaries: &[
+            ("agnhost", "./agnhost"),
+            ("policy-tests", "./policies"),
+            ("service-tests", "./services"),
+        ],
+    },
     Module {
         name: "metrics-server",
         conda: &[],
@@ -238,8 +247,9 @@ impl Module {
     fn folder(&self, root: &Path, cluster_paths: &ClusterPaths) -> Result<PathBuf> {
         let module = self.source(root);
         let mut hash = Sha256::new();
-        for file in ["go.mod", "go.sum", "main.go"] {
-            // Not every module has all three.
+        let mains = (self.binaries.iter()).map(|(_, package)| format!("{package}/main.go"));
+        for file in ["go.mod".into(), "go.sum".into()].into_iter().chain(mains) {
+            // Most packages are not ours, and a module without dependencies has no go.sum.
             if let Ok(content) = std::fs::read(module.join(file)) {
                 hash.update((content.len() as u64).to_le_bytes());
                 hash.update(content);

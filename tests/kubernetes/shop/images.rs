@@ -56,7 +56,7 @@ pub fn rootfs(name: &str) -> Result<PathBuf> {
 }
 
 /// The files below `folder`, as the contents of `target` in an image.
-fn files(folder: &Path, target: &Path) -> Result<Vec<File>> {
+pub fn files(folder: &Path, target: &Path) -> Result<Vec<File>> {
     let mut found = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
@@ -76,7 +76,7 @@ fn files(folder: &Path, target: &Path) -> Result<Vec<File>> {
     Ok(found)
 }
 
-fn load(image: &Image) -> Result<()> {
+pub fn load(image: &Image) -> Result<()> {
     let archive = tempfile::NamedTempFile::new()?;
     fs::write(&archive, image.archive()?.0)?;
     Running::find()?.load(archive.path())

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the file tree of the test image `python` or `nginx` once, and prints its folder.
+# Builds the file tree of the test image `python`, `nginx` or `clients` once, and prints its folder.
 set -euo pipefail
 requirements="$(dirname "$0")/../../../examples/shop/requirements.txt"
 key=$(cat "$0" "$requirements" | sha256sum | cut -c -8)
@@ -37,6 +37,21 @@ build_nginx() {
   # An image has only the folders of its files.
   touch {run,var/lib/nginx,var/log/nginx}/.keep
   add_libraries usr/sbin/nginx
+}
+
+# Network clients, and rclone as an S3 server.
+build_clients() {
+  cd "$root"
+  mkdir -p usr/local/bin tmp packages
+  (cd packages && apt-get download -qq netcat-openbsd && dpkg-deb -x ./*.deb .)
+  micromamba create --quiet --yes --override-channels --channel conda-forge --prefix "$root/packages/conda" rclone=1.73
+  cp "$(find packages -name nc.openbsd)" usr/local/bin/nc
+  cp packages/conda/bin/rclone /usr/bin/{curl,kcat,redis-cli} /bin/busybox usr/local/bin
+  rm -r packages
+  # Debian's BusyBox shell would prefer its own nc to the one on the PATH.
+  install -D /bin/dash bin/sh
+  touch tmp/.keep
+  add_libraries usr/local/bin/{curl,kcat,nc,redis-cli}
 }
 
 if [ ! -d "$folder" ]; then

@@ -588,6 +588,17 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
+        name: "network",
+        about: "the pod network: cyclonus, Kubernetes' Service tests, and every kind under default-deny",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &["--include-ignored", "--nocapture", "network::"],
+            ),
+        ],
+    },
+    Part {
         name: "port-forwards",
         about: "kv, kafka, jobs and console with -k: TLS, refusals, large transfers and killed pods",
         steps: &[
