@@ -39,6 +39,16 @@ struct PartitionRecords {
     unreadable: usize,
 }
 
+impl PartitionRecords {
+    /// The offset at which the page begins. Compaction and aborted transactions leave gaps, so
+    /// paging back from the first record could lead to the same page again.
+    fn page_start(&self, from: Option<u64>) -> i64 {
+        let first = self.records.first().map_or(self.next, |it| it.offset);
+        let from = from.and_then(|offset| i64::try_from(offset).ok());
+        from.map_or(first, |offset| offset.min(first))
+    }
+}
+
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Record {
@@ -138,7 +148,7 @@ async fn one_partition(
     from: Option<u64>,
 ) -> Result<Markup> {
     let found = read(page, topic, index, from, PAGE_SIZE).await?;
-    let first = found.records.first().map_or(found.next, |it| it.offset);
+    let first = found.page_start(from);
     let link = |offset: i64| page.params.link_with(&[("from", &offset.to_string())]);
     let earlier = (first - PAGE_SIZE as i64).max(found.start);
     let links = [
@@ -186,8 +196,8 @@ async fn newest(page: &Page, mut topic: Topic) -> Result<Markup> {
     records.sort_by_key(|(_, record)| Reverse((record.timestamp, record.offset)));
     Ok(html! {
         p.muted {
-            "Up to " (limit) " of the last records of each partition, newest first. "
-            "Records from the start of an open transaction onwards are not shown. "
+            "The records at up to " (limit) " of the last offsets of each partition, newest first. "
+            "Aborted records, and all from the start of an open transaction onwards, are not shown. "
             @if merged.len() < filled.len() {
                 "They come from the first " (merged.len()) " of the " (count(filled.len())) " partitions that have any. "
             }
@@ -216,7 +226,7 @@ fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Markup {
         .column("Time")
         .column("Key")
         .column("Value")
-        .if_empty("There are no records here.");
+        .if_empty("There are no committed records at these offsets.");
     table.rows(records.map(|(partition, record)| {
         html! {
             td { (partition) }
@@ -252,5 +262,24 @@ fn payload(label: &str, raw: Option<&Payload>, decoded: Option<&Decoded>) -> Mar
                 @if let Some(error) = &decoded.error { ": " (error) }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_page_that_begins_in_a_gap_starts_at_the_requested_offset() {
+        let records = json!([{ "offset": 63, "timestamp": 0 }]);
+        let page = json!({ "partition": 0, "start": 0, "end": 64, "next": 64, "records": records });
+        let mut found: PartitionRecords = serde_json::from_value(page).unwrap();
+        assert_eq!(found.page_start(None), 63);
+        assert_eq!(found.page_start(Some(13)), 13);
+        found.records.clear();
+        assert_eq!(found.page_start(Some(13)), 13);
+        assert_eq!(found.page_start(Some(500)), 64);
     }
 }
