@@ -1,4 +1,4 @@
-// agnhost with only the commands that the network tests use. It starts once for each probe, so its size matters.
+// agnhost with only the commands that the network tests use.
 package main
 
 import (

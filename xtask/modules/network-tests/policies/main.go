@@ -3,9 +3,14 @@
 package main
 
 import (
+	"encoding/json"
 	"fmt"
 	"log"
+	"net"
 	"os"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/mattfenwick/cyclonus/pkg/connectivity"
 	"github.com/mattfenwick/cyclonus/pkg/connectivity/probe"
@@ -17,7 +22,7 @@ import (
 )
 
 const (
-	probesPerPod      = 36
+	probeTimeout      = 2 * time.Second
 	podTimeoutSeconds = 300
 )
 
@@ -28,10 +33,52 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+// cyclonus' own worker starts a process for each probe. On two cores, allowed connections then time out.
+func probeAll(jobs string) []worker.Result {
+	var batch worker.Batch
+	if err := json.Unmarshal([]byte(jobs), &batch); err != nil {
+		log.Fatal(err)
+	}
+	results := make([]worker.Result, len(batch.Requests))
+	var probes sync.WaitGroup
+	for index, request := range batch.Requests {
+		probes.Go(func() {
+			results[index].Request = request
+			if err := connect(*request); err != nil {
+				results[index].Error = err.Error()
+			}
+		})
+	}
+	probes.Wait()
+	return results
+}
+
+// The server sends its host name: at once on TCP, and in response to a datagram on UDP.
+func connect(request worker.Request) error {
+	if net.ParseIP(request.Host) == nil {
+		request.Host += "." // skips the search domains
+	}
+	socket, err := net.DialTimeout(strings.ToLower(string(request.Protocol))+"4", request.Address(), probeTimeout)
+	if err != nil {
+		return err
+	}
+	defer socket.Close()
+	if err := socket.SetDeadline(time.Now().Add(probeTimeout)); err != nil {
+		return err
+	}
+	if request.Protocol == core.ProtocolUDP {
+		if _, err := socket.Write([]byte("?")); err != nil {
+			return err
+		}
+	}
+	_, err = socket.Read(make([]byte, 1))
+	return err
+}
+
 // The arguments are the tags of the cases to skip. In a pod, cyclonus calls this program as `/worker --jobs JSON`.
 func main() {
 	if len(os.Args) == 3 && os.Args[1] == "--jobs" {
-		fmt.Println(must(worker.RunWorker(os.Args[2], probesPerPod)))
+		fmt.Printf("%s\n", must(json.Marshal(probeAll(os.Args[2]))))
 		return
 	}
 	logrus.SetLevel(logrus.WarnLevel)
