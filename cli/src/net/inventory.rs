@@ -78,6 +78,13 @@ impl Inventory {
         }
     }
 
+    /// The objects of a kind in all namespaces: the manifests, then those that the user may list.
+    pub async fn all(&self, kind: Kind) -> Result<Vec<Value>> {
+        let live = self.live_if_permitted(kind.query(None)).await?;
+        let documents = self.documents(kind, None).cloned();
+        Ok(documents.chain(live.into_iter().flatten()).collect())
+    }
+
     /// The manifest of an object. Of several the last counts, as with `kubectl apply`.
     pub fn document(&self, kind: Kind, namespace: Option<&str>, name: &str) -> Option<&Value> {
         (self.documents(kind, namespace)).rfind(|it| metadata(it, "name") == name)

@@ -7,6 +7,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use kube::core::{Selector, SelectorExt};
 use quorate_local::resource_types;
 use quorate_net_policy::{Pod, Protocol};
+use quorate_operations::status::fields::items;
 use quorate_plan::{APP, INSTANCE};
 use serde_json::{Value, json};
 
@@ -30,6 +31,8 @@ pub(super) async fn destination(
     inventory: &Inventory,
     to: &Destination,
 ) -> Result<Vec<(End, u16)>> {
+    let translated = behind_node_port(inventory, to).await?;
+    let to = translated.as_ref().unwrap_or(to);
     let found = match &to.target {
         Target::Path(path) => Ok(find(inventory, path).await?),
         Target::Address(address) => service_at(inventory, *address).await?.ok_or(*address),
@@ -239,15 +242,50 @@ async fn owner(inventory: &Inventory, address: IpAddr) -> Result<End> {
     Ok(End::Address(address))
 }
 
-/// The Service that has this cluster IP.
+/// The Service and its port, if the destination is a NodePort on the address of some pod's node.
+async fn behind_node_port(inventory: &Inventory, to: &Destination) -> Result<Option<Destination>> {
+    let (Target::Address(address), Port::Number(number)) = (&to.target, &to.port) else {
+        return Ok(None);
+    };
+    let is_node_port = |port: &&Value| {
+        port["nodePort"] == *number && Protocol::of(port["protocol"].as_str()) == Some(to.protocol)
+    };
+    let services = inventory.all(SERVICE).await?;
+    let Some((service, port)) = services.iter().find_map(|service| {
+        Some((
+            service,
+            items(&service["spec"]["ports"]).iter().find(is_node_port)?,
+        ))
+    }) else {
+        return Ok(None);
+    };
+    let pods = inventory.all(POD).await?;
+    let is_node = pods
+        .iter()
+        .any(|it| it["status"]["hostIP"] == address.to_string());
+    let path = [
+        metadata(service, "namespace"),
+        "service",
+        metadata(service, "name"),
+    ];
+    Ok(is_node.then_some(Destination {
+        target: Target::Path(path.map(String::from).into()),
+        port: Port::Number(serde_json::from_value(port["port"].clone())?),
+        protocol: to.protocol,
+    }))
+}
+
+/// The Service that has this cluster IP, external IP or load balancer IP.
 async fn service_at(inventory: &Inventory, address: IpAddr) -> Result<Option<Found>> {
-    let live = inventory.live_if_permitted(SERVICE.query(None)).await?;
-    let mut services = inventory
-        .documents(SERVICE, None)
-        .chain(live.iter().flatten());
-    let found = services.find(|it| it["spec"]["clusterIP"] == address.to_string());
+    let address = json!(address);
+    let found = inventory.all(SERVICE).await?.into_iter().find(|service| {
+        let balancers = items(&service["status"]["loadBalancer"]["ingress"]);
+        service["spec"]["clusterIP"] == address
+            || items(&service["spec"]["externalIPs"]).contains(&address)
+            || balancers.iter().any(|it| it["ip"] == address)
+    });
     Ok(found.map(|object| Found {
-        object: object.clone(),
+        object,
         is_live: false,
     }))
 }

@@ -11,7 +11,7 @@ items:
     kind: Pod
     metadata: { name: probe, namespace: ops }
     spec: { containers: [{ name: a }] }
-    status: { podIP: 10.1.0.7 }
+    status: { podIP: 10.1.0.7, hostIP: 192.0.2.200 }
   - { apiVersion: v1, kind: Pod, metadata: { name: guest, namespace: jobs }, spec: { containers: [{ name: a }] } }
 ---
 apiVersion: apps/v1
@@ -38,7 +38,7 @@ spec:
 apiVersion: v1
 kind: Service
 metadata: { name: db, namespace: shop }
-spec: { selector: { app: db }, ports: [{ port: 80, targetPort: sql }] }
+spec: { selector: { app: db }, externalIPs: [192.0.2.80], ports: [{ port: 80, targetPort: sql, nodePort: 30080 }] }
 ---
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
@@ -128,6 +128,9 @@ async fn workloads_services_and_addresses_stand_for_their_pods() {
         ("deploy/web sts/db:sql", "allowed", "ingress[0]"),
         ("shop/cronjob.batch/report svc/db:80", "allowed", "5432/TCP"),
         ("web db:5432/udp", "denied", "5432/UDP"),
+        ("ops/probe 192.0.2.200:30080", "denied", "5432/TCP"),
+        ("ops/probe 192.0.2.201:30080", "allowed", "no pod has"),
+        ("ops/probe 192.0.2.80:80", "denied", "5432/TCP"),
         ("web web:80", "denied", "shop/deny"),
         ("db-0 db-0:80", "allowed", "itself"),
         ("10.1.0.7 db:9100", "allowed", "from ops/probe"),
