@@ -12,7 +12,7 @@ for namespace in default team quorate-system; do
     "metadata": {"name": "default-deny"}, "spec": {"podSelector": {}, "policyTypes": ["Ingress", "Egress"]}}'
 done
 helm -n quorate-system upgrade quorate "$root/charts/quorate" --reuse-values \
-  --set networkPolicy.restrictEgress=true,prometheus=,tracing.endpoint=
+  --set networkPolicy.restrictEgress=true,prometheus=
 # Established connections outlive a policy.
 kubectl -n quorate-system delete pods -l app.kubernetes.io/name=quorate-operator
 kubectl -n quorate-system rollout status deployment/quorate-operator
@@ -43,7 +43,7 @@ apply RaftCluster demo "$policy, $backup, members: 3, etcd: {}"
 apply KvStore demo "$policy, $backup, replicas: 3"
 apply Cache demo "$policy, $backup, memory: 32Mi, persistence: {}"
 apply Cache sharded "$policy, memory: 32Mi, mode: Cluster, shards: 3, replicas: 0"
-apply RateLimiter demo "$policy, replicas: 2, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]"
+apply RateLimiter demo "$policy, mode: Cluster, replicas: 3, rules: [{ name: all, by: [user], limit: 1, unit: Hour }]"
 apply GeoStore demo "$policy, $backup, replicas: 1, regions: [{ name: eu }, { name: us }]"
 apply CommitLog demo "networkPolicy: { egress: [], clients: [$listed, $processor] }, $backup, brokers: 3"
 apply StreamProcessor demo "$policy, $backup, replicas: 3, commitLog: { name: demo }, sql: \"$sql\""
@@ -69,7 +69,7 @@ eventually prints $word "curl -fsS -X PUT -d $word $(endpoint kvstore/demo 0)/kv
 eventually prints OKOKOK "for key in a b c; do redis-cli -c -u $(endpoint cache/sharded 0) set \$key 1; done | tr -d '\n'"
 check="curl -sS -d '{\"descriptor\": {\"user\": \"$word\"}}'"
 prints '"allowed":true' "$check $(endpoint ratelimiter/demo 0)/api/v1/check"
-prints '"allowed":false' "$check $(endpoint ratelimiter/demo 1)/api/v1/check"
+prints quota-exceeded "$check $(endpoint ratelimiter/demo 1)/api/v1/check"
 eventually prints OK "redis-cli -h demo-geo-eu-client set key $word"
 eventually prints $word 'redis-cli -h demo-geo-us-client get key'
 broker=$(endpoint commitlog/demo 0)
@@ -77,7 +77,7 @@ eventually prints sent "echo '{\"word\": \"$word\"}' | kcat -b ${broker#*//} -P 
 eventually prints ${word^^} "kcat -b ${broker#*//} -C -e -q -t loud"
 eventually prints lastCheckpoint "curl -fsS $(endpoint streamprocessor/demo 0)/v1/job"
 eventually prints PONG "curl -fsS --data-urlencode 'cmd=redis-cli -u \$REDIS_URL ping' $(endpoint webapp/demo 0)/shell"
-eventually prints openapi "curl -fsS $(endpoint jobqueue/demo 0)/openapi.json | grep -o '\"openapi\"'"
+eventually prints 401 "curl -sS $(endpoint jobqueue/demo 0)/openapi.json" # it has no token
 
 echo '== Jobs move files, on a worker and in a Pod'
 echo $word >input
@@ -117,3 +117,18 @@ is_dropped default client internal-ports
 [[ $($q net explain client demo-rcl-0:7070) == allowed* ]]
 [[ $($q net explain client demo-rcl-0:admin) == denied* ]]
 [[ $($q net explain unlisted demo-rcl-0:7070) == denied* ]]
+
+echo '== A postStart hook reaches an isolated pod on another node'
+node=$($k get pod demo-che-0 -o jsonpath='{.spec.nodeName}')
+$k apply -f - <<EOF
+apiVersion: v1
+kind: Pod
+metadata: { name: hook, labels: { run: client } }
+spec:
+  nodeName: node$((${node#node} % 3 + 1))
+  containers:
+    - name: main
+      image: $image
+      lifecycle: { postStart: { exec: { command: [redis-cli, -u, "$(endpoint cache/demo 0)", ping] } } }
+EOF
+is_ready hook

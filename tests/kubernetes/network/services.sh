@@ -13,5 +13,5 @@ focus=(
   'Services should (fallback to|support externalTrafficPolicy=Local|support named targetPorts)'
   'Conntrack .*UDP traffic when server pod cycles'
 )
-exec "$1" --kubeconfig "$KUBECONFIG" --ginkgo.no-color --ginkgo.fail-on-empty --ginkgo.silence-skips --ginkgo.v \
+exec "$1" --kubeconfig "$KUBECONFIG" --num-nodes 3 --ginkgo.no-color --ginkgo.fail-on-empty --ginkgo.silence-skips --ginkgo.v \
   "${focus[@]/#/--ginkgo.focus=}" "${@:2}"

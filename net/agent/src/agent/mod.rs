@@ -5,6 +5,7 @@
 
 mod health;
 mod install;
+mod publish;
 mod uninstall;
 mod watch;
 
@@ -92,7 +93,7 @@ pub async fn run(options: Options) -> Result<()> {
             _ = terminate.recv() => break,
             _ = interrupt.recv() => break,
         }
-        agent.step()?;
+        agent.step(&client)?;
     }
     if let Some(name) = &options.daemon_set
         && uninstall::is_being_deleted(client, name).await
@@ -146,7 +147,7 @@ impl<'a> Agent<'a> {
     }
 
     /// Applies what has changed, and answers the requests that this satisfies.
-    fn step(&mut self) -> Result<()> {
+    fn step(&mut self, client: &kube::Client) -> Result<()> {
         self.waiting.retain(|request| !request.applied.is_closed());
         let is_repair_due = Instant::now() >= self.next_repair;
         if is_repair_due {
@@ -179,6 +180,11 @@ impl<'a> Agent<'a> {
             info!("the rules and the plugin are installed");
         } else if is_repair_due && let Err(error) = self.install_config() {
             error!("{error:#}");
+        }
+        for (address, pod) in self.state.unpublished_addresses() {
+            if is_repair_due || self.waiting.iter().any(|it| it.address == Some(address)) {
+                publish::address(client, pod, address);
+            }
         }
         let is_served = |it: &mut Request| it.address.is_none_or(|it| self.state.knows_pod_at(it));
         for request in self.waiting.extract_if(.., is_served) {

@@ -10,6 +10,8 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use quorate_net_policy::{Pod, Protocol};
 use serde::Deserialize;
 
+/// The pod condition whose message is the address, which counts until the kubelet reports one.
+pub const ADDRESS_CONDITION: &str = "quorate.dev/AddressAssigned";
 const DEFAULT_AFFINITY_SECONDS: u32 = 10_800;
 
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -185,10 +187,16 @@ fn endpoint(endpoint: &discovery::Endpoint) -> Option<SliceEndpoint> {
 pub fn pod(pod: &core::Pod) -> Pod {
     let annotations = pod.metadata.annotations.as_ref();
     let mirrored = annotations.and_then(|all| all.get("kubernetes.io/config.mirror"));
-    Pod {
+    let mut reduced = Pod {
         uid: mirrored.or(pod.metadata.uid.as_ref()).cloned(),
         ..Pod::from(pod)
+    };
+    if reduced.addresses.is_empty() {
+        let conditions = pod.status.iter().flat_map(|it| &it.conditions).flatten();
+        let published = conditions.filter(|it| it.type_ == ADDRESS_CONDITION);
+        reduced.addresses = parse_all(published.flat_map(|it| &it.message));
     }
+    reduced
 }
 
 fn port(name: &Option<String>, protocol: &Option<String>, number: i32) -> Option<Port> {

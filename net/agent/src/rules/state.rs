@@ -208,6 +208,17 @@ impl State {
         attachment.is_some_and(|it| self.pod_of(it).is_some())
     }
 
+    /// The addresses of local pods that other nodes cannot know yet.
+    pub fn unpublished_addresses(&self) -> impl Iterator<Item = (Ipv4Addr, &PodRef)> {
+        self.attachments
+            .iter()
+            .filter_map(|(&address, attachment)| {
+                let pod = &self.cluster.pods[&self.pod_of(attachment)?];
+                let is_unknown = !pod.finished && !pod.addresses.contains(&address.into());
+                is_unknown.then_some((address, attachment.pod.as_ref()?))
+            })
+    }
+
     fn pod_of(&self, attachment: &Attachment) -> Option<Name> {
         let PodRef {
             namespace,

@@ -219,3 +219,14 @@ fn an_attachment_is_not_taken_for_an_earlier_pod_of_the_same_name() {
         assert_eq!(is_isolated, !is_known);
     }
 }
+
+#[test]
+fn a_published_address_counts_until_the_kubelet_reports_one() {
+    let conditions = json!([{ "type": "quorate.dev/AddressAssigned", "status": "True", "message": "198.18.2.5" }]);
+    for (reported, last_octet) in [(None, 5), (Some("198.18.2.6"), 6)] {
+        let status = json!({ "podIP": reported, "conditions": conditions });
+        let pod = serde_json::from_value(json!({ "metadata": {}, "status": status })).unwrap();
+        let expected = Ipv4Addr::new(198, 18, 2, last_octet);
+        assert_eq!(super::objects::pod(&pod).addresses, [expected]);
+    }
+}

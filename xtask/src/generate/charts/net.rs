@@ -87,6 +87,7 @@ fn agent() -> Vec<Value> {
         read("", &["namespaces", "nodes", "pods", "services"]),
         read("discovery.k8s.io", &["endpointslices"]),
         read("networking.k8s.io", &["networkpolicies"]),
+        { "apiGroups": [""], "resources": ["pods/status"], "verbs": ["patch"] },
     ]);
     let folders = [
         (
