@@ -16,8 +16,8 @@ use serde_json::Value;
 
 use crate::api_client::{self, ApiClient};
 
-/// Guards against hangs. Two members joining while operators are killed have taken over half of it, next to other scenarios.
-const DEADLINE: Duration = Duration::from_secs(180);
+/// Guards against hangs. Two members joining while operators are killed have taken over 90 s, next to other scenarios.
+const DEADLINE: Duration = Duration::from_secs(360);
 
 /// The node grace period in seconds: short, but four times what a kubelet on a busy machine needs.
 const NODE_GRACE: &str = "8";

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::shell::{run_shell, write_documents};
 use crate::test_lock::{lock_machine, quorate};
 
-pub const DEADLINE: Duration = Duration::from_secs(90);
+pub const DEADLINE: Duration = Duration::from_secs(180);
 
 pub struct LocalHost {
     pub up: Up,

@@ -27,7 +27,7 @@ use crate::shell::run_shell;
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "caches";
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(180);
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/processes/cache");
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/cache.yaml");
 

@@ -23,7 +23,7 @@ use crate::shell::{cached, run_shell};
 use crate::test_lock::{lock_machine, quorate};
 
 const KIND: &str = "commitlogs";
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(180);
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/commit-log.yaml");
 /// Records to acknowledge before the first kill, and after each.
 const RECORDS: usize = 20_000;

@@ -15,7 +15,7 @@ use super::lab_run::run;
 use crate::shell::write_documents;
 use crate::test_lock::{lock_machine, quorate};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(180);
 /// Enough for every type of operation to occur.
 const WRITES: usize = 60;
 

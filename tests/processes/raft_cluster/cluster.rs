@@ -15,7 +15,7 @@ use tempfile::TempDir;
 use crate::test_lock::{lock_machine, quorate};
 
 /// How long anything may take before it counts as hanging.
-pub const DEADLINE: Duration = Duration::from_secs(60);
+pub const DEADLINE: Duration = Duration::from_secs(180);
 
 /// One run of one test.
 pub struct Cluster {

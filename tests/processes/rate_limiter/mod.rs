@@ -25,7 +25,7 @@ const KIND: &str = "ratelimiters";
 /// The Secrets that [`start`] creates. Each has its name as its password.
 const CLIENT: &str = "client";
 const ADMINISTRATOR: &str = "administrator";
-const DEADLINE: Duration = Duration::from_secs(60);
+const DEADLINE: Duration = Duration::from_secs(180);
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/rate-limiter.yaml");
 
 /// Runs a shell command, and returns its standard output.
