@@ -72,8 +72,7 @@ mod tests {
         write_observe_pages(folder.path()).unwrap();
         let runbooks = folder.path().join("runbooks");
         let index = fs::read_to_string(runbooks.join("index.html")).unwrap();
-        let sources = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/runbooks");
-        for source in fs::read_dir(sources).unwrap() {
+        for source in fs::read_dir("../docs/runbooks").unwrap() {
             let source = source.unwrap().path();
             let alert = source.file_stem().unwrap().to_str().unwrap();
             let mut group = json!({ "rules": [{ "record": "a" }, { "alert": alert }] });

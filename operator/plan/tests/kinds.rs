@@ -342,8 +342,7 @@ fn the_smallest_resource_is_valid_and_may_stay_as_it_is() {
 #[test]
 fn the_example_says_what_the_defaults_are() {
     for kind in stateful_kinds() {
-        let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples");
-        let file = format!("{root}/{}.yaml", kind.kind_names().app);
+        let file = format!("../../examples/{}.yaml", kind.kind_names().app);
         let text = std::fs::read_to_string(&file).unwrap_or_else(|error| panic!("{file}: {error}"));
         // The resources that it needs come first.
         let read =

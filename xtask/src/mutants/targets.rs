@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn the_core_of_every_workload_is_mutated() {
-        let workloads = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../workloads");
+        let workloads = std::path::Path::new("../workloads");
         for entry in workloads.read_dir().unwrap() {
             let name = entry.unwrap().file_name().into_string().unwrap();
             let target = Target::of(&format!("workloads/{name}/core/src/lib.rs"));

@@ -23,15 +23,14 @@ mod tests {
     }
 
     fn assert_rows_are_checked<K: Kind>(page: &str, module: &str) {
-        let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let paths = [root.join("src").join(module), root.join("../check/src")];
+        let paths = [Path::new("src").join(module), "../check/src".into()];
         for (row, message, _) in K::GUARANTEES {
             assert!(
                 paths.iter().any(|path| has_check(path, message)),
                 "no check of {module} fails with {message:?}, which {row:?} relies on"
             );
         }
-        let path = format!("{}/../../docs/kinds/{page}.md", env!("CARGO_MANIFEST_DIR"));
+        let path = format!("../../docs/kinds/{page}.md");
         let text = std::fs::read_to_string(path).unwrap();
         let sections = text
             .split("\n## ")

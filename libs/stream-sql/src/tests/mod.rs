@@ -33,8 +33,7 @@ fn plan(statements: &str) -> Plan {
 
 /// The cases of a file in `testdata`: a line of SQL, then `-- ` and the expected result.
 fn cases(file: &str) -> Vec<(String, String)> {
-    let text = std::fs::read_to_string(format!("{}/testdata/{file}", env!("CARGO_MANIFEST_DIR")))
-        .expect("the file exists");
+    let text = std::fs::read_to_string(format!("testdata/{file}")).expect("the file exists");
     let split = |case: &str| {
         case.trim()
             .split_once("\n-- ")

@@ -33,20 +33,14 @@ fn fingerprints_are_stable() {
             .filter(|node| node.is_stateful());
         actual.extend(nodes.map(|node| format!("{:016x} {}\n", node.fingerprint, node.id)));
     }
-    let recorded = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/testdata/fingerprints.txt"
-    ));
+    let recorded = std::fs::read_to_string("testdata/fingerprints.txt");
     assert!(actual == recorded.expect("the file exists"), "\n{actual}");
 }
 
 #[test]
 fn the_reference_page_has_valid_queries_and_a_true_plan() {
-    let page = std::fs::read_to_string(concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../docs/kinds/stream-processor-sql.md"
-    ))
-    .expect("the page exists");
+    let page = std::fs::read_to_string("../../docs/kinds/stream-processor-sql.md")
+        .expect("the page exists");
     let blocks: Vec<_> = page
         .split("```")
         .filter_map(|block| block.strip_prefix("sql\n"))
