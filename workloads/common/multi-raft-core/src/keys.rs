@@ -1,7 +1,7 @@
 //! Key layout of the state store, the key-value store that holds the applied state of all Raft groups. Every key starts with the
 //! Raft group id and a key space.
 
-use bytes::{BufMut as _, Bytes, BytesMut};
+use bytes::Bytes;
 use quorate_store::BatchWrite;
 
 use crate::types::GroupId;
@@ -44,10 +44,7 @@ pub(crate) fn end(group: GroupId, space: Space) -> [u8; 9] {
 
 /// A key in a space of a group.
 pub(crate) fn key(group: GroupId, space: Space, rest: &[u8]) -> Bytes {
-    let mut key = BytesMut::with_capacity(9 + rest.len());
-    key.put_slice(&prefix(group, space));
-    key.put_slice(rest);
-    key.freeze()
+    [&prefix(group, space), rest].concat().into()
 }
 
 /// The key of a number in a space of a group; keys sort as the numbers do.

@@ -144,7 +144,14 @@ impl<'a, 'b> Txn<'a, 'b> {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        self.overlay.get(&self.key(key))
+        // Most keys are short, and need no allocation.
+        let (prefix, mut buffer) = (machine_prefix(self.group), [0; 128]);
+        let Some(prefixed) = buffer.get_mut(..prefix.len() + key.len()) else {
+            return self.overlay.get(&self.key(key));
+        };
+        prefixed[..prefix.len()].copy_from_slice(&prefix);
+        prefixed[prefix.len()..].copy_from_slice(key);
+        self.overlay.get(prefixed)
     }
 
     /// Sets a key.

@@ -80,8 +80,8 @@ pub(crate) struct DriverState {
     durable: WriteId,
     logged: WriteId,
     tasks: usize,
-    /// When calls were last taken from their queue.
-    calls_taken: Now,
+    /// When a proposal was last taken from the queue.
+    last_proposal: Now,
     spans: Spans,
     latencies: Latencies,
     shutdown: Option<Shutdown>,
@@ -163,7 +163,7 @@ impl Driver {
     /// The time until which new calls wait, if they do. As in Nagle's algorithm, they collect into
     /// one batch while earlier ones are in flight, and do not wait otherwise.
     fn calls_due(&self) -> Option<Now> {
-        let due = self.state.calls_taken + self.batch_delay;
+        let due = self.state.last_proposal + self.batch_delay;
         let waits = self.state.pending.len() >= BATCH_MIN_PENDING
             && self.inbox.calls.len() < BATCH_FULL
             && self.origin.elapsed() < due;
@@ -183,7 +183,10 @@ impl Driver {
             self.handle_delivery(delivery, now, effects);
         }
         for call in inputs.calls.drain(..) {
-            self.state.calls_taken = now;
+            // Reads need no fsync, so a delay costs them more than it saves.
+            if call.pending.kind == PROPOSAL {
+                self.state.last_proposal = now;
+            }
             self.handle_call(call, now, effects);
         }
         if self

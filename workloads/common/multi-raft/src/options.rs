@@ -24,7 +24,7 @@ pub struct Options {
     pub tls: Option<Arc<Tls>>,
     /// Client writes are refused below this many free bytes; 0 disables the check.
     pub free_space_reserve_bytes: u64,
-    /// How long new requests may wait to form a batch while several others are in flight.
+    /// How long after a write new requests may wait to form a batch, while several others are in flight.
     pub batch_delay: Duration,
     /// Limits of the peer connections.
     pub transport: TransportLimits,

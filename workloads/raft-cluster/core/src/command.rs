@@ -207,6 +207,9 @@ impl Command {
         if self.conditions.is_empty() && self.operations.is_empty() {
             return Err(InvalidCommand::Empty);
         }
+        if self.operations.len() == 1 {
+            return Ok(());
+        }
         let mut written = BTreeSet::new();
         match self
             .operations

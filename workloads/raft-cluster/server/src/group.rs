@@ -25,14 +25,17 @@ use crate::settings::MemberSettings;
 const ROW_CACHE_BYTES: usize = 8 << 20;
 
 /// A batch costs every member an fsync and several wake-ups, far more than one more request in it.
+/// Only gRPC calls gain from the delay. It makes writes to `/kv` about 5% slower.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
 
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
 /// Each truncation of the Raft log flushes a small table, and each L0 compaction rewrites the level
-/// below. So L0 collects more tables, and that level stays small. With small tables, old history
-/// shares few of them with current keys and is rarely rewritten.
-const COMPACTION_OPTIONS: &str =
-    "level0_file_num_compaction_trigger=8;max_bytes_for_level_base=64M;target_file_size_base=16M";
+/// below. So L0 collects more tables, and that level stays small. Tables end where the row type
+/// changes, which is the tenth byte of a key. So old history is not rewritten along with the
+/// current keys. The low multiplier trades some disk space for less write amplification.
+const COMPACTION_OPTIONS: &str = "level0_file_num_compaction_trigger=8;\
+    max_bytes_for_level_base=4M;max_bytes_for_level_multiplier=4;target_file_size_base=8M;\
+    sst_partitioner_factory={id=SstPartitionerFixedPrefixFactory;length=10}";
 
 /// Extra slots in the group's queue, so that admin requests and the liveness probe get through under load.
 const RESERVED_REQUESTS: usize = 64;
@@ -178,7 +181,7 @@ fn options(
         resolver: Arc::clone(&member.resolver),
         tls: member.info.tls.clone(),
         free_space_reserve_bytes: settings.free_space_reserve_bytes,
-        batch_delay: BATCH_DELAY,
+        batch_delay: settings.etcd_port.map_or(Duration::ZERO, |_| BATCH_DELAY),
         transport: TransportLimits {
             incoming_connections: fd_budget.peers,
             ..TransportLimits::default()

@@ -1,16 +1,22 @@
 //! Authentication of the HTTP API. It admits only clients that may use every key.
 
+use std::convert::Infallible;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 
 use axum::Router;
-use axum::extract::{Request, State};
-use axum::middleware::{Next, from_fn_with_state};
+use axum::extract::Request;
 use axum::response::{IntoResponse, Response};
+use axum::routing::Route;
+use axum::routing::future::RouteFuture;
+use futures::future::{BoxFuture, Either};
 use http::StatusCode;
 use quorate_multi_raft::{GroupAccess, GroupHandle};
 use quorate_multi_raft_core::Request as GroupRequest;
 use quorate_server_base::auth::{Challenge, Credentials};
 use quorate_server_base::http::problem::ApiError;
+use tower::layer::layer_fn;
+use tower_service::Service;
 
 use super::outcome;
 use crate::access::{Access, Identity, Rights, mark_if};
@@ -32,45 +38,79 @@ pub fn marked(request: GroupRequest) -> GroupRequest {
 
 /// Applies the access policy to every route.
 pub fn authenticated(routes: Router, access: Arc<Access>, group: GroupHandle) -> Router {
-    routes.layer(from_fn_with_state(Arc::new((access, group)), authenticate))
+    let state = Arc::new((access, group));
+    routes.layer(layer_fn(move |route| Authenticated {
+        state: state.clone(),
+        route,
+    }))
 }
 
-async fn authenticate(
-    State(state): State<Arc<(Arc<Access>, GroupHandle)>>,
-    request: Request,
-    next: Next,
-) -> Response {
-    let (access, group) = &*state;
-    let knows_users = access.has_users();
-    let given = Credentials::from_headers(request.headers());
-    if given
-        .as_ref()
-        .is_some_and(|it| access.is_admin(it.user.as_deref(), &it.secret))
-    {
-        return KNEW_USERS.scope(knows_users, next.run(request)).await;
+/// A route behind the access policy. axum's `from_fn` would clone and box it for every request.
+#[derive(Clone)]
+struct Authenticated {
+    state: Arc<(Arc<Access>, GroupHandle)>,
+    route: Route,
+}
+
+type RouteResult = Result<Response, Infallible>;
+
+impl Service<Request> for Authenticated {
+    type Response = Response;
+    type Error = Infallible;
+    type Future = Either<RouteFuture<Infallible>, BoxFuture<'static, RouteResult>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
     }
-    let is_read = request.method().is_safe();
-    if !is_read
-        && knows_users
-        && let Err(error) =
-            outcome::of_read(Box::pin(group.request(GroupRequest::Read)).await, None)
-    {
-        return error.into_response();
+
+    fn call(&mut self, request: Request) -> Self::Future {
+        let (access, _) = &*self.state;
+        if request.method().is_safe() || access.has_users() || access.is_required() {
+            return Either::Right(Box::pin(self.clone().authenticate(request)));
+        }
+        // The write is not marked, so the state machine refuses it if this member's users are outdated.
+        Either::Left(self.route.call(request))
     }
-    let identity = match given {
-        Some(given) => Box::pin(identify(access, given)).await,
-        None => None,
-    };
-    let identity = identity.unwrap_or(Identity::Anonymous);
-    if let Some(refusal) = refusal(access, &identity) {
-        return refusal;
-    }
-    let response = KNEW_USERS.scope(knows_users, next.run(request)).await;
-    // The read's own ReadIndex may have brought newer rights along with newer data.
-    if is_read {
-        refusal(access, &identity).unwrap_or(response)
-    } else {
-        response
+}
+
+impl Authenticated {
+    async fn authenticate(mut self, request: Request) -> RouteResult {
+        let (access, group) = &*self.state;
+        let knows_users = access.has_users();
+        let given = Credentials::from_headers(request.headers());
+        if given
+            .as_ref()
+            .is_some_and(|it| access.is_admin(it.user.as_deref(), &it.secret))
+        {
+            return KNEW_USERS
+                .scope(knows_users, self.route.call(request))
+                .await;
+        }
+        let is_read = request.method().is_safe();
+        if !is_read
+            && knows_users
+            && let Err(error) =
+                outcome::of_read(Box::pin(group.request(GroupRequest::Read)).await, None)
+        {
+            return Ok(error.into_response());
+        }
+        let identity = match given {
+            Some(given) => Box::pin(identify(access, given)).await,
+            None => None,
+        };
+        let identity = identity.unwrap_or(Identity::Anonymous);
+        if let Some(refusal) = refusal(access, &identity) {
+            return Ok(refusal);
+        }
+        let response = KNEW_USERS
+            .scope(knows_users, self.route.call(request))
+            .await;
+        // The read's own ReadIndex may have brought newer rights along with newer data.
+        if is_read {
+            refusal(access, &identity).map_or(response, Ok)
+        } else {
+            response
+        }
     }
 }
 
