@@ -75,6 +75,10 @@ use stream_processor::{StreamArgs, stream};
 /// Limits how long a blocking task, such as a stuck DNS lookup, can delay the exit.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// `up` copies JSON objects all the time, and glibc is slow at their many small allocations.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 fn main() -> ExitCode {
     let arguments: Vec<_> = std::env::args_os().collect();
     let quorate = match parse::parse(arguments.clone()) {

@@ -48,8 +48,13 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
     let owned = |plural: &str| node.owned(plural, namespace, uid);
     let revisions: Vec<ControllerRevision> = typed(owned("controllerrevisions"));
     let pods: BTreeMap<String, Pod> = named(owned("pods"));
-    let claims: BTreeMap<String, PersistentVolumeClaim> =
-        named(node.store.list("persistentvolumeclaims", Some(namespace)));
+    // A set's claims are named TEMPLATE-SET-ORDINAL.
+    let claims = node
+        .store
+        .filter("persistentvolumeclaims", Some(namespace), |claim| {
+            identity(claim).1.contains(name)
+        });
+    let claims: BTreeMap<String, PersistentVolumeClaim> = named(claims);
     let outcome = quorate_statefulset_model::sync(
         FeatureGates::default(),
         &set,
@@ -79,8 +84,7 @@ fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
 
 /// Adopts the pods that a StatefulSet of the same name orphaned.
 fn adopt(node: &Node, namespace: &str, set: &StatefulSet) -> Result<(), StoreError> {
-    let mut free = node.store.list("pods", Some(namespace));
-    free.retain(|pod| {
+    let free = node.store.filter("pods", Some(namespace), |pod| {
         let owners = pod["metadata"]["ownerReferences"].as_array();
         let mut owners = owners.into_iter().flatten();
         !owners.any(|owner| owner["controller"] == true)
@@ -199,16 +203,14 @@ fn apply_change(node: &Node, namespace: &str, change: Change) -> anyhow::Result<
 
 /// Removes terminating claims that no pod uses. The data is deleted before the object, so a removed claim leaves nothing behind.
 fn finalize_claims(node: &Node) {
-    let claims = node.store.list("persistentvolumeclaims", None);
-    let terminating: Vec<_> = claims
-        .iter()
-        .filter(|claim| !claim["metadata"]["deletionTimestamp"].is_null())
-        .collect();
+    let terminating = node.store.filter("persistentvolumeclaims", None, |claim| {
+        !claim["metadata"]["deletionTimestamp"].is_null()
+    });
     if terminating.is_empty() {
         return;
     }
     let pods = node.store.list("pods", None);
-    for claim in terminating {
+    for claim in &terminating {
         let (namespace, name, uid) = identity(claim);
         let used = pods
             .iter()

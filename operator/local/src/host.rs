@@ -91,11 +91,19 @@ impl LocalHost {
         let store = &self.node.store;
         let owned = |plural: &str| self.node.owned(plural, namespace, uid);
         let stateful_sets = named(owned("statefulsets"));
-        let mut pods: BTreeMap<String, Pod> = named(store.list("pods", Some(namespace)));
-        pods.retain(|_, pod| is_pod_of(pod, uid, &stateful_sets));
-        let claims = store.select("persistentvolumeclaims", Some(namespace), |claim| {
+        // Every resource looks at every pod of its namespace, so only the metadata is parsed first.
+        let pods: BTreeMap<String, Pod> = named(store.filter("pods", Some(namespace), |pod| {
+            serde_json::from_value(pod["metadata"].clone()).is_ok_and(|metadata| {
+                let pod = Pod {
+                    metadata,
+                    ..Pod::default()
+                };
+                is_pod_of(&pod, uid, &stateful_sets)
+            })
+        }));
+        let claims = store.filter("persistentvolumeclaims", Some(namespace), |claim| {
             let labels = &claim["metadata"]["labels"];
-            (labels[APP] == app && labels[INSTANCE] == name).then(|| claim.clone())
+            labels[APP] == app && labels[INSTANCE] == name
         });
         let response = |name: &String| {
             let key = ObjectKey::new("pods", namespace, name);

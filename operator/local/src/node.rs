@@ -152,10 +152,11 @@ impl Node {
 
     /// An address for a new pod.
     pub(crate) fn assign_address(&self, namespace: &str, name: &str) -> anyhow::Result<Ipv4Addr> {
-        let pods = self.store.list("pods", None);
-        let taken = pods
-            .iter()
-            .filter_map(|pod| pod["status"]["podIP"].as_str()?.parse().ok())
+        let address = |pod: &Value| pod["status"]["podIP"].as_str()?.parse().ok();
+        let taken = self
+            .store
+            .select("pods", None, address)
+            .into_iter()
             .collect();
         Ok(self.subnet.assign(&format!("{namespace}/{name}"), &taken)?)
     }
@@ -181,9 +182,8 @@ impl Node {
 
     /// The objects of a type that name this owner.
     pub(crate) fn owned(&self, plural: &str, namespace: &str, uid: &str) -> Vec<Value> {
-        self.store.select(plural, Some(namespace), |object| {
-            is_owned_by(object, uid).then(|| object.clone())
-        })
+        self.store
+            .filter(plural, Some(namespace), |object| is_owned_by(object, uid))
     }
 
     /// The custom resources, with their types.

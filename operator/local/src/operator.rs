@@ -28,6 +28,8 @@ const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
 const DORMANT_RESYNC_INTERVAL: Duration = Duration::from_secs(600);
 /// Maximum time between runs of the built-in controllers.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
+/// Changes come in bursts, and one run of the built-in controllers handles all of them.
+const CONTROLLER_DEBOUNCE: Duration = Duration::from_millis(50);
 /// The delay after a host error.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -45,13 +47,11 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) 
         if supervising && node.store.check_not_moved().is_ok() {
             run_controllers(&node);
             resources.sync(&node);
-            for pod in node.store.list("pods", None) {
-                let Ok(key) = ObjectKey::of("pods", &pod) else {
-                    continue;
-                };
-                if supervised.contains(&key) {
-                    continue;
-                }
+            let unsupervised = node.store.select("pods", None, |pod| {
+                let key = ObjectKey::of("pods", pod).ok()?;
+                (!supervised.contains(&key)).then(|| (key, pod.clone()))
+            });
+            for (key, pod) in unsupervised {
                 if let Some(supervisor) = Supervisor::new(&node, key.clone(), &pod, run.clone()) {
                     supervised.insert(key.clone());
                     supervisors.spawn(async move {
@@ -67,7 +67,7 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) 
             }
         }
         tokio::select! {
-            _ = changes.changed() => {}
+            _ = changes.changed() => sleep(CONTROLLER_DEBOUNCE).await,
             _ = run.changed() => {}
             // `minReadySeconds` passes without a change of any object.
             () = sleep(CONTROLLER_INTERVAL), if supervising => {}

@@ -97,7 +97,12 @@ impl Store {
 
     /// One object.
     pub fn get(&self, key: &ObjectKey) -> Option<Value> {
-        self.lock().objects.get(key).cloned()
+        self.read(key, Value::clone)
+    }
+
+    /// Like [`Store::get`], but copies only what `pick` returns. `pick` must not use the store.
+    pub(crate) fn read<T>(&self, key: &ObjectKey, pick: impl FnOnce(&Value) -> T) -> Option<T> {
+        self.lock().objects.get(key).map(pick)
     }
 
     /// One object, which must exist.
@@ -119,6 +124,18 @@ impl Store {
     /// All objects of a type, ordered by namespace and name.
     pub fn list(&self, plural: &str, namespace: Option<&str>) -> Vec<Value> {
         self.select(plural, namespace, |object| Some(object.clone()))
+    }
+
+    /// The objects of [`Store::list`] that `keep` accepts. `keep` must not use the store.
+    pub(crate) fn filter(
+        &self,
+        plural: &str,
+        namespace: Option<&str>,
+        keep: impl Fn(&Value) -> bool,
+    ) -> Vec<Value> {
+        self.select(plural, namespace, |object| {
+            keep(object).then(|| object.clone())
+        })
     }
 
     /// Like [`Store::list`], but copies only what `pick` returns. `pick` must not use the store.

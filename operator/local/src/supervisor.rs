@@ -406,14 +406,11 @@ impl Supervisor {
     }
 
     fn stop_reason(&self) -> Option<StopReason> {
-        let deleted = match self.node.store.get(&self.key) {
-            None => true,
-            Some(pod) => {
-                pod["metadata"]["uid"] != self.uid.as_str()
-                    || !pod["metadata"]["deletionTimestamp"].is_null()
-            }
-        };
-        match (deleted, *self.run.borrow()) {
+        let deleted = self.node.store.read(&self.key, |pod| {
+            pod["metadata"]["uid"] != self.uid.as_str()
+                || !pod["metadata"]["deletionTimestamp"].is_null()
+        });
+        match (deleted.unwrap_or(true), *self.run.borrow()) {
             (true, _) => Some(StopReason::Delete),
             (false, RunMode::Supervise) => None,
             (false, RunMode::Drain | RunMode::Kill) => Some(StopReason::Drain),
@@ -423,6 +420,7 @@ impl Supervisor {
     fn stop_requested(&self) -> impl Future<Output = StopReason> + Send + use<'_> {
         let (mut changes, mut run) = (self.changes.clone(), self.run.clone());
         async move {
+            let mut mounted = None;
             loop {
                 changes.mark_unchanged();
                 run.mark_unchanged();
@@ -430,19 +428,28 @@ impl Supervisor {
                     return order;
                 }
                 tokio::select! {
-                    _ = changes.changed() => self.refresh_mounts(),
+                    _ = changes.changed() => self.refresh_mounts(&mut mounted),
                     _ = run.changed() => {}
                 }
             }
         }
     }
 
-    /// Updates mounted ConfigMaps and Secrets, as the kubelet does.
-    fn refresh_mounts(&self) {
-        if self.node.store.check_not_moved().is_err() {
-            return;
+    /// Updates mounted ConfigMaps and Secrets, as the kubelet does. `mounted` holds their
+    /// resourceVersions at the last successful update, because most changes are of other objects.
+    fn refresh_mounts(&self, mounted: &mut Option<[Vec<Value>; 2]>) {
+        let store = &self.node.store;
+        let versions = ["configmaps", "secrets"].map(|plural| {
+            store.select(plural, Some(&self.key.namespace), |object| {
+                object["metadata"].get("resourceVersion").cloned()
+            })
+        });
+        if mounted.as_ref() != Some(&versions)
+            && store.check_not_moved().is_ok()
+            && refresh_volumes(&self.pod, &self.node.dir, &self.files, store).is_ok()
+        {
+            *mounted = Some(versions);
         }
-        let _ = refresh_volumes(&self.pod, &self.node.dir, &self.files, &self.node.store);
     }
 }
 
