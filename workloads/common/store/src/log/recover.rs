@@ -141,6 +141,15 @@ fn read_header(disk: &Disk, dir: &Path, number: u64) -> Result<Header, LogError>
     Ok(header)
 }
 
+/// The length without trailing zeros. Segments are preallocated, so there may be megabytes of them.
+fn written_len(mut bytes: &[u8]) -> u64 {
+    while let Some(rest) = bytes.strip_suffix(&[0; 256]) {
+        bytes = rest;
+    }
+    let last = bytes.iter().rposition(|byte| *byte != 0);
+    last.map_or(0, |last| last as u64 + 1)
+}
+
 /// A segment read into memory. The buffer is never larger than the file.
 struct Segment {
     number: u64,
@@ -262,10 +271,11 @@ impl Segment {
 
     /// Finds an intact frame after `at` that proves the segment was durable beyond `at`.
     fn find_sync_proof(&mut self, at: u64) -> Option<u64> {
-        let mut offset = at;
+        let (mut offset, written) = (at, written_len(&self.bytes));
         loop {
             offset += frame::ALIGN;
-            if offset + frame::HEADER > self.bytes.len() as u64 {
+            // A frame may end in zeros, but it starts with its magic number.
+            if offset >= written {
                 return None;
             }
             let frame = frame::decode(
@@ -289,11 +299,7 @@ impl Segment {
         end: u64,
         recovered: &mut Recovered,
     ) -> Result<segment::Open, LogError> {
-        let garbage = self
-            .bytes
-            .iter()
-            .rposition(|byte| *byte != 0)
-            .map_or(0, |last| last as u64 + 1);
+        let garbage = written_len(&self.bytes);
         if garbage > end {
             recovered.torn = Some(TornTail {
                 at: Position {
