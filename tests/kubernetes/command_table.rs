@@ -8,6 +8,7 @@ use crate::cluster::Cluster;
 use crate::commands::runner::Row::{self, Fails, Prints};
 use crate::commands::runner::Runner;
 use crate::commands::table;
+use crate::install::Tier;
 use crate::stages::{Scenario, in_parallel};
 
 /// Each row runs as a ServiceAccount, in the namespace of its context.
@@ -52,8 +53,8 @@ pub fn check_running(cluster: &Cluster, kind: &str) -> Result<()> {
     runner(cluster).run(&format!("{kind}/demo"), table::of_running(kind))
 }
 
-/// Runs the rows that create their own resources, in an empty namespace.
-pub fn check_lifecycles(cluster: &Cluster) -> Result<()> {
+/// Runs the rows that create their own resources, in an empty namespace. Only the soak has Chaos Mesh.
+pub fn check_lifecycles(cluster: &Cluster, tier: Tier) -> Result<()> {
     cluster.apply(&json!({
         "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": "backups" },
         "spec": {
@@ -62,6 +63,11 @@ pub fn check_lifecycles(cluster: &Cluster) -> Result<()> {
     }))?;
     let runner = &runner(cluster);
     let scenarios = table::LIFECYCLES.map(|(resource, rows)| -> Scenario<'_> {
+        let rows = rows
+            .iter()
+            .filter(move |(Prints(script, _) | Fails(script, _))| {
+                tier == Tier::Soak || !script.contains("chaos run")
+            });
         (resource, Box::new(move || runner.run(resource, rows)))
     });
     in_parallel(scenarios.into())

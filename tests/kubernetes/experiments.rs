@@ -8,21 +8,28 @@ use quorate_testkit::{Load, Prometheus};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, cluster as cluster_command, run, skipped, wait};
-use crate::install::{Tier, path};
+use crate::install::path;
 use crate::lab;
 use crate::monitoring::under_its_rules;
 use crate::raft_fixture::RaftFixture;
 
 const MEMBER_KILLED: &str = "chaos-mesh/raft-cluster/member-killed.yaml";
 
+/// Without Chaos Mesh, experiments and lab plans are refused.
+pub fn check_missing_chaos_mesh(cluster: &Cluster) -> Result<()> {
+    if skipped("Chaos Mesh is missing") {
+        return Ok(());
+    }
+    let kill = load_experiment(MEMBER_KILLED, &cluster.namespace)?;
+    expect_failure(start(cluster, &kill)?, "Chaos Mesh is not installed")?;
+    lab::expect_refusal(cluster, "kill", "Chaos Mesh is not installed")
+}
+
 /// Installs Chaos Mesh, and checks that it accepts every experiment and every fault of the lab.
 pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
-    let kill = load_experiment(MEMBER_KILLED, &cluster.namespace)?;
-    expect_failure(start(cluster, &kill)?, "Chaos Mesh is not installed")?;
-    lab::expect_refusal(cluster, "kill", "Chaos Mesh is not installed")?;
     println!("{}", run(cluster_command(&["chaos-mesh"]))?);
     let folder = path("chaos-mesh");
     let dry_run = cluster.kubectl(&["apply", "--dry-run=server", "--recursive", "-f", &folder])?;
@@ -31,14 +38,11 @@ pub fn install_chaos_mesh(cluster: &Cluster) -> Result<()> {
 }
 
 /// Runs the pod experiments, and checks their expected conditions and alerts. The clients' history is checked later.
-pub fn run_pod_experiments(demo: &RaftFixture, load: &Load, tier: Tier) -> Result<()> {
+pub fn run_pod_experiments(demo: &RaftFixture, load: &Load) -> Result<()> {
     if skipped("Chaos Mesh") {
         return Ok(());
     }
     demo.measure_fault(load, MEMBER_KILLED, || check_kill(&demo.cluster))?;
-    if matches!(tier, Tier::Fast) {
-        return Ok(());
-    }
     for name in ["member-gone", "no-quorum"] {
         under_its_rules(demo, |prometheus| {
             run_experiment(demo, load, name, prometheus)

@@ -11,7 +11,7 @@ use crate::client_listener;
 use crate::cluster::{RunningCluster, external_loader, lock_machine, skipped};
 use crate::command_table;
 use crate::commit_log;
-use crate::experiments::install_chaos_mesh;
+use crate::experiments::check_missing_chaos_mesh;
 use crate::geo_store;
 use crate::gitops;
 use crate::images::check_image;
@@ -23,7 +23,6 @@ use crate::job_queue;
 use crate::kind_fixture::KindFixture;
 use crate::kinds;
 use crate::kv_store;
-use crate::lab;
 use crate::machine::{Machine, check_down_after_killed_up, check_nothing_is_left};
 use crate::monitoring::{check_alert_fires_and_resolves, install_prometheus_crds};
 use crate::node_faults::{FaultTarget, run_node_faults};
@@ -137,16 +136,12 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
             Box::new(|| client_listener::check(&cluster)),
         ));
     }
-    if !skipped("commands that change a resource: one needs Chaos Mesh") {
+    if !skipped("commands that change a resource") {
         small.push((
             "commands that change a resource",
-            Box::new(|| command_table::check_lifecycles(&cluster.create_namespace("commands")?)),
-        ));
-    }
-    if !skipped("a lab plan: it needs Chaos Mesh") {
-        small.push((
-            "a lab plan",
-            Box::new(|| lab::check_kill(&cluster.create_namespace("lab")?)),
+            Box::new(|| {
+                command_table::check_lifecycles(&cluster.create_namespace("commands")?, Tier::Fast)
+            }),
         ));
     }
     in_parallel(small)?;
@@ -208,7 +203,10 @@ fn without_an_operator<'a>(cluster: &'a RunningCluster, web: Option<&'a Web>) ->
             "GitOps",
             Box::new(move || gitops::check_without_operator(cluster)),
         ),
-        ("experiments", Box::new(move || install_chaos_mesh(cluster))),
+        (
+            "experiments",
+            Box::new(move || check_missing_chaos_mesh(cluster)),
+        ),
     ];
     if let Some(web) = web {
         scenarios.push((

@@ -11,7 +11,6 @@ use serde_json::{Value, json};
 use crate::certificates::rotate_ca_under_load;
 use crate::cluster::{Cluster, load_image, skipped, wait};
 use crate::drift::check_drift_is_reverted;
-use crate::experiments::run_pod_experiments;
 use crate::install::{Tier, path};
 use crate::misconfiguration::check_mistakes_are_reported;
 use crate::monitoring::wait_for_prometheus_rule;
@@ -125,7 +124,6 @@ impl FaultTarget for RaftCluster {
         // These stages need a known leading operator and its counters, so no operator is killed during them.
         stage("scaled to three", || scaled_to_three(demo, load))?;
         stage("drift", || check_drift_is_reverted(demo, load))?;
-        stage("Chaos Mesh", || run_pod_experiments(demo, load, Tier::Fast))?;
         if skipped("rules for the Prometheus operator") {
             return Ok(());
         }

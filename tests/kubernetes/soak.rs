@@ -7,6 +7,7 @@ use quorate_testkit::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
 use crate::analyses::{analyse_builds, install_argo_rollouts};
 use crate::audit::check_least_privilege;
 use crate::cluster::{RunningCluster, lock_machine, skipped, wait};
+use crate::command_table::check_lifecycles;
 use crate::experiments::{install_chaos_mesh, run_pod_experiments};
 use crate::install::{
     Tier, helm_test, install_crds, install_older_charts, install_operator_chart, upgrade_operator,
@@ -27,7 +28,6 @@ fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_prometheus_crds(&cluster)?;
-    install_chaos_mesh(&cluster)?;
     install_argo_rollouts()?;
     install_operator_chart(&cluster)?;
     let demo: Box<dyn FaultTarget> = Box::new(RaftCluster::start(&cluster)?);
@@ -62,8 +62,10 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
         })?;
         demo.wait_ready()
     })?;
-    run_pod_experiments(demo, load, Tier::Soak)?;
-    if !skipped("a lab run is killed") {
+    run_pod_experiments(demo, load)?;
+    if !skipped("commands and lab plans that need Chaos Mesh") {
+        check_lifecycles(&cluster.create_namespace("commands")?, Tier::Soak)?;
+        lab::check_kill(&cluster.create_namespace("plan")?)?;
         lab::check_killed_run(&cluster.create_namespace("lab")?)?;
     }
     if !skipped("a budget burns") {

@@ -26,7 +26,7 @@ struct Module {
     conda: &'static [&'static str],
 }
 
-const MODULES: [Module; 6] = [
+const MODULES: [Module; 5] = [
     Module {
         name: "pause",
         conda: &[],
@@ -35,10 +35,7 @@ const MODULES: [Module; 6] = [
     Module {
         name: "etcd",
         conda: &[],
-        binaries: &[
-            ("etcd", "go.etcd.io/etcd/server/v3"),
-            ("etcdctl", "go.etcd.io/etcd/etcdctl/v3"),
-        ],
+        binaries: &[("etcd", "go.etcd.io/etcd/server/v3")],
     },
     Module {
         name: "kubernetes",
@@ -61,7 +58,7 @@ const MODULES: [Module; 6] = [
     },
     Module {
         name: "coredns",
-        conda: &[],
+        conda: &["coredns=1.8.4"],
         binaries: &[("coredns", ".")],
     },
     Module {
@@ -69,6 +66,10 @@ const MODULES: [Module; 6] = [
         conda: &["kubernetes-helm=4.2.0"],
         binaries: &[("helm", "helm.sh/helm/v3/cmd/helm")],
     },
+];
+
+/// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
+const SOAK_MODULES: [Module; 7] = [
     Module {
         name: "chaos-mesh",
         conda: &[],
@@ -77,10 +78,6 @@ const MODULES: [Module; 6] = [
             "github.com/chaos-mesh/chaos-mesh/cmd/chaos-controller-manager",
         )],
     },
-];
-
-/// Only the soak needs these, so [`binary`] builds them and [`Binaries`] does not.
-const SOAK_MODULES: [Module; 6] = [
     Module {
         name: "network-tests",
         conda: &[],

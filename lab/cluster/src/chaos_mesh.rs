@@ -9,7 +9,7 @@ use quorate_devtools::tool;
 
 use super::addresses::Node;
 use super::archive::{File, Image};
-use super::build::{Binaries, sources};
+use super::build::{Binaries, binary, sources};
 use super::kubectl::Kubectl;
 use super::node::{self, PAUSE};
 use super::paths::{ClusterPaths, write};
@@ -22,13 +22,13 @@ const NAMESPACE: &str = "chaos-mesh";
 /// Installs Chaos Mesh and waits until its webhook accepts experiments.
 pub fn install(root: &Path, paths: &ClusterPaths) -> Result<()> {
     let binaries = Binaries::found(root, paths)?
-        .context("the controller is not built: run `cargo xtask cluster build`")?;
+        .context("Helm is not installed: run `cargo xtask cluster build`")?;
     let image = Image {
         name: format!("quorate.local/{NAMESPACE}/{NAMESPACE}:dev"),
         layers: vec![vec![File {
             path: Path::new("/usr/local/bin").join(CONTROLLER),
             mode: 0o755,
-            content: std::fs::read(binaries.path(CONTROLLER)?)?,
+            content: std::fs::read(binary(root, CONTROLLER)?)?,
         }]],
         ..Image::default()
     };
