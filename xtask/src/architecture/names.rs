@@ -117,15 +117,17 @@ fn named<'t>(
     let declaration = ["mod ", "use "].map(|declaration| format!("{declaration}{folder}"));
     let lines = shipped(text);
     let named = lines.filter(move |(_, line)| {
-        let is_exempt = line.trim_start().starts_with("//")
+        let is_exempt = || {
+            line.trim_start().starts_with("//")
             || line.contains("examples/")
             // A setting of Cassandra, which a benchmark starts.
             || line.contains("commitlog_sync")
             || declaration
                 .iter()
-                .any(|declaration| line.contains(declaration.as_str()));
-        let is_named = || names.iter().any(|name| line.contains(name.as_str()));
-        !is_exempt && (is_named() || has_type_of(line, kind))
+                .any(|declaration| line.contains(declaration.as_str()))
+        };
+        let is_named = names.iter().any(|name| line.contains(name.as_str()));
+        (is_named || has_type_of(line, kind)) && !is_exempt()
     });
     named.map(|(number, _)| number)
 }

@@ -233,11 +233,10 @@ mod tests {
         line.make.image(&crate::workspace()?)
     }
 
-    /// Uses this test binary in place of every binary, so that nothing needs building.
+    /// Uses a small program in place of every binary, so that nothing needs building.
     fn replaced() -> Vec<String> {
-        let program = std::env::current_exe().unwrap();
         let names = shipped::binaries(&crate::workspace().unwrap()).unwrap();
-        let bin = |name: &String| format!("--bin={name}={}", program.display());
+        let bin = |name: &String| format!("--bin={name}=/bin/true");
         names.iter().map(bin).collect()
     }
 
