@@ -77,7 +77,12 @@ fn promtool_rule_tests_pass() {
         rules.push(write(&format!("{name}.panels.yaml"), &panels(&dashboard)));
     }
     promtool(&["check", "rules"], &rules);
-    promtool(&["test", "rules"], &tests);
+    // promtool uses one core.
+    std::thread::scope(|scope| {
+        for file in tests {
+            scope.spawn(move || promtool(&["test", "rules"], &[file]));
+        }
+    });
 }
 
 /// Removes the rule tests that evaluate hours or days of samples. They differ between kinds only in the metrics' names, which
