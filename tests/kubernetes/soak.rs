@@ -10,7 +10,8 @@ use crate::cluster::{RunningCluster, lock_machine, skipped, wait};
 use crate::command_table::check_lifecycles;
 use crate::experiments::{install_chaos_mesh, run_pod_experiments};
 use crate::install::{
-    Tier, helm_test, install_crds, install_older_charts, install_operator_chart, upgrade_operator,
+    Tier, helm_test, install_crds, install_older_charts, install_operator_chart, path,
+    upgrade_operator,
 };
 use crate::interrupted::fail_every_request;
 use crate::lab;
@@ -47,6 +48,8 @@ fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
 #[ignore = "the long tier"]
 fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
     let _lock = lock_machine();
+    // The build takes several times as long beside a cluster under load.
+    quorate_cluster::binary(path("").as_ref(), "chaos-controller-manager")?;
     let cluster = RunningCluster::up()?;
     install_older_charts(&cluster)?;
     let example = RaftCluster::start(&cluster)?;
