@@ -8,7 +8,8 @@ use anyhow::{Context, bail, ensure};
 use quorate_faults::{FaultFs, unmount_if_stale};
 use quorate_kind_clients::status::is_ready;
 use quorate_local::{
-    Images, Node, Notice, Options, ResourceRow, RunMode, StateDir, Up, member_rows, resource_rows,
+    Images, Node, Notice, Options, ResourceRow, RunMode, StateDir, Up, member_rows, resource_row,
+    resource_rows,
 };
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::MissedTickBehavior;
@@ -147,9 +148,8 @@ pub(crate) async fn up(state: &Path, args: UpArgs) -> anyhow::Result<()> {
                 if let Some(words) = up.moved_error() {
                     break Some(words);
                 }
-                let resources = resource_rows(up.node());
-                screen.show(resources.clone(), member_rows(up.node()));
-                start.announce_ready(up.node(), &mut screen);
+                screen.show(resource_rows(up.node()), member_rows(up.node()));
+                let resources = start.announce_ready(up.node(), &mut screen);
                 if let Some(since) = detaching_since
                     && let Some(line) = startup_result(&resources, &refused, since, args.timeout)
                 {
@@ -270,9 +270,12 @@ struct Startup {
 }
 
 impl Startup {
-    /// Announces once that a resource is ready, with commands to try.
-    fn announce_ready(&mut self, node: &Node, screen: &mut Screen) {
+    /// Announces once that a resource is ready, with commands to try. Returns the rows of the same read: readiness may change
+    /// between two reads, and `--detach` must not return before the announcement.
+    fn announce_ready(&mut self, node: &Node, screen: &mut Screen) -> Vec<ResourceRow> {
+        let mut rows = Vec::new();
         let newly_ready = node.select_resources(|resource_type, resource| {
+            rows.push(resource_row(&resource_type.singular, resource));
             let [namespace, name] = ["namespace", "name"]
                 .map(|field| resource["metadata"][field].as_str().unwrap_or_default());
             let label = format!(
@@ -293,6 +296,7 @@ impl Startup {
                 .iter()
                 .for_each(|line| screen.say(line));
         }
+        rows
     }
 
     /// Why startup cannot succeed. Once a resource has been ready, failures are retried instead.

@@ -70,7 +70,7 @@ pub use quorate_dry_run::{ActionKind, DryRunResult, FinalState, ObjectDiff, Plan
 pub use quorate_plan::{BACKUP, REBUILD_FROM, ROLLOUT, RolloutVerb};
 pub use quorate_wire::SummaryPair;
 pub use resources::{Column, ResourceType, ResourceTypes, Writers, resource_types};
-pub use rows::{MemberRow, ResourceRow, member_rows, resource_rows};
+pub use rows::{MemberRow, ResourceRow, member_rows, resource_row, resource_rows};
 pub use schema::Schemas;
 pub use state_dir::{StateDir, StateDirError, UpLock, default_state_dir};
 pub use store::{ObjectKey, Store, StoreError};

@@ -119,7 +119,8 @@ pub fn resource_rows(node: &Node) -> Vec<ResourceRow> {
     node.select_resources(|resource_type, it| Some(resource_row(&resource_type.singular, it)))
 }
 
-fn resource_row(singular: &str, resource: &Value) -> ResourceRow {
+/// The row of one resource.
+pub fn resource_row(singular: &str, resource: &Value) -> ResourceRow {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let conditions = resource["status"]["conditions"].as_array();
     let ready = conditions
