@@ -172,6 +172,13 @@ async fn leave_and_join_hand_counters_over() {
     for change in [leave, join] {
         assert!(lock(&world.ring).apply(change));
         world.each_once(&ops, &mut taken).await;
+        // A member that misses a ring version treats its counters as lost, and then denies strict operations.
+        let version = lock(&world.ring).version;
+        for member in &world.peers[1..] {
+            while lock(&member.membership).stable_version(member.now()) != Some(version) {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
     }
     // Hits that an owner counted after the caller timed out are missing from `taken`.
     for _ in 0..50 {
