@@ -15,11 +15,24 @@ use crate::resource::Resource;
 pub const NAMESPACE: &str = "cache";
 const KIND: &str = "cache";
 const EXAMPLE: &str = "examples/cache.yaml";
+const CLIENT_IMAGE: &str = "quorate.local/redis-cli:1";
+
+/// Creates the namespace and loads the client image, which the Cache and the RateLimiter share.
+pub fn prepare(cluster: &Cluster) -> Result<()> {
+    cluster.create_namespace(NAMESPACE)?;
+    load_image(&[
+        "--tag",
+        CLIENT_IMAGE,
+        "--alone",
+        "--bin",
+        "quorate-cache=/usr/bin/redis-cli",
+    ])
+}
 
 /// Creates the Cache in a namespace with the restricted pod security profile, and starts its clients.
 pub fn start(cluster: &Cluster) -> Result<KindFixture> {
     let demo = Resource {
-        cluster: cluster.create_namespace(NAMESPACE)?,
+        cluster: cluster.within(NAMESPACE),
         kind: KIND,
         name: "demo",
     };
@@ -82,14 +95,6 @@ pub fn expect_redis_reply(
     arguments: &[&str],
     expected: &str,
 ) -> Result<()> {
-    let image = "quorate.local/redis-cli:1";
-    load_image(&[
-        "--tag",
-        image,
-        "--alone",
-        "--bin",
-        "quorate-cache=/usr/bin/redis-cli",
-    ])?;
     let command = [&["quorate-cache"], arguments].concat();
     let reader = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": pod },
@@ -97,7 +102,7 @@ pub fn expect_redis_reply(
             "restartPolicy": "Never",
             "securityContext": { "runAsNonRoot": true, "seccompProfile": { "type": "RuntimeDefault" } },
             "containers": [{
-                "name": "redis-cli", "image": image, "imagePullPolicy": "Never",
+                "name": "redis-cli", "image": CLIENT_IMAGE, "imagePullPolicy": "Never",
                 "command": command,
                 "securityContext": { "allowPrivilegeEscalation": false, "capabilities": { "drop": ["ALL"] } },
             }],

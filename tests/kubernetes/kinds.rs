@@ -16,13 +16,12 @@ pub fn start_all(cluster: &Cluster) -> Result<[KindFixture; 5]> {
     let start = |slot: &mut Option<KindFixture>, start: fn(&Cluster) -> Result<KindFixture>| {
         start(cluster).map(|it| *slot = Some(it))
     };
+    cache::prepare(cluster)?;
     in_parallel(vec![
+        ("a Cache serves", Box::new(|| start(cache, cache::start))),
         (
-            "a Cache and a RateLimiter serve",
-            Box::new(|| {
-                start(cache, cache::start)?;
-                start(limiter, rate_limiter::start)
-            }),
+            "a RateLimiter serves",
+            Box::new(|| start(limiter, rate_limiter::start)),
         ),
         (
             "a CommitLog serves",

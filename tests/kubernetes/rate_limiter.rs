@@ -13,6 +13,7 @@ use crate::cluster::{Cluster, run, skipped, wait};
 use crate::kind_fixture::{KindFixture, KindHooks};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
+use crate::stages::in_parallel;
 
 const KIND: &str = "ratelimiter";
 const EXAMPLE: &str = "examples/rate-limiter.yaml";
@@ -35,8 +36,14 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         // The sixth member is a non-voter.
         sizes: [(6, 6), (3, 3)],
         run_own_faults: |demo| {
-            check_standalone(&demo.resource.cluster)?;
-            check_backpressure(&demo.resource.cluster)
+            let cluster = &demo.resource.cluster;
+            in_parallel(vec![
+                (
+                    "a standalone RateLimiter",
+                    Box::new(|| check_standalone(cluster)),
+                ),
+                ("backpressure", Box::new(|| check_backpressure(cluster))),
+            ])
         },
         delete: Resource::delete,
     };

@@ -8,11 +8,19 @@ use quorate_devtools::tool;
 
 /// The program without debug information, which is three quarters of its size. Symbols are kept for backtraces.
 pub fn stripped(program: &Path) -> Result<Vec<u8>> {
+    strip(program, "--strip-debug")
+}
+
+/// The program without symbols, which are a third of an unoptimised binary.
+pub fn without_symbols(program: &Path) -> Result<Vec<u8>> {
+    strip(program, "--strip-all")
+}
+
+fn strip(program: &Path, flag: &str) -> Result<Vec<u8>> {
     let folder = tempfile::tempdir()?;
     let to = folder.path().join("stripped");
     let (from, out) = (program.display().to_string(), to.display().to_string());
-    tool::run("strip", &["--strip-debug", "-o", &out, &from])
-        .context("check that binutils is installed")?;
+    tool::run("strip", &[flag, "-o", &out, &from]).context("check that binutils is installed")?;
     Ok(std::fs::read(to)?)
 }
 

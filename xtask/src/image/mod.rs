@@ -159,7 +159,10 @@ impl BuildImage {
             layers.push(vec![File {
                 path: Path::new(archive::PROGRAMS).join(name),
                 mode: 0o755,
-                content: program::stripped(&path)?,
+                content: match self.profile {
+                    Profile::Release => program::stripped(&path)?,
+                    Profile::Fast => program::without_symbols(&path)?,
+                },
             }]);
         }
         for path in libraries {
