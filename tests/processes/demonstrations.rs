@@ -21,6 +21,7 @@ fn run_demo(arguments: &[&str]) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: make soak PART=demonstrations"]
 fn a_brief_demo_passes() -> Result<()> {
     let _lock = lock_machine();
     run_demo(&["cache", "failover", "--brief"])

@@ -21,6 +21,7 @@ const DEADLINE: Duration = Duration::from_secs(180);
 const CLIENT_PAUSE: Duration = Duration::from_millis(10);
 
 #[test]
+#[ignore = "slow: make soak PART=rollouts"]
 fn a_good_build_is_promoted() -> Result<()> {
     try_builds(&[], KillPoint::Analysed)
 }

@@ -172,6 +172,7 @@ impl Up {
         mut holds: impl FnMut() -> Result<bool>,
     ) -> Result<()> {
         let end = Instant::now() + deadline;
+        let mut pause = Duration::from_millis(100);
         loop {
             let outcome = holds();
             if matches!(outcome, Ok(true)) {
@@ -187,7 +188,9 @@ impl Up {
                     self.log.display()
                 );
             }
-            std::thread::sleep(Duration::from_millis(100));
+            // Most checks start a process, which takes CPU time from the members.
+            std::thread::sleep(pause);
+            pause = (pause * 5 / 4).min(Duration::from_millis(400));
         }
     }
 

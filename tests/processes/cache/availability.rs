@@ -14,6 +14,7 @@ fn run(scenario: &str, acknowledge: &str) -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: make soak PART=processes"]
 fn a_busy_primary_keeps_its_lease() -> Result<()> {
     run("busy-primary", "Replica")
 }

@@ -167,6 +167,7 @@ impl Client {
 }
 
 #[test]
+#[ignore = "slow: make soak PART=memory"]
 fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") });
@@ -211,6 +212,7 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
 }
 
 #[test]
+#[ignore = "slow: make soak PART=processes"]
 fn strings_get_the_memory_of_freed_collections() -> Result<()> {
     const MEGABYTES: u64 = 128;
     const SETS: usize = 80_000;

@@ -79,6 +79,7 @@ fn assert_nothing_is_left(run: &LabRun) {
 }
 
 #[test]
+#[ignore = "slow: make soak PART=lab"]
 fn without_root_a_register_is_valid_and_stale_reads_are_invalid() {
     let (_lock, bin) = (lock_machine(), tempfile::tempdir().unwrap());
     // In a run this short, only a partition makes certain that members lag.

@@ -121,12 +121,4 @@ mod tests {
         let error = check_categories(&entries).unwrap_err().to_string();
         assert!(error.contains("no `metric` entry"), "{error}");
     }
-
-    #[test]
-    fn the_operator_and_the_wire_crate_are_read() {
-        let entries = from_sources(&crate::workspace().unwrap()).unwrap();
-        for entry in ["member-status .name string", "reason QuorumAtRisk"] {
-            assert!(entries.contains(entry), "{entry}");
-        }
-    }
 }

@@ -92,6 +92,19 @@ pub const PARTS: &[Part] = &[
         )],
     },
     Part {
+        name: "units",
+        about: "all seeds of the slowest randomised unit tests, and the comparison of replication protocols",
+        steps: &[Cargo(
+            UNITS,
+            &[
+                "--include-ignored",
+                "any_schedule_has_the_specified_contents_and_expiry",
+                "preemption_settles_within_capacity_and_quotas",
+                "the_default_plan_separates_the_protocols",
+            ],
+        )],
+    },
+    Part {
         name: "simulations",
         about: "10,000 seeds each of the Raft and MVCC simulations and the two operator simulations",
         steps: &[
@@ -307,7 +320,7 @@ pub const PARTS: &[Part] = &[
                     "--skip=stream_processor::",
                     "--skip=_serves_every_kind_without_the_checkout",
                     "--skip",
-                    "every_demo_passes",
+                    "demonstrations::",
                     "--skip",
                     "a_member_stays_within_its_memory_budget_under_every_load",
                 ],
@@ -424,6 +437,7 @@ pub const PARTS: &[Part] = &[
             Cargo(
                 PROCESSES,
                 &[
+                    "--ignored",
                     "--nocapture",
                     "a_member_stays_within_its_memory_budget_under_every_load",
                 ],
@@ -453,7 +467,7 @@ pub const PARTS: &[Part] = &[
             BINARIES,
             Cargo(
                 PROCESSES,
-                &["--include-ignored", "--nocapture", "every_demo_passes"],
+                &["--include-ignored", "--nocapture", "demonstrations::"],
             ),
         ],
     },
@@ -468,6 +482,7 @@ pub const PARTS: &[Part] = &[
                 &[
                     "--include-ignored",
                     "--nocapture",
+                    "a_good_build_is_promoted",
                     "each_bad_build_is_rolled_back_whenever_the_operator_is_killed",
                     "a_cache_canary_receives_traffic",
                     "a_commit_log_canary_receives_traffic",

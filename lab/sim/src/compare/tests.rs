@@ -38,6 +38,7 @@ fn assert_guarantees([raft, paxos, synchronous, asynchronous, multi_master]: &[M
 }
 
 #[test]
+#[ignore = "slow: make soak PART=units"]
 fn the_default_plan_separates_the_protocols() {
     assert_guarantees(&measure(DEFAULT_PLAN, 2));
 }

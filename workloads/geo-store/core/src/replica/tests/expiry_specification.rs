@@ -176,7 +176,8 @@ fn name(id: usize) -> String {
 
 #[test]
 fn any_schedule_has_the_specified_contents_and_expiry() {
-    for seed in 0..1000 {
+    let soaks = std::env::var_os("QUORATE_SOAK").is_some();
+    for seed in 0..if soaks { 1000 } else { 100 } {
         let (mut rng, mut history) = (Rng::with_seed(seed), Vec::new());
         let mut replicas = members::<3>().map(|member| (member, Known::new()));
         for now_ms in START_MS..START_MS + 40 {

@@ -399,7 +399,8 @@ fn demand_beyond_a_quota_adds_no_workers() {
 /// With jobs that never end and no minimum run time, only the rules themselves can stop a preemption loop.
 #[test]
 fn preemption_settles_within_capacity_and_quotas() {
-    for seed in 0..200 {
+    let soaks = std::env::var_os("QUORATE_SOAK").is_some();
+    for seed in 0..if soaks { 200 } else { 40 } {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..6) }, "borrowingLimit": { "cpu": rng.u32(4..16) } });
         let tenants = ["a", "b", "c"].map(|name| {
