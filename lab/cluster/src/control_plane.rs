@@ -141,7 +141,10 @@ pub fn start_rest(paths: &ClusterPaths, binaries: &Binaries, options: &Options) 
         }
         None => {
             let program = binaries.path("kube-scheduler")?;
-            process::start(paths, "scheduler", &program, &secured(paths, "scheduler"))?;
+            let mut arguments = secured(paths, "scheduler");
+            // If the scheduler misses the event that makes a pod schedulable, it retries only after five minutes by default.
+            arguments.push("--pod-max-in-unschedulable-pods-duration=5s".into());
+            process::start(paths, "scheduler", &program, &arguments)?;
         }
     }
     let corefile = paths.state().join("Corefile");
