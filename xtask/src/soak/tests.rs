@@ -1,5 +1,6 @@
 //! Checks that the test names that `cargo xtask soak` selects match the tests in the source.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use super::parts::{PARTS, Step};
@@ -32,6 +33,12 @@ fn every_test_filter_names_a_test_or_a_module() {
         "xtask",
     ];
     let sources = folders.map(|folder| sources(&root.join(folder))).concat();
+    let declarations: BTreeSet<&str> = sources
+        .lines()
+        .map(|line| line.trim_start().trim_start_matches("pub "))
+        .map(|line| line.trim_start_matches("async "))
+        .filter(|line| line.starts_with("fn ") || line.starts_with("mod "))
+        .collect();
     let arguments = |step: &Step| match step {
         Step::Cargo(["test", ..], rest) => *rest,
         _ => &[],
@@ -44,6 +51,10 @@ fn every_test_filter_names_a_test_or_a_module() {
             Some(path) => format!("mod {};", path.rsplit("::").next().unwrap()),
             None => format!("fn {argument}"),
         };
-        assert!(sources.contains(&declaration), "no test matches {argument}");
+        let next = declarations.range(declaration.as_str()..).next();
+        assert!(
+            next.is_some_and(|line| line.starts_with(&declaration)),
+            "no test matches {argument}"
+        );
     }
 }
