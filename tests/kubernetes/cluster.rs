@@ -308,6 +308,8 @@ impl Cluster {
         vec![
             ("PATH".into(), path.into()),
             ("KUBECONFIG".into(), self.kubeconfig.clone().into()),
+            // kubectl and helm exit too soon to gain from frequent garbage collection.
+            ("GOGC".into(), "400".into()),
         ]
     }
 

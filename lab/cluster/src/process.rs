@@ -53,6 +53,8 @@ pub fn start(
         .env_clear()
         .env("PATH", tool::path())
         .env("HOME", paths.state())
+        // All parts share a few cores, so they trade memory for less garbage collection.
+        .env("GOGC", "300")
         .env(CLUSTER, paths.state())
         .env(PART, part)
         .current_dir(paths.state())
