@@ -8,7 +8,7 @@ use quorate_testkit::cache::Clients;
 use serde_json::json;
 
 use crate::cluster::{Cluster, NAMESERVER, load_image, run, wait};
-use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::kind_fixture::{IdleFixture, KindHooks};
 use crate::resource::Resource;
 
 /// The namespace of these resources.
@@ -29,8 +29,8 @@ pub fn prepare(cluster: &Cluster) -> Result<()> {
     ])
 }
 
-/// Creates the Cache in a namespace with the restricted pod security profile, and starts its clients.
-pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+/// Creates the Cache in a namespace with the restricted pod security profile.
+pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     let demo = Resource {
         cluster: cluster.within(NAMESPACE),
         kind: KIND,
@@ -54,7 +54,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         pause: Duration::from_millis(150),
         nameserver: Some(NAMESERVER.into()),
     };
-    KindFixture::start(demo, hooks, clients)
+    Ok(IdleFixture::new(demo, hooks, clients))
 }
 
 /// Runs the example with persistence, with redis-cli from outside the cluster.

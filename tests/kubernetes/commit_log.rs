@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, NAMESERVER, load_image, wait};
 use crate::commit_log_listener::check_node_ports;
 use crate::install::delete_with_data;
-use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::resource::Resource;
 
@@ -20,8 +20,8 @@ const KIND: &str = "commitlog";
 const BROKER: &str = "demo-clg-0";
 const IMAGE: &str = "quorate.local/kcat:1";
 
-/// Creates the CommitLog in a namespace with the restricted pod security profile, and starts its clients.
-pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+/// Creates the CommitLog in a namespace with the restricted pod security profile.
+pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     let demo = Resource {
         cluster: cluster.create_namespace(NAMESPACE)?,
         kind: KIND,
@@ -45,7 +45,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         nameserver: Some(NAMESERVER.into()),
         poll_interval: Duration::from_secs(1),
     };
-    KindFixture::start(demo, hooks, numbers)
+    Ok(IdleFixture::new(demo, hooks, numbers))
 }
 
 pub fn produce_from_pod(cluster: &Cluster) -> Result<()> {

@@ -20,7 +20,7 @@ use crate::install::{
     upgrade_operator,
 };
 use crate::job_queue;
-use crate::kind_fixture::KindFixture;
+use crate::kind_fixture::IdleFixture;
 use crate::kinds;
 use crate::kv_store;
 use crate::machine::{Machine, check_down_after_killed_up, check_nothing_is_left};
@@ -82,9 +82,9 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         command_table::check_restricted_user(raft_cluster.cluster())
     })?;
     let mut targets: Vec<Box<dyn FaultTarget>> = vec![Box::new(raft_cluster)];
-    let fixtures = stage("the other kinds serve", || kinds::start_all(&cluster))?;
+    let fixtures = stage("the other kinds serve", || kinds::create_all(&cluster))?;
     stage("kubectl quorate", || check_commands(&fixtures))?;
-    for fixture in fixtures {
+    for fixture in kinds::start_clients(fixtures)? {
         targets.push(Box::new(fixture));
     }
     let instances = [
@@ -181,10 +181,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
     })
 }
 
-fn check_commands(fixtures: &[KindFixture]) -> Result<()> {
+fn check_commands(fixtures: &[IdleFixture]) -> Result<()> {
     let tables = fixtures
         .iter()
-        .map(|KindFixture { resource, .. }| -> Scenario<'_> {
+        .map(|IdleFixture { resource, .. }| -> Scenario<'_> {
             let check = || command_table::check_running(&resource.cluster, resource.kind);
             (resource.kind, Box::new(check))
         });

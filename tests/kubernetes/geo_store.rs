@@ -8,14 +8,14 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, wait};
 use crate::install::delete_with_data;
-use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::kind_fixture::{IdleFixture, KindHooks};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
 
 pub const NAMESPACE: &str = "geo-store";
 
-/// Creates the example, increments one counter in each region, and starts the clients.
-pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+/// Creates the example, and increments one counter in each region.
+pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     let demo = Resource {
         cluster: cluster.create_namespace(NAMESPACE)?,
         kind: "geostore",
@@ -43,7 +43,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         pause: Duration::from_millis(150),
         ..GeoWorkload::default()
     };
-    KindFixture::start(demo, hooks, workload)
+    Ok(IdleFixture::new(demo, hooks, workload))
 }
 
 /// Checks that the operator deletes all objects of a removed region. The region has no members, so no pod has to start.

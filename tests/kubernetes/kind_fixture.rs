@@ -27,6 +27,27 @@ pub struct KindHooks {
     pub delete: fn(&Resource) -> Result<()>,
 }
 
+/// A Ready resource whose clients have not started. They would slow down the steps before the first fault.
+pub struct IdleFixture {
+    pub resource: Resource,
+    start: Box<dyn FnOnce(Resource) -> Result<KindFixture> + Send>,
+}
+
+impl IdleFixture {
+    pub fn new(
+        resource: Resource,
+        hooks: KindHooks,
+        workload: impl Workload + Send + 'static,
+    ) -> Self {
+        let start = Box::new(|resource| KindFixture::start(resource, hooks, workload));
+        Self { resource, start }
+    }
+
+    pub fn start_clients(self) -> Result<KindFixture> {
+        (self.start)(self.resource)
+    }
+}
+
 pub struct KindFixture {
     pub resource: Resource,
     hooks: KindHooks,

@@ -4,36 +4,53 @@ use anyhow::Result;
 
 use crate::cluster::{Cluster, lock_machine};
 use crate::install::start_cluster;
-use crate::kind_fixture::KindFixture;
+use crate::kind_fixture::{IdleFixture, KindFixture};
 use crate::node_faults::FaultTarget;
 use crate::stages::{Scenario, in_parallel};
 use crate::{cache, commit_log, geo_store, kv_store, rate_limiter};
 
-/// Starts a Cache, a RateLimiter, a CommitLog, a GeoStore and a KvStore, with their clients.
-pub fn start_all(cluster: &Cluster) -> Result<[KindFixture; 5]> {
+/// Creates a Cache, a RateLimiter, a CommitLog, a GeoStore and a KvStore.
+pub fn create_all(cluster: &Cluster) -> Result<[IdleFixture; 5]> {
     let mut fixtures = [const { None }; 5];
     let [cache, limiter, log, geo, kv] = &mut fixtures;
-    let start = |slot: &mut Option<KindFixture>, start: fn(&Cluster) -> Result<KindFixture>| {
-        start(cluster).map(|it| *slot = Some(it))
+    let create = |slot: &mut Option<IdleFixture>, create: fn(&Cluster) -> Result<IdleFixture>| {
+        create(cluster).map(|it| *slot = Some(it))
     };
     cache::prepare(cluster)?;
     in_parallel(vec![
-        ("a Cache serves", Box::new(|| start(cache, cache::start))),
+        ("a Cache serves", Box::new(|| create(cache, cache::create))),
         (
             "a RateLimiter serves",
-            Box::new(|| start(limiter, rate_limiter::start)),
+            Box::new(|| create(limiter, rate_limiter::create)),
         ),
         (
             "a CommitLog serves",
-            Box::new(|| start(log, commit_log::start)),
+            Box::new(|| create(log, commit_log::create)),
         ),
         (
             "a GeoStore serves",
-            Box::new(|| start(geo, geo_store::start)),
+            Box::new(|| create(geo, geo_store::create)),
         ),
-        ("a KvStore serves", Box::new(|| start(kv, kv_store::start))),
+        (
+            "a KvStore serves",
+            Box::new(|| create(kv, kv_store::create)),
+        ),
     ])?;
-    Ok(fixtures.map(|it| it.expect("every start succeeded")))
+    Ok(fixtures.map(|it| it.expect("every scenario succeeded")))
+}
+
+/// Starts the clients of each kind, and waits until they are served.
+pub fn start_clients(idle: [IdleFixture; 5]) -> Result<[KindFixture; 5]> {
+    let mut fixtures = [const { None }; 5];
+    let starts = idle
+        .into_iter()
+        .zip(&mut fixtures)
+        .map(|(idle, slot)| -> Scenario<'_> {
+            let start = || idle.start_clients().map(|it| *slot = Some(it));
+            ("clients are served", Box::new(start))
+        });
+    in_parallel(starts.collect())?;
+    Ok(fixtures.map(|it| it.expect("every scenario succeeded")))
 }
 
 /// The kinds run in parallel, because each mostly waits.
@@ -42,7 +59,7 @@ pub fn start_all(cluster: &Cluster) -> Result<[KindFixture; 5]> {
 fn every_kind_is_upgraded_and_scaled_under_load() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
-    let [cache, limiter, log, geo, kv] = start_all(&cluster)?;
+    let [cache, limiter, log, geo, kv] = start_clients(create_all(&cluster)?)?;
     in_parallel(vec![
         scenario(kv, |it| kv_store::check_data(&it.resource)),
         scenario(geo, |it| geo_store::check_counter(&it.resource)),

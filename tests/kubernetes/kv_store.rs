@@ -10,7 +10,7 @@ use serde_json::json;
 use crate::cluster::{Cluster, lock_machine, run, skipped, wait};
 use crate::command_table;
 use crate::install::{delete_with_data, start_cluster};
-use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::pods::process;
 use crate::raft_fixture::curl;
@@ -33,8 +33,8 @@ const SERVICE_CLIENTS: &[(&str, &[&str])] = &[
     ("/kv/filler/[01-20]", &["-HConnection: close"]),
 ];
 
-/// Creates the example, uses both of its APIs until its range splits, and starts the clients.
-pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+/// Creates the example, and uses both of its APIs until its range splits.
+pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     let demo = Resource {
         cluster: cluster.create_namespace(NAMESPACE)?,
         kind: "kvstore",
@@ -67,7 +67,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         pause: Duration::from_millis(120),
         ..KvWorkload::default()
     };
-    KindFixture::start(demo, hooks, workload)
+    Ok(IdleFixture::new(demo, hooks, workload))
 }
 
 #[test]
@@ -75,7 +75,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
 fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
-    let fixture = start(&cluster)?;
+    let fixture = create(&cluster)?.start_clients()?;
     command_table::check_running(fixture.cluster(), "kvstore")?;
     fails_no_request(
         fixture.cluster(),

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use crate::cache::{NAMESPACE, expect_redis_reply};
 use crate::cluster::{Cluster, run, skipped, wait};
-use crate::kind_fixture::{KindFixture, KindHooks};
+use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
 use crate::stages::in_parallel;
@@ -20,8 +20,8 @@ const EXAMPLE: &str = "examples/rate-limiter.yaml";
 /// A node is partitioned, killed and drained, and a member is paused. Each fault may lose counters.
 const FAULTS: usize = 4;
 
-/// Creates the RateLimiter, in the namespace of a Cache with the same name, and starts its clients.
-pub fn start(cluster: &Cluster) -> Result<KindFixture> {
+/// Creates the RateLimiter, in the namespace of a Cache with the same name.
+pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     let demo = Resource {
         cluster: cluster.within(NAMESPACE),
         kind: KIND,
@@ -52,7 +52,7 @@ pub fn start(cluster: &Cluster) -> Result<KindFixture> {
         pause: Duration::from_millis(800),
         faults: FAULTS,
     };
-    KindFixture::start(demo, hooks, workload)
+    Ok(IdleFixture::new(demo, hooks, workload))
 }
 
 /// Checks that planned membership changes lost no counter.
