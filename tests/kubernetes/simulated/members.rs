@@ -51,21 +51,12 @@ impl Member {
 
 /// The members of each resource, by its UID.
 #[derive(Debug)]
+#[derive(Default)]
 pub struct Members {
     clusters: BTreeMap<String, testing::FakeMembers>,
     /// The remaining steps of each group that may still change.
     active: BTreeMap<String, usize>,
     rng: Rng,
-}
-
-impl Default for Members {
-    fn default() -> Self {
-        Self {
-            clusters: BTreeMap::new(),
-            active: BTreeMap::new(),
-            rng: Rng::new(),
-        }
-    }
 }
 
 impl Members {
