@@ -50,8 +50,7 @@ impl Member {
 }
 
 /// The members of each resource, by its UID.
-#[derive(Debug)]
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct Members {
     clusters: BTreeMap<String, testing::FakeMembers>,
     /// The remaining steps of each group that may still change.
