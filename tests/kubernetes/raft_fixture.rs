@@ -59,7 +59,11 @@ impl RaftFixture {
             pause: Duration::from_millis(if is_soak() { 20 } else { 100 }),
             ..ClientOptions::default()
         };
-        Load::start_slow(self.name, self.endpoints()?, options)
+        if is_soak() {
+            Load::start(self.name, self.endpoints()?, options)
+        } else {
+            Load::start_slow(self.name, self.endpoints()?, options)
+        }
     }
 
     /// Waits until the status names a leader, and returns its pod.

@@ -13,6 +13,8 @@ const WRITES: usize = 250;
 const SLOW_WRITES: usize = 50;
 /// The same in a soak run: about ten seconds of writes.
 const SOAK_WRITES: usize = 5_000;
+/// The same in a soak run for clients that send few requests. The slowest take about 40 seconds for these.
+const SLOW_SOAK_WRITES: usize = 500;
 /// How long a fault lasts in a soak run.
 const SOAK_FAULT_DURATION: Duration = Duration::from_secs(10);
 /// Writes that must be acknowledged during a fault. It is low because clients spend most of that time in timeouts.
@@ -52,7 +54,8 @@ impl Load {
     /// # Errors
     /// The clients cannot start, or are not served.
     pub fn start(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
-        Self::start_with(name, endpoints, workload, WRITES)
+        let writes = if is_soak() { SOAK_WRITES } else { WRITES };
+        Self::start_with(name, endpoints, workload, writes)
     }
 
     /// [`Load::start`] for clients with long pauses. It waits for fewer writes, also after each fault.
@@ -60,7 +63,12 @@ impl Load {
     /// # Errors
     /// As [`Load::start`].
     pub fn start_slow(name: &str, endpoints: Vec<String>, workload: impl Workload) -> Result<Self> {
-        Self::start_with(name, endpoints, workload, SLOW_WRITES)
+        let writes = if is_soak() {
+            SLOW_SOAK_WRITES
+        } else {
+            SLOW_WRITES
+        };
+        Self::start_with(name, endpoints, workload, writes)
     }
 
     fn start_with(
@@ -76,7 +84,7 @@ impl Load {
         let clients = workload.start(endpoints, &runtime)?;
         let load = Self {
             name: name.to_owned(),
-            writes: if is_soak() { SOAK_WRITES } else { writes },
+            writes,
             clients,
             runtime,
         };
