@@ -8,7 +8,7 @@ pub mod timeout;
 
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context, Result, bail, ensure};
 use clap::builder::PossibleValuesParser;
@@ -22,9 +22,6 @@ use timeout::Termination;
 
 /// Number of cases per property test.
 const CASES: &str = "200000";
-
-/// The timeout of a part. A part that exceeds it hangs or should be split.
-const PART_TIMEOUT: Duration = Duration::from_mins(40);
 
 /// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
@@ -93,7 +90,7 @@ fn row(part: &str, result: &str, seconds: impl std::fmt::Display) -> String {
 
 /// One part, until a step fails.
 fn soak(root: &Path, part: &Part) -> Result<()> {
-    let end = Instant::now() + PART_TIMEOUT;
+    let end = Instant::now() + part.timeout();
     for step in part.steps {
         for mut command in commands(root, step)? {
             // Our tests read one variable, and proptest the other.

@@ -1,5 +1,9 @@
-//! The parts (test suites) of `cargo xtask soak`: what each tests, and its cargo commands. Each takes 40 minutes at most on two
-//! cores.
+//! The parts (test suites) of `cargo xtask soak`: what each tests, its cargo commands and its timeout.
+
+use std::time::Duration;
+
+/// The part that makes release builds.
+const INSTALL: &str = "install";
 
 /// One part (test suite) of the soak.
 #[derive(Clone, Copy, Debug)]
@@ -10,6 +14,14 @@ pub struct Part {
     pub about: &'static str,
     /// The commands that the part runs.
     pub steps: &'static [Step],
+}
+
+impl Part {
+    /// How long it may run on two cores. A part that exceeds this hangs or should be split.
+    pub fn timeout(&self) -> Duration {
+        // A first release build takes about an hour, and cannot be split.
+        Duration::from_mins(if self.name == INSTALL { 120 } else { 40 })
+    }
 }
 
 /// One step of a part.
@@ -503,7 +515,7 @@ pub const PARTS: &[Part] = &[
         ],
     },
     Part {
-        name: "install",
+        name: INSTALL,
         about: "the tarball and `cargo install` each serve every kind without the checkout",
         steps: &[
             BINARIES,
