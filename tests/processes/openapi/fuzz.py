@@ -13,6 +13,9 @@ CHECKS = [
     "response_schema_conformance",
 ]
 
+# The documents describe a protobuf body as raw bytes.
+schemathesis.serializer.alias("application/x-protobuf", "application/octet-stream")
+
 
 def disarm(value):
     """Makes every job in a body run `true`, without an image or a generated environment."""
