@@ -44,7 +44,7 @@ pub enum Layer {
     Client,
     /// `operator/local`
     Local,
-    /// `operator/resource-client`
+    /// `clients/resources`
     ResourceClient,
     /// `operator/manager`
     Manager,
@@ -277,7 +277,7 @@ impl fmt::Display for Layer {
             DryRun => f.write_str("operator/dry-run"),
             Client => f.write_str("operator/client"),
             Local => f.write_str("operator/local"),
-            ResourceClient => f.write_str("operator/resource-client"),
+            ResourceClient => f.write_str("clients/resources"),
             Manager => f.write_str("operator/manager"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),

@@ -20,12 +20,12 @@ const SHARED: [&str; 7] = [
 const REGISTRIES: [&str; 13] = [
     "cli/src/connect/kinds/mod.rs",
     "console/src/kinds/mod.rs",
-    "lab/bench/src/lib.rs",
+    "xtask/bench/src/lib.rs",
     "lab/check/src/dispatch.rs",
     "lab/demos/src/lib.rs",
     "lab/sim/src/main.rs",
     "lab/sim/src/registry.rs",
-    "lab/testkit/src/release/cases.rs",
+    "tests/testkit/src/release/cases.rs",
     "lab/workloads/src/registry.rs",
     "operator/api/src/lib.rs",
     "operator/plan/src/registry.rs",
@@ -36,7 +36,7 @@ const REGISTRIES: [&str; 13] = [
 /// Paths that are about particular kinds, although they are not in a kind's folder.
 const KIND_SPECIFIC: [&str; 5] = [
     // Only RaftCluster can replace the test cluster's etcd.
-    "lab/cluster/src/storage.rs",
+    "tests/cluster/src/storage.rs",
     // The SQL of a StreamProcessor. Its errors point to that spec.
     "libs/stream-sql",
     // The Raft simulation runs the key-value store.

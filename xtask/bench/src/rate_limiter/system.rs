@@ -35,7 +35,7 @@ impl Programs {
         let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
         let cache = Path::new(&cache).join("quorate");
         let target = cache.join("bench/rate-limiter");
-        let mut cargo = tool::cargo(&root.join("lab/bench/src/rate_limiter/peers"));
+        let mut cargo = tool::cargo(&root.join("xtask/bench/src/rate_limiter/peers"));
         cargo.args(["build", "--release", "--locked", "--quiet"]);
         let built = cargo.env("CARGO_TARGET_DIR", &target).status()?;
         ensure!(

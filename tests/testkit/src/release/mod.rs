@@ -16,7 +16,7 @@ pub use upgrade::{Host, Upgrade};
 use crate::command::output;
 
 /// Holds a folder per release, named `FORMAT-COMMIT`. It is the list of releases.
-const FIXTURES: &str = "lab/testkit/releases";
+const FIXTURES: &str = "tests/testkit/releases";
 
 /// A released commit.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
