@@ -98,7 +98,7 @@ pub fn external_loader() -> Option<String> {
 
 /// Builds an image from the compiled binaries, and loads it into every node.
 pub fn load_image(arguments: &[&str]) -> Result<()> {
-    let make = [&["image", "--profile=fast", "--no-build"], arguments].concat();
+    let make = [&["image", "--profile=dev", "--no-build"], arguments].concat();
     let Some(load) = external_loader() else {
         println!("{}", run(xtask(&make))?);
         return Ok(());

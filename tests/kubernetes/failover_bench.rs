@@ -1,5 +1,5 @@
 //! Kubernetes benchmark: write unavailability over many failovers, and throughput compared with `quorate up`. CI does not run it.
-//! Run it as root, after `.ci/e2e` has built: `cargo test --profile fast --locked --workspace --test kubernetes -- --ignored
+//! Run it as root, after `.ci/e2e` has built: `cargo test --profile dev --locked --workspace --test kubernetes -- --ignored
 //! --nocapture ten_runs`.
 
 use std::time::Duration;
@@ -35,7 +35,7 @@ fn ten_runs_of_a_pods_deletion_and_a_nodes_loss() -> Result<()> {
     let demo = example.verify()?;
     // Both run on the same machine.
     let endpoints = demo.endpoints()?.join(",");
-    let bench = "bench raft-cluster --profile fast --seconds 5 --clients 1,100 --failovers 0";
+    let bench = "bench raft-cluster --profile dev --seconds 5 --clients 1,100 --failovers 0";
     let bench: Vec<_> = bench.split(' ').collect();
     println!("through the cluster");
     let through = ["--endpoints", endpoints.as_str()];

@@ -29,7 +29,7 @@ fn pod_manifest(name: &str, node: &str, command: &[&str]) -> Value {
 
 pub fn check_image(cluster: &Cluster) -> Result<()> {
     let cluster = &cluster.create_namespace("images")?;
-    let printed = run(xtask(&["image", "--profile=fast", "--no-build"]))?;
+    let printed = run(xtask(&["image", "--profile=dev", "--no-build"]))?;
     println!("{printed}");
     let mut words = printed.split([' ', ',']);
     let digest = words

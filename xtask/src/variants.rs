@@ -32,13 +32,13 @@ pub fn run(workspace: &Metadata) -> Result<()> {
         .filter_map(|target| target.name.strip_suffix(SUFFIX))
         .collect();
     let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
-    cargo.args(["build", "--profile=fast", "--locked", "--workspace"]);
+    cargo.args(["build", "--locked", "--workspace"]);
     for binary in &binaries {
         cargo.args(["--example", &format!("{binary}{SUFFIX}")]);
     }
     let status = cargo.status().context("cannot run cargo")?;
     ensure!(status.success(), "the build failed: see above");
-    let built = workspace.target_directory.join("fast");
+    let built = workspace.target_directory.join("debug");
     for binary in binaries {
         let example = built.join(format!("examples/{binary}{SUFFIX}"));
         for name in VARIANTS {

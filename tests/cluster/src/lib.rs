@@ -192,7 +192,7 @@ fn up(root: &Path, paths: &ClusterPaths, options: &Options) -> Result<()> {
             bail!("--net-binary needs --network quorate or quorate-policy")
         }
         (_, Some(given)) => Some(given.clone()),
-        (_, None) => Some(pod_network::build(Profile::Fast)?),
+        (_, None) => Some(pod_network::build(Profile::Dev)?),
     };
     let binaries = Binaries::build(root, paths)?;
     if paths.state().exists() || !process::running(paths)?.is_empty() {

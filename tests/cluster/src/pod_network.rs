@@ -48,7 +48,7 @@ pub fn build(profile: Profile) -> Result<PathBuf> {
     // The same selections as for the shipped binaries, so that dependencies are shared where possible.
     match profile {
         Profile::Release => cargo.args(["--package", NAME]),
-        Profile::Fast => cargo.args(["--workspace", "--bin", NAME]),
+        Profile::Dev => cargo.args(["--workspace", "--bin", NAME]),
     };
     let status = cargo.status().context("cannot run cargo")?;
     ensure!(status.success(), "the build failed: see above");

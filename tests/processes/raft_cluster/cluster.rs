@@ -91,7 +91,7 @@ impl Cluster {
         let member = quorate().with_file_name("quorate-raft-cluster");
         ensure!(
             member.exists(),
-            "{} is missing: run `cargo build --profile fast --workspace`",
+            "{} is missing: run `cargo build --workspace`",
             member.display()
         );
         let resource = folder.path().join("resource.yaml");

@@ -76,7 +76,7 @@ impl Bench {
 /// The metrics of a real resource's members after some requests.
 fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
     // Prometheus is measured, not the members, so the fast profile is enough.
-    let built = Profile::Fast.build(&workspace()?)?;
+    let built = Profile::Dev.build(&workspace()?)?;
     let folder = tempfile::Builder::new()
         .prefix("bench-")
         .tempdir_in(&built)?;

@@ -26,21 +26,26 @@ pub enum Profile {
     /// Fully optimised: what users get.
     Release,
     /// Quicker to build, with an unoptimised operator and CLI: for development and tests.
-    Fast,
+    #[value(alias = "fast")]
+    Dev,
 }
 
 impl Profile {
-    /// The name of the profile, and of its output folder.
+    /// The name that cargo knows it by.
     pub fn name(self) -> &'static str {
         match self {
             Self::Release => "release",
-            Self::Fast => "fast",
+            Self::Dev => "dev",
         }
     }
 
     /// The folder that holds the profile's binaries.
     pub fn folder(self, workspace: &Metadata) -> PathBuf {
-        workspace.target_directory.join(self.name()).into()
+        let name = match self {
+            Self::Release => "release",
+            Self::Dev => "debug",
+        };
+        workspace.target_directory.join(name).into()
     }
 
     /// Builds the shipped binaries and returns their folder.
@@ -52,7 +57,7 @@ impl Profile {
             // The same packages as `cargo install`. It also keeps the test-only features of other packages out.
             Self::Release => cargo.args(["--package", PACKAGE]),
             // The same packages as `make up` and `make test`.
-            Self::Fast => cargo.arg("--workspace"),
+            Self::Dev => cargo.arg("--workspace"),
         };
         for name in binaries(workspace)? {
             cargo.args(["--bin", &name]);

@@ -106,9 +106,9 @@ const SHELLS: [&str; 5] = [
     "member-runtime",
 ];
 
-const LINKED_BY_CLI: [&str; 4] = ["demos", "faults", "kind-clients", "operations"];
+const LINKED_BY_CLI: [&str; 4] = ["lab/demos", "lab/faults", "clients/kinds", "clients/operations"];
 /// The crates of `lab/` that only the `quorate-lab` binary ships, besides the simulator.
-const LAB_BINARY_ONLY: [&str; 3] = ["report", "runner", "workloads"];
+const LAB_BINARY_ONLY: [&str; 3] = ["lab/report", "lab/runner", "lab/workloads"];
 
 impl Layer {
     /// The layer of a folder; `None` if the folder is unknown.
@@ -131,7 +131,7 @@ impl Layer {
             ["operator", "dry-run"] => DryRun,
             ["operator", "client"] => Client,
             ["operator", "local"] => Local,
-            ["operator", "resource-client"] => ResourceClient,
+            ["clients", "resources"] => ResourceClient,
             ["operator", "manager"] => Manager,
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
@@ -145,8 +145,8 @@ impl Layer {
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
             ["lab", "sim"] => Sim,
-            ["lab", name @ ("bench" | "cluster" | "devtools")] => Tooling(name.into()),
-            ["lab", name] => Lab(name.into()),
+            ["xtask", _] | ["tests", "cluster"] => Tooling(folder.into()),
+            ["lab" | "clients", _] | ["tests", "testkit"] => Lab(folder.into()),
             ["console"] => Console,
             ["cli"] => Cli,
             ["xtask"] => Xtask,
@@ -288,7 +288,7 @@ impl fmt::Display for Layer {
             NetPolicy => f.write_str("net/policy"),
             NetAgent => f.write_str("net/agent"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
-            Tooling(name) | Lab(name) => write!(f, "lab/{name}"),
+            Tooling(name) | Lab(name) => f.write_str(name),
             LabPlan => f.write_str("lab/plan"),
             Console => f.write_str("console"),
             Cli => f.write_str("cli"),

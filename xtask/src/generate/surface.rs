@@ -49,7 +49,7 @@ pub fn text(
     let mut entries = from_generated(generated)?;
     entries.extend(from_sources(workspace)?);
     // The build ensures that no binary is stale.
-    let binaries = Profile::Fast.build(workspace)?;
+    let binaries = Profile::Dev.build(workspace)?;
     entries.extend(commands::entries(workspace, &binaries)?);
     entries.extend(served::entries(&binaries)?);
     check_categories(&entries)?;

@@ -161,7 +161,7 @@ impl BuildImage {
                 mode: 0o755,
                 content: match self.profile {
                     Profile::Release => program::stripped(&path)?,
-                    Profile::Fast => program::without_symbols(&path)?,
+                    Profile::Dev => program::without_symbols(&path)?,
                 },
             }]);
         }

@@ -45,7 +45,6 @@ impl Step {
 
 const UNITS: &[&str] = &[
     "test",
-    "--profile=fast",
     "--locked",
     "--workspace",
     "--lib",
@@ -53,7 +52,6 @@ const UNITS: &[&str] = &[
 ];
 const PROCESSES: &[&str] = &[
     "test",
-    "--profile=fast",
     "--locked",
     "--workspace",
     "--test",
@@ -61,7 +59,6 @@ const PROCESSES: &[&str] = &[
 ];
 const KUBERNETES: &[&str] = &[
     "test",
-    "--profile=fast",
     "--locked",
     "--workspace",
     "--test",
@@ -69,7 +66,6 @@ const KUBERNETES: &[&str] = &[
 ];
 const KUBERNETES_ON_QUORATE: &[&str] = &[
     "test",
-    "--profile=fast",
     "--locked",
     "--workspace",
     "--test",
@@ -79,7 +75,6 @@ const KUBERNETES_ON_QUORATE: &[&str] = &[
 const BINARIES: Step = Cargo(
     &[
         "build",
-        "--profile=fast",
         "--locked",
         "--workspace",
         "--bins",

@@ -97,7 +97,7 @@ fn run_with_bug<S: Simulation>(bug: &Bug, seed: u64, trace: bool) -> Result<(), 
 
 fn how_to_record<S: Simulation>(file: &Path) -> String {
     format!(
-        "record them again: cargo run --profile fast --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
+        "record them again: cargo run --bin quorate-sim --features quorate-sim/planted-bugs -- {} --plant all --seeds 40000 --record {}",
         S::NAME,
         file.display()
     )
