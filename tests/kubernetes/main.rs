@@ -1,7 +1,7 @@
 //! End-to-end tests of the operator on the real Kubernetes cluster that `cargo xtask cluster` creates.
 //!
 //! They need root and a machine on which no such cluster runs, or an external cluster (docs/internals/cluster.md).
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 mod analyses;
 mod api_client;

@@ -75,7 +75,6 @@ impl RaftFixture {
         })
     }
 
-    /// The name of its StatefulSet.
     pub fn stateful_set_name(&self) -> String {
         format!("{}-rcl", self.name)
     }

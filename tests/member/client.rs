@@ -15,7 +15,6 @@ use tokio::net::TcpStream;
 /// Longer than any response takes.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// An HTTP response.
 #[derive(Debug)]
 pub struct HttpResponse {
     pub status: StatusCode,

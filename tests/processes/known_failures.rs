@@ -13,7 +13,6 @@ pub const PASS: &str = "They pass.";
 /// A reason and its test names.
 pub type Reason<'a> = (&'a str, BTreeSet<&'a str>);
 
-/// The result of a suite.
 pub struct SuiteResult {
     pub passed: usize,
     pub failed: BTreeSet<String>,

@@ -1,7 +1,7 @@
 //! Fault tests of the real servers, run as local processes by `quorate up`. Each custom resource kind has a folder.
 //!
 //! They run serially, need root for iptables and FUSE, and print their measurements.
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 mod adoption;
 mod backup;

@@ -48,7 +48,6 @@ impl fmt::Display for Verdict {
 pub struct CheckResult {
     /// The checker's name.
     pub checker: String,
-    /// Its verdict.
     pub verdict: Verdict,
     /// One line: what was checked and measured, or why the verdict is `unknown`.
     pub summary: String,

@@ -38,7 +38,6 @@ pub enum Protocol {
     Etcd,
     /// RESP.
     Redis,
-    /// The Kafka protocol.
     Kafka,
 }
 

@@ -17,7 +17,6 @@ const SLOW_SEED: Duration = Duration::from_secs(60);
 /// A seed that violated a property.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// The seed.
     pub seed: u64,
     /// The violated property and the details.
     pub what: String,
@@ -25,7 +24,6 @@ pub struct Failure {
 
 /// A planted bug. The simulation must find it, which shows that its checks work.
 pub struct Bug {
-    /// Its name.
     pub name: String,
     /// Enables (true) or disables the bug on this thread.
     pub(crate) plant: Box<dyn Fn(bool) + Send + Sync>,

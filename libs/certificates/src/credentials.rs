@@ -32,7 +32,6 @@ pub enum CredentialsError {
     /// A file lacks the expected PEM block.
     #[error("{file} holds no {what} ({detail}): put it there in PEM form")]
     Pem {
-        /// The file.
         file: &'static str,
         /// The expected content.
         what: &'static str,

@@ -23,7 +23,6 @@ const STATE: &str = "issuer.json";
 /// Certificates are backdated by at most this much, for clocks that are behind.
 const MAX_CLOCK_SKEW_SECONDS: i64 = 3600;
 
-/// A Secret's data.
 pub type SecretData = BTreeMap<String, Vec<u8>>;
 
 /// Why no certificate was issued.

@@ -2,7 +2,7 @@
 //! in one package, and calls with the same fields share a message.
 
 mod error;
-#[allow(missing_docs, clippy::large_enum_variant)]
+#[allow(clippy::large_enum_variant)]
 mod messages {
     include!(concat!(env!("OUT_DIR"), "/etcdserverpb.rs"));
 }

@@ -75,7 +75,6 @@ pub struct KafkaTable {
 /// The layout of a record's key or value.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Encoding {
-    /// The format.
     pub format: Format,
     /// The fields, by their names in the record. A source lists only those that are used.
     pub fields: Vec<Field>,

@@ -166,7 +166,6 @@ pub struct WindowColumns {
 /// One aggregate of a `GROUP BY`. The node's column has the result type.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AggregateCall {
-    /// The function.
     pub function: AggregateFunction,
     /// The input column. Absent for `COUNT(*)`.
     pub argument: Option<usize>,

@@ -71,7 +71,6 @@ pub struct BackupConfig {
 /// A location with its retention rule.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupDestination {
-    /// The location.
     pub location: BackupLocation,
     /// The end of the names of this resource's backups. Retention deletes no others.
     pub suffix: String,
@@ -98,7 +97,6 @@ impl BackupDestination {
 pub struct RestoreSource {
     /// Where it is.
     pub location: BackupLocation,
-    /// Its name.
     pub name: String,
 }
 
@@ -109,7 +107,6 @@ pub struct BackupRequest {
     pub id: String,
     /// The member waits until its own file has this destination. It never uses another.
     pub destination: BackupDestination,
-    /// The backup's name.
     pub name: String,
     /// The part to write. Without it, the backup is only verified.
     pub part: Option<BackupPart>,
@@ -145,7 +142,6 @@ pub struct BackupProgress {
 /// A complete backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupSummary {
-    /// Its name.
     pub name: String,
     /// When it started, in Unix seconds.
     pub time: i64,

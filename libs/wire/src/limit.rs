@@ -21,9 +21,7 @@ pub struct Limit {
 /// What a limit counts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Unit {
-    /// Bytes.
     Bytes,
-    /// Milliseconds.
     Milliseconds,
     /// A plain count.
     Count,

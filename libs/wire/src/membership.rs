@@ -55,7 +55,6 @@ pub struct TransferLeader {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RaiseLevel {
-    /// The level.
     pub level: u32,
 }
 

@@ -10,7 +10,6 @@ pub struct MemberRequest {
     pub name: &'static str,
     /// What follows `/admin/`.
     pub path: String,
-    /// The body.
     pub body: Value,
 }
 

@@ -85,7 +85,6 @@ impl fmt::Display for Name {
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display, strum::EnumString,
 )]
 #[strum(serialize_all = "UPPERCASE")]
-#[allow(missing_docs)]
 pub enum Protocol {
     Tcp,
     Udp,
@@ -101,7 +100,6 @@ impl Protocol {
 
 /// A container port that has a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct NamedPort {
     pub name: String,
     pub protocol: Protocol,

@@ -19,7 +19,6 @@ use crate::policy::{Direction, Peer, Port, Rule};
 /// to its pods.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeRules {
-    /// The pods of this node.
     pub pods: BTreeMap<Ipv4Addr, LocalPod>,
     /// The rules of every policy that a pod refers to. A packet is allowed if any rule matches.
     pub policies: BTreeMap<(Direction, Name), Vec<AllowRule>>,
@@ -33,7 +32,6 @@ pub type SetId = usize;
 /// The isolation of one pod. `None` allows everything. Otherwise one of the listed policies must
 /// allow the packet, so an empty list denies everything.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct LocalPod {
     pub name: Name,
     pub ingress: Option<Vec<Name>>,
@@ -62,7 +60,6 @@ pub enum Ports {
 
 /// An inclusive range of ports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs)]
 pub struct PortRange {
     pub protocol: Protocol,
     pub first: u16,
@@ -71,7 +68,6 @@ pub struct PortRange {
 
 /// A packet's destination address, protocol and port.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-#[allow(missing_docs)]
 pub struct Endpoint {
     pub address: Ipv4Addr,
     pub protocol: Protocol,

@@ -14,7 +14,6 @@ use crate::cluster::{Cluster, Name, Pod, Protocol};
 /// The direction of a connection, seen from the pod that a policy selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display)]
 #[strum(serialize_all = "lowercase")]
-#[allow(missing_docs)]
 pub enum Direction {
     Ingress,
     Egress,

@@ -142,7 +142,6 @@ pub trait KindSpec: serde::Serialize {
 
 /// The common fields of a spec, before validation.
 #[derive(Clone, Copy, Debug)]
-#[expect(missing_docs, reason = "`custom_resource!` documents the fields")]
 pub struct CommonFields<'a> {
     pub image: Option<&'a str>,
     pub version: Option<&'a str>,

@@ -75,7 +75,6 @@ pub struct QueryOptions<'a> {
 /// One series of a response.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TimeSeries {
-    /// Its labels.
     pub labels: BTreeMap<String, String>,
     /// Its finite values by Unix second, oldest first.
     pub points: Vec<(i64, f64)>,

@@ -16,7 +16,6 @@ pub type Lookup = dyn Fn(&str) -> Option<IpAddr> + Send + Sync;
 /// Resolves a member's DNS name. Nothing is cached between connections, so a rescheduled pod is found.
 #[derive(Clone)]
 pub enum Resolver {
-    /// The system's resolver.
     System,
     /// A table of the host's own.
     Table(Arc<Lookup>),

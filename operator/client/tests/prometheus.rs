@@ -1,5 +1,5 @@
 //! Tests of the operator's Prometheus client against a local HTTPS server that requires a token and a tenant.
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 use std::convert::Infallible;
 use std::sync::Arc;

@@ -16,9 +16,7 @@ use serde_json::Value;
 /// The namespace and name of a resource.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Key {
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 
@@ -33,7 +31,6 @@ pub struct Snapshot {
 
 /// The Secret of an issued certificate.
 pub struct IssuedSecret {
-    /// The Secret.
     pub secret: Secret,
     /// When the operator has to change it next.
     pub next_change: Option<Timestamp>,

@@ -14,7 +14,6 @@ use serde_json::Value;
 
 use crate::{Expectations, Host, HostError, Key, Snapshot, bindings};
 
-/// The outcome of a reconcile.
 #[derive(Clone, Debug, PartialEq)]
 pub enum ReconcileOutcome {
     /// The resource does not exist.

@@ -43,7 +43,6 @@ pub enum FolderError {
     Newer {
         /// The folder.
         dir: PathBuf,
-        /// Its format.
         format: u32,
     },
     /// Members of another folder still write to this path.

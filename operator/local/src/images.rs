@@ -27,7 +27,6 @@ pub enum ImageError {
     /// An `--image` entry names a file that is not executable.
     #[error("--image maps `{image}` to {}, which is not an executable file; correct the path", path.display())]
     NotExecutable {
-        /// The image.
         image: String,
         /// The path from `--image`.
         path: PathBuf,
@@ -44,7 +43,6 @@ pub enum ImageError {
         own_folder_text(own_folder)
     )]
     NotFound {
-        /// The image.
         image: String,
         /// The kind's own binary.
         binary: String,

@@ -22,9 +22,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(5);
 pub struct MonitoredResource {
     /// As `RaftCluster`.
     pub kind: String,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
     slo: Slo,
 }

@@ -14,7 +14,6 @@ use serde_json::Value;
 
 use crate::env::env;
 
-/// A resource type.
 pub struct ResourceType {
     /// As `apps/v1`.
     pub api_version: String,

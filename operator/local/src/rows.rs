@@ -13,7 +13,6 @@ pub struct MemberRow {
     pub resource: String,
     /// The namespace of both.
     pub namespace: String,
-    /// Its pod.
     pub pod: String,
     /// What its process does, such as `Running` or `CrashLoopBackOff`.
     pub state: String,
@@ -103,9 +102,7 @@ fn address(pod: &Value) -> String {
 pub struct ResourceRow {
     /// `SINGULAR/NAME`.
     pub resource: String,
-    /// Its namespace.
     pub namespace: String,
-    /// Whether it is Ready.
     pub ready: bool,
     /// The reason of the `Ready` condition.
     pub reason: String,

@@ -119,7 +119,6 @@ impl StateDir {
         &self.root
     }
 
-    /// The control socket.
     #[must_use]
     pub fn control_socket(&self) -> PathBuf {
         self.root.join("control.sock")

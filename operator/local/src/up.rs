@@ -137,7 +137,6 @@ impl Up {
         &self.refused
     }
 
-    /// Its node.
     #[must_use]
     pub fn node(&self) -> &Arc<Node> {
         &self.node

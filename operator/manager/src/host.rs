@@ -99,7 +99,6 @@ struct SecretCheck {
     problem: Option<CertificateProblem>,
 }
 
-/// The last observation.
 #[derive(Clone, Debug)]
 struct LastObservation {
     key: Key,

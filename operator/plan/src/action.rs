@@ -57,11 +57,9 @@ pub enum Action {
     },
     /// Deletes an object that the resource owns and no longer needs.
     DeleteObject {
-        /// Its API version.
         api_version: String,
         /// Its kind, such as `Service`.
         kind: &'static str,
-        /// Its name.
         name: String,
         /// Precondition: the observed object's UID.
         uid: String,

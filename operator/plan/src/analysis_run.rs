@@ -18,7 +18,6 @@ pub struct AnalysisRun {
     api_version: String,
     #[serde(default = "kind")]
     kind: String,
-    /// Its metadata.
     pub metadata: ObjectMeta,
     spec: Value,
     #[serde(default, skip_serializing_if = "Value::is_null")]

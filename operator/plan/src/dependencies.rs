@@ -14,12 +14,10 @@ use serde_json::Value;
 pub struct DependencyKey {
     /// As `secrets`.
     pub plural: &'static str,
-    /// Its name.
     pub name: String,
 }
 
 impl DependencyKey {
-    /// The key of a Secret.
     pub fn secret(name: &str) -> Self {
         Self {
             plural: "secrets",

@@ -167,7 +167,6 @@ pub struct StoredObjects<'a> {
     pub claims: &'a BTreeMap<String, PersistentVolumeClaim>,
 }
 
-/// The status of a kind.
 pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'static {
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
@@ -409,7 +408,6 @@ pub trait AnyKind: Send + Sync {
     fn binding_spec(&self) -> Option<&'static BindingSpec> {
         None
     }
-    /// The CRD.
     fn crd(&self) -> CustomResourceDefinition;
     /// See [`StatefulKind::NAMES`].
     fn kind_names(&self) -> KindNames;

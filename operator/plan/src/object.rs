@@ -68,7 +68,6 @@ impl Object {
         }
     }
 
-    /// The object's metadata.
     pub fn metadata(&self) -> &ObjectMeta {
         match self {
             Object::ServiceAccount(object) => &object.metadata,
@@ -82,7 +81,6 @@ impl Object {
         }
     }
 
-    /// The object's name.
     pub fn name(&self) -> &str {
         self.metadata().name.as_deref().unwrap_or_default()
     }

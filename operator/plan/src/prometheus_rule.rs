@@ -14,7 +14,6 @@ pub struct PrometheusRule {
     api_version: String,
     #[serde(default = "kind")]
     kind: String,
-    /// Its metadata.
     pub metadata: ObjectMeta,
     spec: Value,
 }

@@ -54,7 +54,6 @@ pub struct Env {
 /// What runs the pods, as far as it changes the pod template.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Platform {
-    /// Kubernetes.
     Kubernetes,
     /// Kubernetes that assigns user and group IDs from a range per namespace, and refuses other IDs.
     OpenShift,

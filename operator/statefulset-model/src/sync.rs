@@ -30,7 +30,6 @@ pub enum Change {
     CreatePod(Box<Pod>),
     /// Deletes a pod, gracefully.
     DeletePod {
-        /// Its name.
         name: String,
         /// The observed pod's UID.
         uid: String,

@@ -39,12 +39,10 @@ pub(crate) struct OpenWork {
 pub(crate) struct Case {
     /// Its kind, as in a manifest.
     pub kind: &'static str,
-    /// Its name.
     pub name: &'static str,
     /// The member binaries that it needs. A release that lacks one gets no such resource. The
     /// last one names the part of the fixture that has the resource.
     pub binaries: &'static [&'static str],
-    /// Its spec.
     pub spec: Value,
     /// Stores its data, as a client would.
     pub write: Step,

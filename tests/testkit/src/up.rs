@@ -31,7 +31,6 @@ pub struct Member {
     pub name: String,
     /// Its process.
     pub pid: i32,
-    /// Its address.
     pub address: IpAddr,
 }
 

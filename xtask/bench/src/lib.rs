@@ -28,10 +28,6 @@ use clap::Subcommand;
 
 /// What to measure.
 #[derive(Debug, Subcommand)]
-#[expect(
-    missing_docs,
-    reason = "a comment here would replace the help text of the variant's options"
-)]
 pub enum Bench {
     Cache(cache::Bench),
     CommitLog(commit_log::Bench),

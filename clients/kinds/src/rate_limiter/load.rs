@@ -31,7 +31,6 @@ pub struct Load {
 pub struct Sample {
     /// When it was due, in seconds since the start.
     pub at: f64,
-    /// Its path.
     pub path: &'static str,
     /// The last attempt's status. `None` after a timeout or a connection error.
     pub status: Option<u16>,

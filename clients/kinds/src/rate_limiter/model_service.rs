@@ -16,7 +16,6 @@ use tokio::time::{Instant, sleep_until};
 /// A running service. A request takes its service time, give or take 20%, and ten times as long
 /// under `/slow`.
 pub struct ModelService {
-    /// Its address.
     pub address: SocketAddr,
     state: Arc<Mutex<State>>,
     task: JoinHandle<()>,

@@ -72,7 +72,6 @@ pub enum Outcome {
 /// A client's read or update of one key, or both in one atomic request. Times are on one clock for all clients.
 #[derive(Clone, Debug, Default)]
 pub struct Operation {
-    /// The key.
     pub key: u64,
     /// The session. Each of its operations starts later than the previous one ended.
     pub session: Option<u64>,
@@ -132,7 +131,6 @@ pub enum Guarantee {
 
 /// A violation of the store's guarantees. Operations are named by their index in the history; `read` is `None` for a final value.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Anomaly {
     /// A read returned a value that was never written, that was refused, or whose write began later.
     Unwritten {

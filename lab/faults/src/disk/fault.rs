@@ -34,7 +34,6 @@ const METHODS: [&str; 13] = [
 /// The effect of a full disk. `statfs` does not fail with it, but reports no free space.
 pub(super) const NO_SPACE: FaultEffect = FaultEffect::Fails(Errno::NOSPC.raw_os_error());
 
-/// A disk fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskFault {
     /// The affected folders, relative to the mount point.

@@ -131,7 +131,6 @@ fn attributes(number: u64, of: &Metadata) -> FileAttr {
     }
 }
 
-/// The attributes of the control file.
 fn control_file_attributes() -> FileAttr {
     let time = SystemTime::UNIX_EPOCH;
     FileAttr {

@@ -15,7 +15,6 @@ use super::fault::{DiskFault, FaultEffect};
 use super::layer::Layer;
 use super::nodes::{Node, Nodes};
 
-/// An open handle.
 #[derive(Debug)]
 pub(super) enum OpenHandle {
     File(Arc<File>),

@@ -50,7 +50,6 @@ impl Experiment {
             .expect("an experiment has a kind")
     }
 
-    /// Whether it is a Workflow.
     pub fn is_workflow(&self) -> bool {
         self.kind() == "Workflow"
     }

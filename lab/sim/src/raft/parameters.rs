@@ -166,7 +166,6 @@ impl Parameters {
     }
 }
 
-/// A disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskFault {
     /// No I/O completes.

@@ -19,7 +19,6 @@ pub enum Reply {
     Null,
     /// A simple or bulk string.
     Text(String),
-    /// An integer.
     Integer(i64),
     /// An array.
     List(Vec<Reply>),

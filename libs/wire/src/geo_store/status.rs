@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GeoStoreMemberStatus {
-    /// The member's region.
     pub region: String,
     /// The number of members on the region's ring, by the topology file that the member has loaded.
     pub ring_members: u32,

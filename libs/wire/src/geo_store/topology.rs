@@ -9,7 +9,6 @@ pub const ORDINAL: &str = "{ordinal}";
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Topology {
-    /// The regions.
     pub regions: Vec<Region>,
     /// Whether the store is new, so that an empty member need not wait for those that it cannot reach.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

@@ -1,6 +1,5 @@
 //! The policy file of a JobQueue: tenants, worker pools and scheduling settings. Schedulers reload it at run time.
 //! The fields mirror the resource's spec, which documents them.
-#![expect(missing_docs, reason = "the CRD documents the fields")]
 
 use std::collections::BTreeMap;
 

@@ -59,9 +59,7 @@ pub struct ProtectedService {
     pub tenants: Option<Tenants>,
     /// Whether admitted requests carry [`DEGRADE_HEADER`] while the service is at its limit.
     pub degrade: bool,
-    /// The circuit breaker.
     pub circuit_breaker: CircuitBreaker,
-    /// The retry budget.
     pub retry_budget: RetryBudget,
     /// The default lease of a permit that is acquired over HTTP.
     pub lease_seconds: u32,

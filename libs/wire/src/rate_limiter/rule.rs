@@ -38,7 +38,6 @@ pub struct Rule {
     /// Bucket capacity.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub burst: Option<u32>,
-    /// The algorithm.
     #[serde(default)]
     pub algorithm: Algorithm,
     /// What happens to requests over the limit.
@@ -93,20 +92,13 @@ pub struct Condition {
 /// The time unit of a limit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Unit {
-    /// A second.
     #[default]
     Second,
-    /// A minute.
     Minute,
-    /// An hour.
     Hour,
-    /// A day.
     Day,
-    /// A week.
     Week,
-    /// A month.
     Month,
-    /// A year.
     Year,
 }
 

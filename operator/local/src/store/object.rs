@@ -15,9 +15,7 @@ pub(super) const CLAIMS: &str = "persistentvolumeclaims";
 pub struct ObjectKey {
     /// Its resource type, such as `pods`.
     pub plural: String,
-    /// Its namespace.
     pub namespace: String,
-    /// Its name.
     pub name: String,
 }
 

@@ -63,7 +63,6 @@ pub enum Audience {
 pub struct Port {
     /// Its name, by which Services and probes find it.
     pub name: &'static str,
-    /// Its number.
     pub number: i32,
     /// Who may connect.
     pub audience: Audience,
@@ -79,7 +78,6 @@ impl Port {
     /// Data traffic between members.
     pub const BUS: Port = Port::new("bus", 7074, Audience::Members);
 
-    /// A port.
     #[must_use]
     pub const fn new(name: &'static str, number: i32, audience: Audience) -> Self {
         Self {

@@ -17,7 +17,6 @@ pub const LAG_BOUND: u64 = 100;
 pub struct ConfigMember {
     /// Its identity.
     pub id: Id,
-    /// The member's name.
     pub name: String,
     /// Its role in the configuration.
     pub part: Suffrage,

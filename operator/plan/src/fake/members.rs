@@ -34,7 +34,6 @@ pub struct FakeMembers {
     kind: &'static dyn AnyKind,
     /// The StatefulSet whose members form a group, and its voters.
     grouped: Option<(String, Voters)>,
-    /// The group.
     pub group: FakeGroup,
     /// The running processes, by pod name.
     running: BTreeMap<String, Process>,

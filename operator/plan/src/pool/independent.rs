@@ -46,7 +46,6 @@ impl<'a> Independent<'a> {
         }
     }
 
-    /// The observed members.
     pub fn observed_members(&self) -> &ObservedMembers<'a> {
         &self.view.observed_members
     }

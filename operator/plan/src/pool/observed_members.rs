@@ -41,7 +41,6 @@ pub(crate) const VOLUME: &str = "data";
 pub struct Member<'a> {
     /// The number at the end of its name.
     pub ordinal: i32,
-    /// Its pod.
     pub pod: Option<&'a Pod>,
     /// Its claim, if this resource created or adopted it.
     pub claim: Option<&'a PersistentVolumeClaim>,

@@ -175,7 +175,6 @@ pub struct LiveFile {
     pub name: &'static str,
     /// The variable that has its path.
     pub variable: &'static str,
-    /// The file's content.
     pub content: String,
 }
 
@@ -184,7 +183,6 @@ pub struct LiveFile {
 pub struct Secret {
     /// The volume's name, `quorate-` and another word.
     pub volume: &'static str,
-    /// The Secret's name.
     pub name: String,
     /// The folder of the files, which begins with `/etc/quorate-`.
     pub path: &'static str,
@@ -241,7 +239,6 @@ pub struct Credentials {
 pub struct Pool {
     /// The spec fields shared by all pools.
     pub common: CommonSpec,
-    /// The pool's name.
     pub name: PoolName,
     /// Its StatefulSet's name, at most 48 characters: 52 leave room for the label that names a revision.
     pub set: String,

@@ -48,7 +48,6 @@ pub struct View<'a> {
     pub argo: &'a Argo,
     /// The live StatefulSet.
     pub set: Option<&'a StatefulSet>,
-    /// The observed members.
     pub observed_members: ObservedMembers<'a>,
     /// The live StatefulSet's template differs from the desired one, which this reconcile applies.
     pub has_new_template: bool,
@@ -139,7 +138,6 @@ impl<'a> View<'a> {
         plan.is_some_and(|plan| plan.is_rolled_back)
     }
 
-    /// The time since the rollback.
     pub fn time_since_rollback(&self) -> Option<Duration> {
         let rollout = self.old_status.and_then(|old| old.rollout.as_ref());
         let progress = rollout.and_then(|rollout| rollout.progress.as_ref());

@@ -84,7 +84,6 @@ impl Objective {
         ]
     }
 
-    /// The objective of an indicator.
     pub(super) fn of_indicator(
         indicator: &Indicator,
         slo: &api::Slo,

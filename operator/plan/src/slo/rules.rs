@@ -21,7 +21,6 @@ pub struct RuleGroup {
     pub name: String,
     /// The evaluation interval.
     pub interval: String,
-    /// The rules.
     pub rules: Vec<Rule>,
 }
 

@@ -223,7 +223,6 @@ impl MetricTarget {
         format!("{}{end}{}", self.name, self.example_suffix)
     }
 
-    /// Its kind.
     pub fn kind(&self) -> &str {
         &self.kind
     }

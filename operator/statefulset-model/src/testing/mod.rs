@@ -46,9 +46,7 @@ pub(crate) fn partition(mut set: StatefulSet, partition: i32) -> StatefulSet {
 /// The objects of one set, real or modelled.
 #[derive(Clone, Debug)]
 pub struct Objects {
-    /// The set.
     pub set: StatefulSet,
-    /// Its revisions.
     pub revisions: Vec<ControllerRevision>,
     /// Its pods by name.
     pub pods: BTreeMap<String, Pod>,

@@ -22,7 +22,6 @@ pub struct Kafka {
 }
 
 impl Kafka {
-    /// The Kafka version.
     pub const VERSION: &str = "4.4.0";
 
     /// Downloads Kafka unless it is cached.

@@ -10,7 +10,6 @@ use serde_json::Value;
 /// An HTTP server that the test polls.
 pub struct WebhookReceiver {
     listener: TcpListener,
-    /// Its URL.
     pub url: String,
 }
 

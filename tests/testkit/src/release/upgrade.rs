@@ -16,7 +16,6 @@ const DEADLINE: Duration = Duration::from_secs(600);
 pub trait Host {
     /// The resource as it is now.
     fn resource(&self) -> Result<Value>;
-    /// Its pods.
     fn pods(&self) -> Result<Vec<Value>>;
     /// Sets these fields of its spec.
     fn patch(&self, spec: &Value) -> Result<()>;
@@ -24,7 +23,6 @@ pub trait Host {
     fn rollout(&self, command: &str) -> Result<()>;
     /// Deletes a pod.
     fn delete_pod(&self, name: &str) -> Result<()>;
-    /// Its claims.
     fn claims(&self) -> Result<Vec<Value>>;
 }
 

@@ -16,38 +16,26 @@ use crate::slot::{self, SLOTS, Slots};
 pub enum Change<'a> {
     /// Creates or replaces an entry.
     Put {
-        /// Its database.
         database: u8,
-        /// Its key.
         key: &'a [u8],
         /// The value's type.
         kind: Kind,
         /// When it expires.
         expires: Option<Millis>,
-        /// Its value.
         value: &'a [u8],
     },
     /// Deletes an entry.
-    Delete {
-        /// Its database.
-        database: u8,
-        /// Its key.
-        key: &'a [u8],
-    },
+    Delete { database: u8, key: &'a [u8] },
     /// Sets or clears an entry's expiry.
     Expire {
-        /// Its database.
         database: u8,
-        /// Its key.
         key: &'a [u8],
         /// When it expires.
         expires: Option<Millis>,
     },
     /// Replaces a range of a value. A replica that does not have the entry yet ignores it, and gets the entry in the snapshot.
     Splice {
-        /// Its database.
         database: u8,
-        /// Its key.
         key: &'a [u8],
         /// The start of the range. A gap after the end of the value is filled with zeros.
         offset: usize,
@@ -58,24 +46,16 @@ pub enum Change<'a> {
     },
     /// Changes a collection (feature level 2). A replica that lacks the entry ignores it.
     Edit {
-        /// Its database.
         database: u8,
-        /// Its key.
         key: &'a [u8],
         /// The change.
         edit: Edit<'a>,
     },
     /// Moves a value to the receiver's tier, or deletes it if that is not possible (feature level 2).
-    Demote {
-        /// Its database.
-        database: u8,
-        /// Its key.
-        key: &'a [u8],
-    },
+    Demote { database: u8, key: &'a [u8] },
     /// Copies or renames a large collection within its slot (feature level 3). A replica that lacks
     /// the source only deletes the target, and gets it in the snapshot.
     Copy {
-        /// Its database.
         database: u8,
         /// The source's key.
         from: &'a [u8],
@@ -85,15 +65,9 @@ pub enum Change<'a> {
         is_move: bool,
     },
     /// Empties a database.
-    Flush {
-        /// The database.
-        database: u8,
-    },
+    Flush { database: u8 },
     /// Deletes all keys in some slots.
-    Drop {
-        /// The slots.
-        slots: Slots,
-    },
+    Drop { slots: Slots },
 }
 
 /// A frame or change that cannot be decoded or applied.

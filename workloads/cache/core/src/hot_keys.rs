@@ -31,7 +31,6 @@ impl Counter {
 /// A frequently requested key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct HotKey {
-    /// Its database.
     pub database: u8,
     /// Its name.
     pub key: Vec<u8>,

@@ -69,9 +69,7 @@ impl Push {
 pub struct Publication {
     /// Whether it stays within the shard.
     pub is_sharded: bool,
-    /// The channel.
     pub channel: Bytes,
-    /// The message.
     pub message: Bytes,
 }
 

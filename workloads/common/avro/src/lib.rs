@@ -63,7 +63,6 @@ pub enum Kind {
     Union(Vec<TypeId>),
     /// A record or an error.
     Record(Vec<Field>),
-    /// An enum.
     Enum {
         /// The symbols, in the order of their indexes.
         symbols: Vec<String>,
@@ -77,7 +76,6 @@ pub enum Kind {
 /// A field of a record.
 #[derive(Clone)]
 pub struct Field {
-    /// Its name.
     pub name: String,
     aliases: BTreeSet<String>,
     /// Its type.

@@ -35,7 +35,6 @@ pub enum Error {
     Broker {
         /// The topic, partition, group or transaction.
         subject: String,
-        /// The code.
         code: ErrorCode,
     },
 }

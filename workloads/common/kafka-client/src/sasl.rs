@@ -47,11 +47,8 @@ impl FromStr for Mechanism {
 /// SASL credentials.
 #[derive(Clone)]
 pub struct Login {
-    /// The mechanism.
     pub mechanism: Mechanism,
-    /// The user.
     pub user: String,
-    /// The password.
     pub password: String,
 }
 

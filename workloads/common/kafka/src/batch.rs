@@ -73,7 +73,6 @@ pub struct BatchHeader {
     pub max_timestamp: i64,
     /// The producer id, or [`NO_PRODUCER`].
     pub producer_id: i64,
-    /// The producer's epoch.
     pub producer_epoch: i16,
     /// The sequence number of the first record.
     pub base_sequence: i32,
@@ -178,7 +177,6 @@ impl BatchHeader {
         self.attributes & TRANSACTIONAL != 0
     }
 
-    /// Whether it is a control batch.
     #[must_use]
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0

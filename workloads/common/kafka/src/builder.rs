@@ -8,7 +8,6 @@ use crate::records::{put_bytes, put_varint};
 pub struct NewRecord<'a> {
     /// Milliseconds since the epoch.
     pub timestamp: i64,
-    /// The key.
     pub key: Option<&'a [u8]>,
     /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,
@@ -19,7 +18,6 @@ pub struct NewRecord<'a> {
 pub struct ProducerStamp {
     /// The producer's id.
     pub producer: i64,
-    /// Its epoch.
     pub epoch: i16,
     /// The sequence number of the first record.
     pub sequence: i32,

@@ -29,7 +29,6 @@ pub trait Request: Value {
     }
 }
 
-/// The request header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RequestHeader {
     /// The API key.

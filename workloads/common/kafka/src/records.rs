@@ -13,7 +13,6 @@ pub struct Record<'a> {
     pub offset: i64,
     /// Milliseconds since the Unix epoch: the create time or the log append time.
     pub timestamp: i64,
-    /// The key.
     pub key: Option<&'a [u8]>,
     /// The value; `None` is a tombstone.
     pub value: Option<&'a [u8]>,

@@ -48,7 +48,6 @@ pub(crate) enum Body {
 /// Identifies a write by client session and sequence number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct SessionWrite {
-    /// The session id.
     pub id: u64,
     /// The sequence number within the session.
     pub sequence: u64,

@@ -20,7 +20,6 @@ pub enum Input {
         from: MemberId,
         /// The sender's own address, so that a member without a configuration can reply.
         member_address: MemberAddress,
-        /// The message.
         message: PeerMessage,
     },
     /// The connection to a member failed. Messages sent to it may or may not have arrived.
@@ -38,9 +37,7 @@ pub enum Input {
     Request {
         /// The caller's request id, unique in the process and returned with the reply.
         correlation_id: CorrelationId,
-        /// The group.
         group: GroupId,
-        /// The request.
         request: Request,
     },
     /// Whether free space is below the reserve. While it is, this member refuses client writes as a leader.
@@ -73,14 +70,12 @@ pub enum Effect {
         to: MemberId,
         /// The receiver's address.
         member_address: MemberAddress,
-        /// The message.
         message: PeerMessage,
         /// The write that must be durable first.
         after: Option<WriteId>,
     },
     /// Run a task; completed by [`Input::Done`]. A group's [`TaskQueue::State`] tasks run one at a time, in order.
     Task {
-        /// The group.
         group: GroupId,
         /// The task to pass to [`crate::run`].
         task: Task,
@@ -89,12 +84,10 @@ pub enum Effect {
     Reply {
         /// The caller's request id.
         correlation_id: CorrelationId,
-        /// The reply.
         reply: Reply,
     },
     /// This degraded leader started a leadership transfer. Only for logs and metrics.
     TransferStarted {
-        /// The group.
         group: GroupId,
         /// The transferee.
         to: MemberId,

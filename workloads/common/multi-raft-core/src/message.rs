@@ -10,7 +10,6 @@ use crate::types::{GroupId, SnapshotFile};
 /// A message of a group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PeerMessage {
-    /// The group.
     pub group: GroupId,
     /// The payload.
     pub body: PeerBody,
@@ -49,7 +48,6 @@ pub enum PeerBody {
     },
     /// Acknowledges snapshot data and requests more.
     SnapshotWant {
-        /// The snapshot.
         snapshot: SnapshotFile,
         /// The next offset to send. `snapshot.size` means installed; `None` means the receiver does not need it.
         offset: Option<u64>,
@@ -58,7 +56,6 @@ pub enum PeerBody {
     SnapshotChunk {
         /// The leader's term.
         term: u64,
-        /// The snapshot.
         snapshot: SnapshotFile,
         /// The chunk's offset in the file.
         offset: u64,

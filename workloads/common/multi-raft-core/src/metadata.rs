@@ -170,7 +170,6 @@ pub enum Action<O> {
     Request {
         /// Counts up from 1.
         id: u64,
-        /// The request.
         request: Request,
     },
     /// See [`Controller::Output`].
@@ -214,7 +213,6 @@ impl<C: Controller> Driver<C> {
         self.controller.deadline()
     }
 
-    /// The controller.
     pub fn controller(&self) -> &C {
         &self.controller
     }

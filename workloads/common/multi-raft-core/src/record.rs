@@ -11,26 +11,15 @@ use crate::types::GroupId;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
     /// A group's vote.
-    Vote {
-        /// The group.
-        group: GroupId,
-        /// Its vote.
-        vote: Vote,
-    },
+    Vote { group: GroupId, vote: Vote },
     /// A new start of a group's log, after compaction or a snapshot install.
     Start {
-        /// The group.
         group: GroupId,
         /// The position after which the log begins.
         start: LogStart,
     },
     /// Consecutive entries of a group. They replace everything at or after the first index.
-    Entries {
-        /// The group.
-        group: GroupId,
-        /// The entries.
-        entries: Vec<Entry>,
-    },
+    Entries { group: GroupId, entries: Vec<Entry> },
 }
 
 impl Record {

@@ -31,7 +31,6 @@ pub struct ReplicaStatus {
 /// command that called [`crate::Txn::notify`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ReplicaChange {
-    /// The group.
     pub group: GroupId,
     /// `None` if the replica is destroyed, or the member is out of service.
     pub status: Option<ReplicaStatus>,

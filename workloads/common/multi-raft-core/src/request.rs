@@ -46,7 +46,6 @@ pub enum Request {
     Change {
         /// The configuration index that the change is based on.
         expected: Index,
-        /// The change.
         change: Change,
     },
     /// Transfers leadership. The reply comes when another member leads or the transfer times out.

@@ -16,7 +16,6 @@ use crate::work::{Task, TaskResult};
 
 /// The resources that a task uses.
 pub struct Context<'a> {
-    /// The disk.
     pub disk: &'a Disk,
     /// The state store of all groups.
     pub store: &'a dyn StateStore,
@@ -24,7 +23,6 @@ pub struct Context<'a> {
     pub machine: &'a dyn StateMachine,
     /// The highest feature level that this build knows.
     pub feature_level: u32,
-    /// The group.
     pub group: GroupId,
 }
 

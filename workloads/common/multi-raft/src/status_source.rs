@@ -16,7 +16,6 @@ use crate::status::GroupsStatus;
 pub struct GroupStatusSource {
     /// Static information about the member.
     pub info: MemberInfo,
-    /// The group.
     pub group: GroupId,
     /// The latest status of the groups.
     pub groups: watch::Receiver<Arc<GroupsStatus>>,

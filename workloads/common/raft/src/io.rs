@@ -11,7 +11,6 @@ pub enum Input {
     Receive {
         /// The sender, as verified by the transport.
         from: MemberId,
-        /// The message.
         message: Message,
     },
     /// Every write up to and including this one is durable.
@@ -20,7 +19,6 @@ pub enum Input {
     Propose {
         /// The caller's request id.
         correlation_id: CorrelationId,
-        /// The command.
         command: bytes::Bytes,
     },
     /// Requests a read index for a linearizable read (ReadIndex). A follower forwards it to the leader.
@@ -35,7 +33,6 @@ pub enum Input {
         correlation_id: CorrelationId,
         /// The configuration index that the change is based on.
         expected: Index,
-        /// The change.
         change: Change,
     },
     /// Requests a leadership transfer.
@@ -92,7 +89,6 @@ pub enum Effect {
     Send {
         /// The receiver.
         to: MemberId,
-        /// The message.
         message: Message,
         /// The write that must be durable first, because a vote or acknowledgement depends on it.
         after: Option<WriteId>,
@@ -119,7 +115,6 @@ pub enum Effect {
     Refused {
         /// The caller's request id.
         correlation_id: CorrelationId,
-        /// The reason.
         reason: Refusal,
     },
     /// A leadership transfer ended, because a leader was elected or it timed out.
@@ -160,7 +155,6 @@ pub enum TransferOutcome {
 /// Changes to persist. Absent parts are unchanged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// The write id.
     pub id: WriteId,
     /// The vote, when it changed.
     pub vote: Option<Vote>,

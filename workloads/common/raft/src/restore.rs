@@ -28,7 +28,6 @@ pub enum RestoreError {
         "the log begins after index {log_start}, but the state has applied only {applied}: entries are lost"
     )]
     Gap {
-        /// The log start.
         log_start: Index,
         /// The applied index.
         applied: Index,

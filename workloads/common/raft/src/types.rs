@@ -77,7 +77,6 @@ pub struct MemberAddress {
 /// A log position: an index and the term of its entry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Position {
-    /// The index.
     pub index: Index,
     /// The term of the entry at it.
     pub term: Term,

@@ -19,7 +19,6 @@ pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 pub struct ServerInfo {
     /// The program's name.
     pub name: &'static str,
-    /// Its version.
     pub version: &'static str,
 }
 

@@ -130,7 +130,6 @@ impl<'a> Reply<'a> {
         let _ = self.out.write_fmt(text);
     }
 
-    /// An integer.
     pub fn integer(&mut self, number: i64) {
         self.header(b':', number);
     }
@@ -160,7 +159,6 @@ impl<'a> Reply<'a> {
         });
     }
 
-    /// A null array.
     pub fn null_array(&mut self) {
         self.out.extend_from_slice(if self.is_resp2() {
             b"*-1\r\n"
@@ -192,7 +190,6 @@ impl<'a> Reply<'a> {
         self.header(if self.is_resp2() { b'*' } else { b'>' }, length as i64);
     }
 
-    /// A double.
     pub fn double(&mut self, number: f64) {
         match self.is_resp2() {
             true => self.text(number),
@@ -202,7 +199,6 @@ impl<'a> Reply<'a> {
         }
     }
 
-    /// A boolean.
     pub fn boolean(&mut self, value: bool) {
         let reply = match (self.is_resp2(), value) {
             (true, true) => b":1\r\n",

@@ -72,7 +72,6 @@ impl<M: StatusSource + ?Sized> StatusSource for Arc<M> {
 
 /// What the health listener serves.
 pub struct Health<M> {
-    /// The member.
     pub member: M,
     /// Touched by the member's main loop, idle or not.
     pub heartbeat: Heartbeat,

@@ -17,7 +17,6 @@ pub struct MemberInfo {
     pub feature_level: u32,
     /// The resource's UID.
     pub cluster: String,
-    /// The member's name.
     pub name: String,
     /// The certificates, if any were given.
     pub tls: Option<Arc<Tls>>,

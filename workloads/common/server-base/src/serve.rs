@@ -73,7 +73,6 @@ pub struct HttpListener {
     pub origin_policy: OriginPolicy,
     /// The limit on concurrent connections.
     pub max_connections: usize,
-    /// The routes.
     pub routes: Router,
 }
 

@@ -38,7 +38,6 @@ pub enum TlsError {
         "tls-dir: {file} cannot be read ({source}): the folder must hold {CERTIFICATE}, {KEY} and {AUTHORITY}"
     )]
     Read {
-        /// The file.
         file: PathBuf,
         /// The cause.
         source: io::Error,
@@ -48,17 +47,11 @@ pub enum TlsError {
     Invalid {
         /// The folder.
         dir: PathBuf,
-        /// The cause.
         cause: CredentialsError,
     },
     /// The file of allowed peers is missing or invalid.
     #[error("allowed-peers-file: {file}: {cause}")]
-    AllowedPeers {
-        /// The file.
-        file: PathBuf,
-        /// The cause.
-        cause: String,
-    },
+    AllowedPeers { file: PathBuf, cause: String },
     /// rustls refused the configuration.
     #[error("tls-dir: {0}")]
     Config(#[from] rustls::Error),

@@ -22,7 +22,6 @@ impl WatchedFile {
         Self { path, last: None }
     }
 
-    /// The file's path.
     #[must_use]
     pub fn path(&self) -> &Path {
         &self.path

@@ -24,15 +24,12 @@ pub enum AtomicFileError {
     /// An I/O error.
     #[error("{file}: {source}")]
     Io {
-        /// The file.
         file: String,
         /// The underlying error.
         source: io::Error,
     },
-    /// The file is corrupt.
     #[error("{file} is damaged: {why}")]
     Corrupt {
-        /// The file.
         file: String,
         /// The failed check.
         why: String,

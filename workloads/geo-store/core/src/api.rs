@@ -128,7 +128,6 @@ pub struct Request {
 pub enum Command {
     /// Operations on one key. Each sees the earlier ones. If one fails, none takes effect.
     Key {
-        /// The key.
         key: Bytes,
         /// The operations, in order.
         steps: Vec<Step>,
@@ -149,7 +148,6 @@ pub enum Command {
 pub struct Step {
     /// The names of nested map fields; empty for the key itself. A write creates the maps on its path.
     pub path: Vec<Bytes>,
-    /// The operation.
     pub operation: Operation,
 }
 
@@ -190,7 +188,6 @@ pub enum Operation {
     Add {
         /// The set's type. `None` accepts any, and creates an OR-set.
         data_type: Option<DataType>,
-        /// The elements.
         elements: Vec<Bytes>,
     },
     /// Removes the observed elements from a set. Returns their number as [`Outcome::Count`].
@@ -336,13 +333,11 @@ pub struct Description {
 pub struct Item {
     /// Its type and expiry.
     pub description: Description,
-    /// Its value.
     pub value: Value,
     /// Where the next page of a set or map begins, if this one is incomplete.
     pub next: Option<Bytes>,
 }
 
-/// A value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Value {
     /// A counter. Merged counters can exceed 64 bits.

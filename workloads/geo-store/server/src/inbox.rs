@@ -34,7 +34,6 @@ pub struct Submission {
 
 /// An input other than a request or a tick.
 pub struct Event {
-    /// The input.
     pub input: Input,
     /// Its part of the events' budget.
     pub permit: OwnedSemaphorePermit,

@@ -24,7 +24,6 @@ pub struct TestMember {
     pub shared: Arc<Shared>,
     /// Its metrics.
     pub registry: Registry,
-    /// Its settings.
     pub settings: MemberSettings,
     /// Its state machine and store.
     pub runtime: Runtime,

@@ -77,7 +77,6 @@ pub struct Filter {
 
 /// A request. The response is a JSON document. The strings of submissions are idempotency keys.
 #[derive(Clone, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "docs/kinds/job-queue.md describes the routes")]
 pub enum Request {
     SubmitJob(Box<JobSpec>, Option<String>),
     ChangeJob(u64, Verb),

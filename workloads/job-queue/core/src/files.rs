@@ -171,7 +171,6 @@ impl Object {
 
 /// A call from any scheduler to the leader. Each is safe to repeat.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-#[expect(missing_docs, reason = "the fields are the parameters of the routes")]
 pub enum FileCall {
     /// Verifies a token. The reply is [`FileReply::Attempt`].
     Authenticate(AttemptToken),

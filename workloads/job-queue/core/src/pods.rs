@@ -19,9 +19,7 @@ pub const NODE_PREFIX: &str = "node/";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ExternalPod {
-    /// Its name.
     pub name: String,
-    /// Its UID.
     pub uid: String,
     /// What it needs.
     pub requirements: Requirements,
@@ -80,7 +78,6 @@ pub struct PodGroup {
 /// A Pod that the backend has created, as the API server admitted it.
 #[derive(Clone, Debug)]
 pub struct CreatedPod {
-    /// Its UID.
     pub uid: String,
     /// Includes what admission control added, such as the defaults of a LimitRange.
     pub requirements: Requirements,
@@ -158,11 +155,9 @@ pub struct BatchAssignment {
 /// A pending job that is shown to node autoscalers as Pods that are never bound.
 #[derive(Clone, Debug)]
 pub struct Placeholder {
-    /// The job.
     pub job: JobId,
     /// The namespace of its Pods.
     pub namespace: String,
-    /// Its spec.
     pub spec: JobSpec,
 }
 
@@ -203,12 +198,7 @@ pub enum PodSource {
     /// The backend has created it, with this UID.
     Created(String),
     /// It is an [`ExternalPod`].
-    External {
-        /// Its name.
-        name: String,
-        /// Its UID.
-        uid: String,
-    },
+    External { name: String, uid: String },
 }
 
 /// A rank on a Kubernetes node.
@@ -218,7 +208,6 @@ pub struct PodAssignment {
     pub id: ProcessId,
     /// The job's owner.
     pub tenant: String,
-    /// The Pod's namespace.
     pub namespace: String,
     /// The node's name, with [`NODE_PREFIX`]. It is provisional if kube-scheduler binds the Pod.
     pub node: String,

@@ -1,5 +1,4 @@
 //! The generated protobuf messages.
-#![expect(missing_docs, reason = "generated code")]
 
 include!(concat!(env!("OUT_DIR"), "/quorate.jobqueue.v1.rs"));
 

@@ -16,7 +16,6 @@ const MAX_ROUND_INTERVAL: Millis = 500;
 /// A job of a replay. A preempted job uses its whole grace period, and starts again from the beginning.
 #[derive(Clone, Debug)]
 pub struct ReplayJob {
-    /// Its class.
     pub class: Arc<Class>,
     /// When it arrives.
     pub submitted_at: Millis,

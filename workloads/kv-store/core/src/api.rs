@@ -45,7 +45,6 @@ pub type LatchId = u64;
 pub enum Request {
     /// Reads one key. Returns [`Response::Item`].
     Get {
-        /// The key.
         key: Bytes,
         /// The consistency level.
         level: ReadLevel,
@@ -54,7 +53,6 @@ pub enum Request {
     /// A batch with this key and latch, [`Request::Unlatch`] or a timeout releases the latch. The
     /// owner must hold no other latch.
     GetForUpdate {
-        /// The key.
         key: Bytes,
         /// The latch's owner.
         latch: LatchId,
@@ -163,7 +161,6 @@ impl Batch {
 /// A condition on a key, a write to it, or both.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Operation {
-    /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
     /// The version that the key must have, or [`ABSENT`].
@@ -234,7 +231,6 @@ impl Operation {
 /// A last-writer-wins put or delete of a key in a Mixed table.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EventualWrite {
-    /// The key.
     pub key: Bytes,
     /// The new value. `None` deletes the key.
     pub value: Option<Bytes>,
@@ -282,9 +278,7 @@ pub enum Response {
 /// A key with its value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Item {
-    /// The key.
     pub key: Bytes,
-    /// The value.
     pub value: Bytes,
     /// The version. It is 0 for an eventual write that is not yet in the range's log.
     pub version: Version,

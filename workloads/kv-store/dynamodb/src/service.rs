@@ -58,7 +58,6 @@ pub enum Access {
     EventualRead,
     /// A read that needs a quorum.
     StrongRead,
-    /// A write.
     Write,
 }
 

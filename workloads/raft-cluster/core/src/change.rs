@@ -13,7 +13,6 @@ pub(crate) const OVERHEAD_BYTES: usize = 160;
 pub struct Change {
     /// The revision. The changes of a transaction share one.
     pub revision: u64,
-    /// The key.
     pub key: Bytes,
     /// The encoded record; `None` for a delete.
     pub stored: Option<Bytes>,

@@ -24,7 +24,6 @@ pub struct Command {
 /// A comparison on a key (etcd's `Compare`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Condition {
-    /// The key.
     pub key: Bytes,
     /// The expected state of the key.
     pub expect: Expect,
@@ -57,7 +56,6 @@ impl Expect {
 pub enum Operation {
     /// Sets a key. It takes a revision even if the value is the same.
     Put {
-        /// The key.
         key: Bytes,
         /// Its new value.
         value: Bytes,
@@ -65,10 +63,7 @@ pub enum Operation {
         ttl: Option<u64>,
     },
     /// Removes a key. Deleting a missing key changes nothing.
-    Delete {
-        /// The key.
-        key: Bytes,
-    },
+    Delete { key: Bytes },
 }
 
 impl Operation {

@@ -32,7 +32,6 @@ pub struct MaintenanceConfig {
 /// What a member knows about itself and its group.
 #[derive(Clone, Debug, Default)]
 pub struct MemberFacts {
-    /// Its ID.
     pub id: u64,
     /// Its term, if it leads.
     pub leader_term: Option<u64>,

@@ -79,7 +79,6 @@ pub enum Op {
 /// The leases to renew.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct LeaseIds {
-    /// Their IDs.
     #[prost(sfixed64, repeated, tag = "1")]
     pub ids: Vec<i64>,
 }
@@ -117,7 +116,6 @@ pub struct DiskReport {
 /// The members whose majority decides a hash check.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Voters {
-    /// Their IDs.
     #[prost(fixed64, repeated, tag = "1")]
     pub ids: Vec<u64>,
 }
@@ -208,7 +206,6 @@ pub struct OpResponse {
 
 /// The result of the [`Op`] with the same name.
 #[derive(Clone, PartialEq, prost::Oneof)]
-#[expect(missing_docs, reason = "the variants mirror those of `Op`")]
 pub enum Output {
     /// Of every operation without its own variant.
     #[prost(message, tag = "3")]

@@ -19,7 +19,6 @@ pub struct Record {
     /// The number of writes since it was created.
     #[prost(uint64, tag = "4")]
     pub version: u64,
-    /// The value.
     #[prost(bytes = "bytes", tag = "5")]
     pub value: Bytes,
     /// The ID of its lease, or 0.

@@ -59,7 +59,6 @@ pub struct Failed {
 }
 
 impl CommandResponse {
-    /// Creates a response.
     pub(crate) fn new(revision: u64, verdict: Verdict) -> Self {
         Self {
             revision,

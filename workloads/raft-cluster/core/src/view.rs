@@ -46,9 +46,7 @@ pub struct PageQuery {
 /// A key and its record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Entry {
-    /// The key.
     pub key: Bytes,
-    /// Its record.
     pub record: Record,
 }
 

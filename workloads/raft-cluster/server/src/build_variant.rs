@@ -12,7 +12,6 @@ use crate::VERSION;
 /// which no setting of a released member can select.
 #[derive(Clone, Copy, Debug)]
 pub struct Build {
-    /// Its version.
     pub version: &'static str,
     /// The highest feature level that it knows.
     pub feature_level: u32,

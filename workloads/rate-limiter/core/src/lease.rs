@@ -31,7 +31,6 @@ pub enum LeaseRequest {
     },
     /// Returns the unspent part of a lease.
     Return {
-        /// The lease's number.
         number: u64,
         /// Selects the owner.
         shard_key: u64,

@@ -56,7 +56,6 @@ pub enum Change {
     Delete {
         /// The rule's name.
         rule: String,
-        /// The tenant.
         tenant: String,
     },
 }

@@ -26,7 +26,6 @@ pub struct Quota {
     pub limit: u32,
     /// The bucket's size. Other algorithms ignore it.
     pub burst: u32,
-    /// The window.
     pub window: Window,
 }
 

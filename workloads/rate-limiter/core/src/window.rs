@@ -16,11 +16,8 @@ const SINCE_MONDAY: Micros = 3 * DAY;
 /// The time unit of a window.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Unit {
-    /// A second.
     Second,
-    /// A minute.
     Minute,
-    /// An hour.
     Hour,
     /// 24 hours.
     Day,
@@ -37,7 +34,6 @@ pub enum Unit {
 pub struct Window {
     /// The number of units.
     pub count: NonZeroU32,
-    /// The unit.
     pub unit: Unit,
 }
 

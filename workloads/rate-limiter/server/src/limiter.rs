@@ -40,7 +40,6 @@ pub struct Limiter {
 }
 
 impl Limiter {
-    /// Creates a limiter.
     pub fn new(
         rule_store: Arc<RuleStore>,
         (store, max_counters): (Arc<CounterStore>, usize),

@@ -131,7 +131,6 @@ pub enum Effect {
 pub enum Notice {
     /// The worker has loaded its key groups for a new attempt.
     Restored {
-        /// The attempt.
         attempt: u64,
         /// The checkpoint.
         epoch: u64,

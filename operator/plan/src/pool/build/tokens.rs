@@ -39,7 +39,6 @@ impl TokenSecret {
         })
     }
 
-    /// The Secret's name.
     pub fn name(&self) -> &str {
         self.0.name.as_deref().unwrap_or_default()
     }

@@ -23,7 +23,6 @@ pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);
 pub struct Envelope {
     /// The sending process.
     pub from: ProcessId,
-    /// The message.
     pub message: Message,
 }
 wire!(struct Envelope { from, message });
@@ -102,7 +101,6 @@ pub enum ControllerRequest {
     },
     /// Changes the in-sync set: see [`super::Command::UpdateInSync`].
     UpdateInSync {
-        /// The shard.
         shard: u32,
         /// The primary's epoch.
         epoch: u64,
@@ -113,7 +111,6 @@ pub enum ControllerRequest {
     },
     /// Requests an immediate failover. The primary has already stopped serving.
     Resign {
-        /// The shard.
         shard: u32,
         /// The epoch that the primary gives up.
         epoch: u64,
@@ -163,9 +160,7 @@ pub enum ControllerResponse {
         to: u64,
         /// The lease renewal's send time, on the primary's clock.
         sent: u64,
-        /// The shard.
         shard: u32,
-        /// The epoch.
         epoch: u64,
     },
     /// Asks the node to renew now, because a failover needs its replication position.

@@ -35,7 +35,6 @@ pub enum Edit<'a> {
         start: usize,
         /// Their number.
         count: usize,
-        /// Their value.
         value: &'a [u8],
     },
 }

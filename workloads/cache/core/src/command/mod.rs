@@ -48,7 +48,6 @@ pub struct Command {
     pub name: &'static str,
     /// The number of arguments, including the name. A negative arity is a minimum.
     pub arity: i8,
-    /// The command's flags.
     pub flags: Flags,
     /// The positions of its keys.
     pub keys: Keys,

@@ -87,10 +87,7 @@ pub enum Outcome {
     /// The command ran, but its reply is too large and was not written. Close the connection.
     Overflow,
     /// The keys' slot is not served here. No reply is written: the caller redirects the client.
-    Redirect {
-        /// The slot.
-        slot: u16,
-    },
+    Redirect { slot: u16 },
     /// The caller must execute this command. No reply is written.
     Server(&'static Command),
     /// The caller must reply with the number of replicas that have the client's writes.

@@ -33,7 +33,6 @@ const MAX_PAUSE: Duration = Duration::from_millis(50);
 /// The node's status, as published to other threads.
 #[derive(Clone, Debug, Default)]
 pub struct NodeStatus {
-    /// Its role.
     pub role: Role,
     /// Whether it fulfils its role: a primary has its lease, a replica is in sync.
     pub is_ready: bool,

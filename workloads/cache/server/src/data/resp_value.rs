@@ -10,13 +10,11 @@ pub enum RespValue {
     Status,
     /// An error with its text.
     Error(String),
-    /// An integer.
     Integer(i64),
     /// A bulk string.
     Bulk(Bytes),
     /// A null bulk string or array.
     Null,
-    /// An array.
     Array(Vec<RespValue>),
     /// The reply exceeded the output limit.
     TooLarge,

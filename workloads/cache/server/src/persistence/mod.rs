@@ -191,7 +191,6 @@ impl Persistence {
     }
 }
 
-/// The source of a backup.
 pub struct BackupSource(pub Arc<Persistence>);
 
 impl Snapshot for BackupSource {

@@ -25,7 +25,6 @@ pub struct IsrStats {
 }
 
 impl Broker {
-    /// The broker id.
     pub fn id(&self) -> i32 {
         self.settings.broker
     }

@@ -22,7 +22,6 @@ impl Group {
         }
     }
 
-    /// The protocol type.
     pub fn protocol_type(&self) -> &str {
         &self.protocol_type
     }

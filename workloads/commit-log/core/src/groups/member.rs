@@ -26,13 +26,11 @@ pub struct Member {
     pub protocols: Vec<JoinProtocol>,
     /// Its encoded assignment.
     pub assignment: Bytes,
-    /// The rebalance timeout.
     pub rebalance_timeout: Millis,
     /// Its delayed JoinGroup request.
     pub pending_join: Option<RequestContext>,
     /// Its delayed SyncGroup request.
     pub pending_sync: Option<RequestContext>,
-    /// The session timeout.
     pub session_timeout: Millis,
     /// When its session expires.
     pub expires_at: Millis,

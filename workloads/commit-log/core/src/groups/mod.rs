@@ -84,7 +84,6 @@ enum GroupState {
 pub struct Group {
     state: GroupState,
     generation: i32,
-    /// The protocol type.
     protocol_type: String,
     /// The selected assignor.
     protocol: String,
@@ -565,7 +564,6 @@ impl Group {
         }
     }
 
-    /// The member id of a static member.
     fn static_member_id(&self, instance: &str) -> Option<String> {
         let mut members = self.members.iter();
         let found = members.find(|(_, member)| member.instance.as_deref() == Some(instance));

@@ -176,7 +176,6 @@ impl Log {
         self.segment_bytes = segment_bytes;
     }
 
-    /// The log start offset.
     pub fn start_offset(&self) -> Offset {
         self.start
     }

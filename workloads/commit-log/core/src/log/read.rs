@@ -16,9 +16,7 @@ use crate::{Millis, Offset};
 /// The result of a timestamp lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampAndOffset {
-    /// Its offset.
     pub offset: Offset,
-    /// Its timestamp.
     pub timestamp: Millis,
 }
 

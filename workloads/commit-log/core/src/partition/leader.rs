@@ -26,7 +26,6 @@ struct FollowerState {
 #[derive(Clone, Debug)]
 pub struct LeaderState {
     broker_id: i32,
-    /// The leader epoch.
     pub epoch: i32,
     revision: i64,
     /// `min.insync.replicas`.

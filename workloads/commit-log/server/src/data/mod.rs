@@ -79,7 +79,6 @@ pub struct Options {
     pub client_ca: Option<ClientCa>,
     /// The liveness signal, touched on every tick.
     pub heartbeat: Heartbeat,
-    /// The metrics.
     pub metrics: Metrics,
 }
 

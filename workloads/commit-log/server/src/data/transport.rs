@@ -21,7 +21,6 @@ pub enum Transport {
 
 /// The connections of a cluster member.
 pub struct ClusterTransport {
-    /// This broker's id.
     pub broker_id: i32,
     /// The broker name without its ordinal.
     pub prefix: String,

@@ -19,7 +19,6 @@ pub enum StartOffset {
     Timestamp(i64),
     /// At a group's committed offset.
     Committed {
-        /// The group.
         group: String,
         /// Whether a partition without one starts at its end instead of its start.
         or_latest: bool,

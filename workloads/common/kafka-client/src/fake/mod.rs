@@ -27,7 +27,6 @@ pub struct FakeRecord {
     pub partition: i32,
     /// Milliseconds since the epoch.
     pub timestamp: i64,
-    /// The key.
     pub key: Option<Vec<u8>>,
     /// The value; `None` is a tombstone.
     pub value: Option<Vec<u8>>,

@@ -91,7 +91,6 @@ pub struct Running {
     pub transfers: Vec<GroupId>,
 }
 
-/// A disk fault.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum DiskFault {
     /// No I/O completes.

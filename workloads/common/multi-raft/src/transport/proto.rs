@@ -1,6 +1,6 @@
 //! The gRPC code of the Raft peer protocol, which `build.rs` generates from `proto/peer.proto`.
 
-#![allow(missing_docs, clippy::all)]
+#![allow(clippy::all)]
 
 tonic::include_proto!("quorate.peer.v1");
 

@@ -77,7 +77,6 @@ pub enum LogError {
     /// Durable data is unreadable. The member must be replaced.
     #[error("log {file} is damaged at byte {offset}: {why}")]
     Corrupt {
-        /// The file.
         file: String,
         /// The byte offset of the damage.
         offset: u64,

@@ -19,7 +19,6 @@ pub const TICK_INTERVAL: Duration = Duration::from_millis(50);
 /// A member of the store.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct MemberId {
-    /// Its region.
     pub region: Arc<str>,
     /// Its number in the region, which is its pod's ordinal.
     pub ordinal: u32,

@@ -196,7 +196,6 @@ pub struct Maintenance<'a> {
 /// Concurrent updates that a merge has resolved.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Conflict {
-    /// The key.
     pub key: Bytes,
     /// The map fields below the key, and then the set element or JSON field, if any.
     pub path: Vec<Bytes>,

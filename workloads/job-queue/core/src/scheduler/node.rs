@@ -81,7 +81,6 @@ impl Node {
 
 /// A taint, as in Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, ToSchema)]
-#[expect(missing_docs, reason = "Kubernetes defines the fields")]
 pub struct Taint {
     pub key: String,
     pub value: String,
@@ -93,7 +92,6 @@ pub struct Taint {
     Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema,
 )]
 #[serde(deny_unknown_fields)]
-#[expect(missing_docs, reason = "the fields of a taint")]
 pub struct Toleration {
     pub key: Option<String>,
     pub value: Option<String>,
@@ -116,7 +114,6 @@ impl Toleration {
 /// A node selector requirement, as in Kubernetes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-#[expect(missing_docs, reason = "Kubernetes defines the fields")]
 pub struct Expression {
     pub key: String,
     pub operator: Operator,
@@ -138,7 +135,6 @@ pub struct Expression {
     strum::EnumString,
     ToSchema,
 )]
-#[expect(missing_docs, reason = "Kubernetes defines the operators")]
 pub enum Operator {
     In,
     NotIn,

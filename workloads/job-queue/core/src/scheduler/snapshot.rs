@@ -16,7 +16,6 @@ use crate::resources::Resources;
 /// A job that holds resources.
 #[derive(Clone, Debug)]
 pub struct Running {
-    /// Its class.
     pub class: Arc<Class>,
     /// The slot of each rank.
     pub slots: Vec<Slot>,

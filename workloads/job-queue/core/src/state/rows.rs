@@ -23,7 +23,6 @@ use crate::storage::{scan, stored_key};
 /// All rows. Unknown rows and fields fail the load, so an older release never drops what a newer one wrote.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rows {
-    /// The jobs.
     pub jobs: BTreeMap<JobId, Box<Job>>,
     pub(super) counters: Counters,
     pub(super) workflows: BTreeMap<WorkflowId, Workflow>,

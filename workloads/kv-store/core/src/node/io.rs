@@ -37,7 +37,6 @@ pub enum Input {
     Request {
         /// Unique among the pending requests.
         token: u64,
-        /// The request.
         request: api::Request,
         /// The encoded trace context; empty without one.
         trace: Bytes,
@@ -46,7 +45,6 @@ pub enum Input {
     Call {
         /// Unique among the pending calls.
         token: u64,
-        /// The request.
         request: range::Request,
     },
     /// The message of another member's [`Effect::Send`].
@@ -83,14 +81,12 @@ pub enum Effect {
     Reply {
         /// The request's token.
         token: u64,
-        /// The result.
         result: Result<api::Response, api::Error>,
     },
     /// The result of an [`Input::Call`].
     CallResult {
         /// The call's token.
         token: u64,
-        /// The result.
         result: Result<range::Response, api::Error>,
     },
     /// Send a message. It may be lost or reordered. It must not be duplicated, because the refusal
@@ -105,14 +101,11 @@ pub enum Effect {
     Raft {
         /// Returned with the reply.
         id: u64,
-        /// The group.
         group: GroupId,
-        /// The request.
         request: Request,
     },
     /// Flush a store. The flushes of one store complete in order.
     Sync {
-        /// The store.
         store: Store,
         /// Returned when it is durable.
         id: u64,

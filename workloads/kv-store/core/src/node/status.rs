@@ -6,7 +6,6 @@ use quorate_wire::kv_store::KvStoreMemberStatus;
 use super::{Context, Node, Stats};
 use crate::eventual::EventualStats;
 
-/// A node's status.
 #[derive(Clone, Debug, Default)]
 pub struct NodeStatus {
     /// Whether the member knows a range, so that it can route requests.

@@ -106,7 +106,6 @@ pub enum Op {
 /// An atomic read of keys in one range.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Get {
-    /// The keys.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: Vec<Bytes>,
     /// Whether the read may skip the ReadIndex round, and fall back to a follower.
@@ -140,10 +139,8 @@ pub struct RangeScan {
 /// A change to the latches of several keys.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Latch {
-    /// The keys.
     #[prost(bytes = "bytes", repeated, tag = "1")]
     pub keys: Vec<Bytes>,
-    /// The owner.
     #[prost(fixed64, tag = "2")]
     pub owner: LatchId,
     /// What to do.
@@ -177,7 +174,6 @@ pub struct Unlatch {
 /// The first phase of two-phase commit.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Prepare {
-    /// The transaction.
     #[prost(message, required, tag = "1")]
     pub transaction: TransactionId,
     /// The next operations.
@@ -194,7 +190,6 @@ pub struct Prepare {
 /// The decision of two-phase commit.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Decide {
-    /// The transaction.
     #[prost(message, required, tag = "1")]
     pub transaction: TransactionId,
     /// `None` aborts it.
@@ -205,7 +200,6 @@ pub struct Decide {
 /// The second phase of two-phase commit.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Resolve {
-    /// The transaction.
     #[prost(message, required, tag = "1")]
     pub transaction: TransactionId,
     /// `None` if it has aborted.

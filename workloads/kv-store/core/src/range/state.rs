@@ -110,10 +110,8 @@ impl Record {
 /// A key with its record.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Entry {
-    /// The key.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The record.
     #[prost(message, required, tag = "2")]
     pub record: Record,
 }
@@ -189,7 +187,6 @@ pub struct Row {
     /// The key, without the group's prefix.
     #[prost(bytes = "bytes", tag = "1")]
     pub key: Bytes,
-    /// The value.
     #[prost(bytes = "bytes", tag = "2")]
     pub value: Bytes,
 }

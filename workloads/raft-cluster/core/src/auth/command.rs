@@ -23,7 +23,6 @@ pub struct AuthCommand {
 
 /// A change, named after etcd's call.
 #[derive(Clone, PartialEq, Oneof)]
-#[allow(missing_docs)]
 pub enum AuthOp {
     #[prost(bool, tag = "1")]
     Enable(bool),

@@ -57,7 +57,6 @@ pub struct AuthState {
     pub roles: BTreeMap<String, Role>,
 }
 
-/// A user.
 #[derive(Clone, PartialEq, Message)]
 pub struct User {
     /// `None` for a user who can only present a certificate.
@@ -89,7 +88,6 @@ impl std::fmt::Debug for PasswordHash {
     }
 }
 
-/// A role.
 #[derive(Clone, PartialEq, Message)]
 pub struct Role {
     /// The permissions, sorted by key.

@@ -16,7 +16,6 @@ pub enum WriteKind {
     Put(Vec<&'static str>),
     /// DELETE, with the header name of each condition.
     Delete(Vec<&'static str>),
-    /// A batch.
     Batch,
 }
 
@@ -25,7 +24,6 @@ pub enum WriteKind {
 pub struct WriteResult {
     /// 200, 201 or 204.
     pub status: StatusCode,
-    /// The write's revision.
     pub revision: u64,
     /// The result of each operation.
     pub results: Vec<OperationResult>,

@@ -27,7 +27,6 @@ pub enum Notification {
         number: u64,
         /// The counter's key.
         key: u128,
-        /// The grant.
         grant: LeaseGrant,
     },
     /// The sender's recent usage.

@@ -37,7 +37,6 @@ use source::{ReadBatch, Sources};
 pub struct SourceBatch {
     /// The source's index in the plan.
     pub node: usize,
-    /// The changes.
     pub changes: Vec<Change>,
 }
 

@@ -139,7 +139,6 @@ impl Cluster {
         &self.status
     }
 
-    /// The metadata.
     pub fn metadata(&self) -> &Metadata {
         &self.metadata
     }

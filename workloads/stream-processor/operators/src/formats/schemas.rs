@@ -17,14 +17,12 @@ pub enum SchemaRequest {
     Fetch {
         /// The registry's URL.
         registry: String,
-        /// The schema's ID.
         id: u32,
     },
     /// Registers a schema, or finds its ID.
     Register {
         /// The registry's URL.
         registry: String,
-        /// The subject.
         subject: String,
         /// The Avro schema.
         schema: String,
@@ -34,7 +32,6 @@ pub enum SchemaRequest {
 /// The outcome of a [`SchemaRequest`].
 #[derive(Clone, Debug)]
 pub struct SchemaResponse {
-    /// The request.
     pub request: SchemaRequest,
     /// An error means that the request should be sent again.
     pub result: Result<Resolved, String>,

@@ -40,7 +40,6 @@ pub enum Command {
     Forget {
         /// The fencing token.
         controller_epoch: u64,
-        /// Its name.
         name: Name,
     },
     /// Creates the first shards.
@@ -54,7 +53,6 @@ pub enum Command {
     AssignMembers {
         /// The fencing token.
         controller_epoch: u64,
-        /// The shard.
         shard: u32,
         /// The new members.
         members: BTreeSet<Name>,
@@ -63,7 +61,6 @@ pub enum Command {
     Promote {
         /// The fencing token.
         controller_epoch: u64,
-        /// The shard.
         shard: u32,
         /// The epoch that it ends.
         epoch: u64,
@@ -72,7 +69,6 @@ pub enum Command {
     },
     /// Replaces the in-sync set. Even an unchanged set raises the revision, which fences the primary's earlier proposals.
     UpdateInSync {
-        /// The shard.
         shard: u32,
         /// The primary's epoch.
         epoch: u64,
@@ -101,7 +97,6 @@ pub enum Command {
         shard: u32,
         /// The target shard.
         to: u32,
-        /// The slots.
         slots: Slots,
     },
     /// Commits a slot migration: the target owns the slots from now on.

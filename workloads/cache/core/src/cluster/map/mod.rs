@@ -88,7 +88,6 @@ wire!(struct SlotMigration { id, to, slots });
 /// A set of slots with its primary and replicas.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Shard {
-    /// Its slots.
     pub slots: Slots,
     /// Increases with every promotion.
     pub epoch: u64,
@@ -129,7 +128,6 @@ pub struct ActiveController {
 }
 wire!(struct ActiveController { id, token });
 
-/// The cluster map.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ClusterMap {
     /// Increases with every change.
@@ -155,14 +153,12 @@ pub enum Role {
     Idle,
     /// Accepts writes for a shard.
     Primary {
-        /// The shard.
         shard: u32,
         /// The epoch of its promotion.
         epoch: u64,
     },
     /// Replicates a shard's primary.
     Replica {
-        /// The shard.
         shard: u32,
         /// The primary's epoch.
         epoch: u64,
@@ -170,7 +166,6 @@ pub enum Role {
 }
 
 impl Role {
-    /// Its shard's number.
     pub fn shard_number(self) -> Option<u32> {
         match self {
             Role::Idle => None,
@@ -178,7 +173,6 @@ impl Role {
         }
     }
 
-    /// Its shard.
     pub fn shard(self, map: &ClusterMap) -> Option<&Shard> {
         map.shard(self.shard_number()?)
     }

@@ -20,7 +20,6 @@ const IMPORT_STREAM_ID_BASE: u64 = 1 << 62;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct ImportSource {
     pub id: ProcessId,
-    /// Its epoch.
     pub epoch: u64,
     /// The migration's id.
     pub migration: u64,

@@ -51,7 +51,6 @@ pub enum Input {
     Message {
         /// The sender.
         from: ProcessId,
-        /// The message.
         message: Message,
     },
     /// The connection to this node broke, or none could be opened.
@@ -69,7 +68,6 @@ pub enum Effect {
     Send {
         /// The receiving node, in whichever incarnation.
         to: Name,
-        /// The message.
         message: Message,
     },
     /// The node has a new role.

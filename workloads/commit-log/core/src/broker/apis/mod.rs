@@ -43,7 +43,6 @@ pub enum BadRequest {
     Unsupported {
         /// The API key.
         api: i16,
-        /// The version.
         version: i16,
     },
     /// A produce request with `acks=0` failed. It has no response, so only the closed connection makes the client refresh its

@@ -17,7 +17,6 @@ const MAX_NAME_LENGTH: usize = 249;
 /// A topic to create. Unset fields use the broker's defaults.
 #[derive(Clone, Debug, Default)]
 pub struct TopicSpec {
-    /// The name.
     pub name: String,
     /// The partition count.
     pub partitions: Option<i32>,
@@ -271,7 +270,6 @@ pub fn delete_topics(
     None
 }
 
-/// Whether a topic name is valid.
 pub fn is_valid_topic_name(name: &str) -> bool {
     let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     (1..=MAX_NAME_LENGTH).contains(&name.len())

@@ -29,7 +29,6 @@ pub const ALLOW: i8 = 3;
 
 /// The resource types that ACLs protect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "Kafka's names")]
 pub enum Resource {
     Topic = 2,
     Group,
@@ -39,7 +38,6 @@ pub enum Resource {
 
 /// The operations that ACLs grant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[expect(missing_docs, reason = "Kafka's names")]
 pub enum Operation {
     All = 2,
     Read,

@@ -29,7 +29,6 @@ const EVICTION_DELAY: Duration = Duration::from_secs(3);
 /// An input from the member. `R` addresses the response to a forwarded request. `stable_version` is
 /// [`super::Membership::stable_version`].
 #[derive(Debug)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Event<R> {
     /// Read the ring as soon as possible.
     ReadNow,
@@ -50,7 +49,6 @@ pub enum Event<R> {
 
 /// An action for the member.
 #[derive(Debug)]
-#[expect(missing_docs, reason = "the variants describe their fields")]
 pub enum Output<R> {
     /// Call [`super::Membership::on_member_count`].
     MemberCount(usize),
