@@ -20,6 +20,9 @@ mod command_table;
 mod commands;
 mod commit_log;
 mod commit_log_listener;
+#[path = "../contract/mod.rs"]
+mod contract;
+mod contract_table;
 mod diagnostics;
 mod drain;
 mod drift;

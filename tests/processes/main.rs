@@ -12,6 +12,9 @@ mod command_table;
 mod commands;
 mod commit_log;
 mod connect;
+#[path = "../contract/mod.rs"]
+mod contract;
+mod contract_table;
 mod demonstrations;
 mod diagnostics;
 mod geo_store;

@@ -18,6 +18,11 @@ pub struct Options {
     /// Seconds without a heartbeat before Kubernetes marks a node NotReady.
     #[arg(long, value_name = "SECONDS", default_value_t = 20, value_parser = clap::value_parser!(u8).range(4..=120))]
     pub node_grace: u8,
+    /// The kubelets' syncFrequency, which bounds how soon a changed Secret reaches a pod.
+    /// Kubernetes' own default is 60.
+    #[arg(long, value_name = "SECONDS", default_value_t = 4, value_parser = clap::value_parser!(u8).range(1..))]
+    #[serde(default)]
+    pub sync_period: u8,
     /// Enables the admission plugin OwnerReferencesPermissionEnforcement, as OpenShift does.
     #[arg(long)]
     #[serde(default)]
@@ -67,6 +72,7 @@ impl Options {
         };
         let all = Self {
             node_grace: self.node_grace,
+            sync_period: self.sync_period,
             enforce_owner_references: self.enforce_owner_references,
             minimal: self.minimal,
             on_quorate: self.on_quorate,

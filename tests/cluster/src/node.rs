@@ -128,7 +128,7 @@ pub fn start_rest(
     let config = folder.join("kubelet.json");
     write(
         &config,
-        kubelet(paths, node, options.node_grace).to_string(),
+        kubelet(paths, node, options).to_string(),
     )?;
     write(&folder.join("resolv.conf"), "")?;
     let net = format!("--net={}", network::namespace(node).display());
@@ -271,7 +271,8 @@ fn containerd(folder: &Path) -> String {
     )
 }
 
-fn kubelet(paths: &ClusterPaths, node: Node, node_grace: u8) -> Value {
+fn kubelet(paths: &ClusterPaths, node: Node, options: &Options) -> Value {
+    let node_grace = options.node_grace;
     let file = |name: String| paths.certificates().join(name);
     json!({
         "apiVersion": "kubelet.config.k8s.io/v1beta1",
@@ -292,8 +293,7 @@ fn kubelet(paths: &ClusterPaths, node: Node, node_grace: u8) -> Value {
         // kubelet renews its lease four times per duration, so this gives four renewals per grace period.
         "nodeLeaseDurationSeconds": node_grace,
         "nodeStatusUpdateFrequency": format!("{}s", node_grace / 4),
-        // A fifteenth of the default. It bounds how soon Secret changes reach a pod, which tests wait for.
-        "syncFrequency": "4s",
+        "syncFrequency": format!("{}s", options.sync_period),
         // The disk is shared with the whole machine, so evicting pods would not free it.
         "imageGCHighThresholdPercent": 100,
         "evictionHard": {
