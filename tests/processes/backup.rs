@@ -83,6 +83,7 @@ fn list(host: &LocalHost) -> Result<BTreeMap<String, (u64, String)>> {
 
 #[test]
 fn a_raft_cluster_returns_from_s3_with_a_prefix_of_its_writes() -> Result<()> {
+    quorate_requirements::require!(MICROMAMBA);
     let host = LocalHost::start("RaftCluster")?;
     let _server = Seaweed::start(&host)?;
     let endpoint = format!("http://{S3_HOST}:8333");

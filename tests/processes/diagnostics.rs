@@ -125,6 +125,7 @@ fn recorded_incident(now: i64) -> Result<String> {
 
 #[test]
 fn alerts_and_budgets_come_from_a_real_prometheus() -> Result<()> {
+    quorate_requirements::require!(PROMETHEUS);
     let host = LocalHost::start("RateLimiter")?;
     host.sh("quorate example rate-limiter | quorate apply -f -")?;
     let folder = tempfile::tempdir()?;

@@ -21,6 +21,7 @@ const EXPECTED_OUTPUT: &str = "# prints: ";
 
 #[test]
 fn every_quick_start_runs_as_written() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS, KCAT);
     let _lock = lock_machine();
     run_all(quorate().parent().context("quorate has no parent folder")?)
 }

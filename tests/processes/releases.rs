@@ -34,6 +34,7 @@ fn releases() -> Result<Vec<Release>> {
 
 #[test]
 fn the_data_of_every_release_opens_intact() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS, KCAT);
     let _lock = lock_machine();
     for release in releases()? {
         let backups = verify(&release.fixture())?;

@@ -49,6 +49,7 @@ fn alerts(slo: &Slo) -> Vec<Alert> {
 
 #[test]
 fn promtool_rule_tests_pass() {
+    quorate_requirements::require!(PROMTOOL);
     let folder = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| {
         let path = folder.path().join(name);

@@ -95,6 +95,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_real_prometheus_is_understood() {
+        quorate_requirements::require!(PROMETHEUS);
         let folder = tempfile::tempdir().unwrap();
         let labels = |name: &str| json!({ "kind": "Cache", "namespace": "a", "name": name, "severity": "page" });
         let left = |name: &str, expr: &str| json!({ "record": "quorate:budget_left:ratio", "labels": labels(name), "expr": expr });

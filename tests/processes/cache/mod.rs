@@ -104,6 +104,7 @@ impl Cache {
 
 #[test]
 fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let _lock = lock_machine();
     let mut cache = Cache::start(EXAMPLE, tempfile::tempdir()?)?;
     cache.wait_suggested_commands_work()?;
@@ -138,6 +139,7 @@ fn the_example_serves_redis_own_programs_and_scales() -> Result<()> {
 
 #[test]
 fn with_certificates_and_a_password_other_clients_are_refused() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let _lock = lock_machine();
     for (mode, shards) in [("Standalone", 1), ("Cluster", 3)] {
         check_authentication(mode, shards).context(mode)?;

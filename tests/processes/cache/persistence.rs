@@ -8,6 +8,7 @@ use crate::test_lock::lock_machine;
 
 #[test]
 fn a_planned_restart_keeps_the_keys_and_the_tier() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let _lock = lock_machine();
     let spec = json!({ "memory": "64Mi", "persistence": {}, "tier": { "size": "256Mi" } });
     Cache::of(&spec, tempfile::tempdir()?)?.run_python("persistence.py restart")

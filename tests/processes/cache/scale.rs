@@ -14,6 +14,7 @@ const KEYS: usize = 1000;
 
 #[test]
 fn resharding_loses_no_acknowledged_write() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS, PIP);
     let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     let endpoint = cache.up.endpoints(KIND, "demo")?.remove(0);

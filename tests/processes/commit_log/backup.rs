@@ -20,6 +20,7 @@ fn brokers(host: &LocalHost) -> Result<String> {
 
 #[test]
 fn a_second_backup_uploads_only_new_records_and_restores_without_the_first() -> Result<()> {
+    quorate_requirements::require!(KCAT);
     let (host, volume) = (
         LocalHost::start("CommitLog")?,
         json!({ "claimName": "backups" }),

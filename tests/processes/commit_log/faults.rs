@@ -136,6 +136,7 @@ fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
 
 #[test]
 fn a_sole_replica_with_a_corrupt_tail_goes_offline_and_is_reported() -> Result<()> {
+    quorate_requirements::require!(FUSE, KCAT);
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;

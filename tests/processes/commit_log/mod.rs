@@ -100,6 +100,7 @@ impl Log {
 
 #[test]
 fn a_killed_broker_keeps_acknowledged_records_and_group_offsets() -> Result<()> {
+    quorate_requirements::require!(KCAT);
     let _lock = lock_machine();
     let mut log = Log::start(EXAMPLE, tempfile::tempdir()?)?;
     log.wait_suggested_commands_work()?;
@@ -133,6 +134,7 @@ fn numbers(range: std::ops::Range<u64>) -> String {
 
 #[test]
 fn with_certificates_clients_speak_tls() -> Result<()> {
+    quorate_requirements::require!(KCAT);
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let resource = json!({

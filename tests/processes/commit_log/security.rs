@@ -33,6 +33,7 @@ impl Log {
 
 #[test]
 fn clients_need_a_password_or_a_certificate_and_passwords_reload() -> Result<()> {
+    quorate_requirements::require!(KCAT);
     let _lock = lock_machine();
     let (brokers, authority) = (certificates("tls", "demo-clg")?, Authority::new("clients")?);
     let client = authority.secret("client-ca", "client", &[&authority])?;

@@ -85,6 +85,7 @@ fn start() -> Result<LocalHost> {
 
 #[test]
 fn credentials_reach_only_the_users_own_clients() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let host = LocalHost::start("RateLimiter")?;
     host.apply_document(json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "auth" },

@@ -47,6 +47,7 @@ fn back_up(store: &Store) -> Result<String> {
 
 #[test]
 fn an_empty_cut_off_region_is_not_backed_up_and_the_good_backup_stays() -> Result<()> {
+    quorate_requirements::require!(IPTABLES);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let volume = json!({ "claimName": "backups" });
     let store = Store::start(

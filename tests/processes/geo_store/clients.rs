@@ -22,6 +22,7 @@ fn wait_printed(store: &Store, command: &str, expected: &str) -> Result<()> {
 
 #[test]
 fn the_example_counts_in_three_regions_and_converges_after_a_partition() -> Result<()> {
+    quorate_requirements::require!(IPTABLES);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let mut store = Store::start_with(folder.path(), &["-f", EXAMPLE])?;
     let (inside, outside) = store.split("ap")?;
@@ -91,6 +92,7 @@ fn the_example_counts_in_three_regions_and_converges_after_a_partition() -> Resu
 /// With one replica per key, the members of `eu` forward about half of the commands.
 #[test]
 fn redis_cli_and_redis_py_work_against_any_member() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS, PIP);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let regions = json!([{ "name": "eu", "members": 2, "replicationFactor": 1 }, { "name": "us" }]);
     let store = Store::start(folder.path(), &json!({ "regions": regions }))?;

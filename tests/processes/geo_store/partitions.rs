@@ -39,6 +39,7 @@ fn cut_off_under_load(members_per_region: u32) -> Result<()> {
 
 #[test]
 fn a_region_is_cut_off_under_load() -> Result<()> {
+    quorate_requirements::require!(IPTABLES);
     cut_off_under_load(1)
 }
 

@@ -13,6 +13,7 @@ use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
 fn a_cut_off_member_accepts_only_eventual_writes_and_all_agree_after_the_heal() -> Result<()> {
+    quorate_requirements::require!(IPTABLES);
     let host = LocalHost::start("KvStore")?;
     host.sh("quorate example kvstore | quorate apply -f -")?;
     host.up.wait_ready(host.kind, "demo", DEADLINE)?;

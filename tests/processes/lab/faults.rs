@@ -29,6 +29,7 @@ fn effective_faults(seconds: u32, nemeses: &[&str]) -> usize {
 
 #[test]
 fn hooks_proxy_and_file_system_work_together() {
+    quorate_requirements::require!(FUSE);
     let faults = "{fault: partition, nodes: follower}, {fault: delay, nodes: all, delay: 5ms}, \
         {fault: clock-skew, nodes: all}, {fault: memory-pressure, nodes: all, size: 64Mi}, \
         {fault: disk-slow, nodes: all, delay: 1ms}";

@@ -31,6 +31,7 @@ fn curl(arguments: &[&str]) -> Result<(String, String)> {
 
 #[test]
 fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
+    quorate_requirements::require!(FUSE);
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("full", &spec, &[], CAPACITY_BYTES)?;
     let result = cluster.outage("no space on any disk, the leader killed", |cluster| {

@@ -58,6 +58,7 @@ fn degrade_leader_disk(
 
 #[test]
 fn a_leader_with_a_frozen_or_full_disk_steps_down() -> Result<()> {
+    quorate_requirements::require!(FUSE);
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("gray", &spec, &[], CAPACITY_BYTES)?;
     let result = degrade_leader_disk(&mut cluster, &disk, Fault::Hang, &["DiskStalled"])

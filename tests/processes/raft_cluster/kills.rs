@@ -34,6 +34,7 @@ fn a_follower_and_then_the_leader_is_paused_and_resumed() -> Result<()> {
 
 #[test]
 fn the_leader_is_partitioned_and_healed() -> Result<()> {
+    quorate_requirements::require!(IPTABLES);
     let mut cluster = Cluster::start("cuts", &Spec::default(), &[])?;
     let leader = cluster.leader()?;
     let others = cluster.addresses_but(&leader)?;

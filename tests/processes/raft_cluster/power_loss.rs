@@ -51,12 +51,14 @@ fn lose_power(name: &str, binary: Option<&Path>) -> Result<()> {
 
 #[test]
 fn acknowledged_writes_survive_the_loss_of_every_unsynced_byte() -> Result<()> {
+    quorate_requirements::require!(FUSE);
     lose_power("power", None)
 }
 
 /// Shows that the test above detects a build that does not sync.
 #[test]
 fn a_build_that_does_not_sync_fails_the_same_test() -> Result<()> {
+    quorate_requirements::require!(FUSE);
     let result = lose_power("unsynced", Some(&variant("unsynced")));
     let error = result
         .err()

@@ -101,6 +101,7 @@ pub(super) fn expect(mut stream: &TcpStream, text: &str) -> Result<String> {
 
 #[test]
 fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let service = json!({
         "name": "shop", "degrade": true, "tenants": { "key": "x-tenant" },

@@ -99,6 +99,7 @@ fn start_with(folder: &Path, configuration: &str) -> Result<(String, [Running; 2
 
 #[test]
 fn envoy_enforces_the_rules() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let rule =
@@ -149,6 +150,7 @@ fn envoy_enforces_the_rules() -> Result<()> {
 
 #[test]
 fn token_budgets_shared_counters_subnets_and_odd_headers_are_limited() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let subnet = json!({ "key": "masked_remote_address", "network": "127.0.0.0/8" });
     let rules = json!([

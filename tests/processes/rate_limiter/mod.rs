@@ -103,6 +103,7 @@ fn start(folder: &Path, spec: &Value) -> Result<Up> {
 
 #[test]
 fn the_example_limits_http_and_redis_clients() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let mut up = Up::start(&quorate(), &folder.path().join("state"), &["-f", EXAMPLE])?;
@@ -133,6 +134,7 @@ fn the_example_limits_http_and_redis_clients() -> Result<()> {
 
 #[test]
 fn with_a_password_other_clients_are_refused_and_a_network_shares_one_limit() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let rule = json!({
         "name": "network", "by": ["remote_address"], "byNetwork": { "key": "remote_address" }, "limit": 1, "unit": "Hour",

@@ -14,6 +14,7 @@ INSERT INTO best SELECT label, odd, n FROM (
 
 #[test]
 fn the_api_serves_lookups_and_explains_mistakes() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let host = LocalHost::start("StreamProcessor")?;
     host.create(json!({ "replicas": 1, "sql": format!("{NUMBERS}{TOP}") }))?;
     let url = host.endpoints()?.remove(0);

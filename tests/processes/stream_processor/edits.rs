@@ -50,6 +50,7 @@ fn add(host: &LocalHost, number: i32, expected: i32) -> Result<()> {
 
 #[test]
 fn a_job_on_a_secured_commit_log_is_edited_and_reset() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let host = LocalHost::start("StreamProcessor")?;
     host.apply_document(json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users" },

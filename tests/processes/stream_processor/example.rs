@@ -9,6 +9,7 @@ use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
 fn the_example_matches_duckdb_after_a_kill() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let host = LocalHost::start("StreamProcessor")?;
     host.sh("quorate example streamprocessor | quorate apply -f -")?;
     host.up.wait_ready("commitlog", "events", DEADLINE)?;

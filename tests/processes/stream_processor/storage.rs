@@ -75,6 +75,7 @@ fn spec(checkpoints: Value) -> Value {
 
 #[test]
 fn state_returns_from_other_members_a_savepoint_and_a_shared_volume() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let host = LocalHost::start("StreamProcessor")?;
     host.create(spec(json!({})))?;
     let state = survives(

@@ -12,6 +12,7 @@ use crate::test_lock::{lock_machine, quorate};
 
 #[test]
 fn a_command_runs_with_its_variables_and_follows_their_changes() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
     let mut host = LocalHost::start("WebApp")?;
     let set_greeting = |host: &LocalHost, text: &str| {
         host.apply_document(json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": "texts" }, "data": { "GREETING": text } }))

@@ -5,8 +5,8 @@ use std::fmt;
 use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
     H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient,
-    NetPolicy, Plan, Planted, ResourceClient, Sans, Server, Shell, Sim, StatefulSetModel,
-    StreamSql, Telemetry, Tooling, Wire, Xtask,
+    NetPolicy, Plan, Planted, Requirements, ResourceClient, Sans, Server, Shell, Sim,
+    StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -50,6 +50,8 @@ pub enum Layer {
     Manager,
     /// `libs/planted`: planted (deliberately injected) bugs, for any crate that the simulator runs.
     Planted,
+    /// `tests/requirements`, for the tests of any crate.
+    Requirements,
     /// `workloads/common/*`, sans-io.
     Sans(String),
     /// `workloads/common/*`, with a runtime, sockets or RocksDB.
@@ -106,7 +108,12 @@ const SHELLS: [&str; 5] = [
     "member-runtime",
 ];
 
-const LINKED_BY_CLI: [&str; 4] = ["lab/demos", "lab/faults", "clients/kinds", "clients/operations"];
+const LINKED_BY_CLI: [&str; 4] = [
+    "lab/demos",
+    "lab/faults",
+    "clients/kinds",
+    "clients/operations",
+];
 /// The crates of `lab/` that only the `quorate-lab` binary ships, besides the simulator.
 const LAB_BINARY_ONLY: [&str; 3] = ["lab/report", "lab/runner", "lab/workloads"];
 
@@ -141,6 +148,7 @@ impl Layer {
             ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
             ["net", "policy"] => NetPolicy,
             ["net", "agent"] => NetAgent,
+            ["tests", "requirements"] => Requirements,
             ["lab", "history"] => History,
             ["lab", "check"] => Check,
             ["lab", "plan"] => LabPlan,
@@ -159,6 +167,7 @@ impl Layer {
     pub fn may_use(&self, used: &Layer) -> bool {
         match self {
             Xtask => true,
+            _ if *used == Requirements => true,
             _ if *used == Planted => self.is_simulated(),
             _ if *used == EtcdProto => matches!(
                 self,
@@ -168,7 +177,7 @@ impl Layer {
                 matches!(self, Shell(_) | Server(_) | Cli)
             }
             Planted | Wire | StreamSql | EtcdProto | H2Authority | StatefulSetModel | History
-            | NetPolicy => false,
+            | NetPolicy | Requirements => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry | NetClient => matches!(used, Wire | Certificates),
@@ -279,6 +288,7 @@ impl fmt::Display for Layer {
             Local => f.write_str("operator/local"),
             ResourceClient => f.write_str("clients/resources"),
             Manager => f.write_str("operator/manager"),
+            Requirements => f.write_str("tests/requirements"),
             Planted => f.write_str("libs/planted"),
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),

@@ -85,6 +85,7 @@ fn read(path: &str) -> String {
 
 #[test]
 fn tilt_gives_kind_our_image_whenever_a_source_changes() {
+    quorate_requirements::require!(TILT);
     let manifests = evaluate(&[]).unwrap();
     let expected = BTreeSet::from([OPERATOR, stateful_kinds()[0].kind_names().app, OTHERS]);
     assert!(manifests.keys().eq(expected), "{:?}", manifests.keys());
@@ -124,6 +125,7 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
 
 #[test]
 fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
+    quorate_requirements::require!(TILT);
     let mut arguments: Vec<_> = stateful_kinds()
         .iter()
         .map(|kind| kind.kind_names().app)
@@ -166,6 +168,7 @@ fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
 
 #[test]
 fn tilt_refuses_an_unknown_kind() {
+    quorate_requirements::require!(TILT);
     let error = evaluate(&["redis"]).unwrap_err();
     assert!(
         error.contains("unknown kind redis; the kinds are"),
@@ -175,6 +178,7 @@ fn tilt_refuses_an_unknown_kind() {
 
 #[test]
 fn tilt_monitors_the_chosen_kinds_with_our_rules_and_dashboards() {
+    quorate_requirements::require!(TILT);
     let kind = stateful_kinds()[1].kind_names().app;
     let manifests = evaluate(&["--monitoring", kind]).unwrap();
     let config_maps = objects(&manifests[OTHERS], "ConfigMap");

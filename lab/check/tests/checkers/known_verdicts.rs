@@ -36,6 +36,7 @@ fn test_data() -> PathBuf {
 
 #[test]
 fn every_known_verdict_is_reproduced() {
+    quorate_requirements::require!(GO);
     let folder = test_data();
     let expect = |file: String, verdict| {
         let history = History::read(&fs::read(folder.join(&file)).unwrap()[..]).unwrap();

@@ -98,6 +98,7 @@ mod tests {
 
     #[test]
     fn crash_drops_unsynced_writes() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let mounted = CrashFs::mount(&folder.path().join("m"), 1 << 20).unwrap();
         let path = mounted.path().join("a/f");
@@ -123,6 +124,7 @@ mod tests {
 
     #[test]
     fn hung_folder_blocks_only_its_own_writes_until_healed() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let mounted = CrashFs::mount(folder.path(), 1 << 20).unwrap();
         let path = |name: &str| mounted.path().join(name);
@@ -142,6 +144,7 @@ mod tests {
 
     #[test]
     fn full_disk_fails_writes_and_names_can_be_reused() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let mounted = CrashFs::mount(folder.path(), 1 << 16).unwrap();
         let path = mounted.path().join("f");
@@ -157,6 +160,7 @@ mod tests {
 
     #[test]
     fn allocation_takes_space_and_deletion_frees_it() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let mounted = CrashFs::mount(folder.path(), 1 << 20).unwrap();
         let (f, g) = (mounted.path().join("f"), mounted.path().join("g"));
@@ -184,6 +188,7 @@ mod tests {
 
     #[test]
     fn fault_applies_to_a_folder_recursively() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let mounted = CrashFs::mount(folder.path(), 1 << 20).unwrap();
         let inject = |fault| mounted.inject(Path::new("a"), fault).unwrap();

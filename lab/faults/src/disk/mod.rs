@@ -39,6 +39,7 @@ mod tests {
 
     #[test]
     fn fault_affects_only_its_folder_while_the_guard_lives() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let at = folder.path();
         let (a, b) = (at.join("n/a/f"), at.join("n/b/f"));
@@ -76,6 +77,7 @@ mod tests {
 
     #[test]
     fn file_operations_pass_through() {
+        quorate_requirements::require!(FUSE);
         let folder = tempfile::tempdir().unwrap();
         let _disks = FaultFs::mount(folder.path()).unwrap();
         let at = |name: &str| folder.path().join(name);

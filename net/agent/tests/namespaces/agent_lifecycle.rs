@@ -16,6 +16,7 @@ fn only_8080() -> Value {
 
 #[test]
 fn a_restart_during_an_outage_drops_nothing_and_opens_nothing() {
+    quorate_requirements::require!(NAMESPACES);
     let mut cluster = Cluster::start(Mode::Network);
     cluster.api.apply("networkpolicies", only_8080());
     let (server, client) = (cluster.server(0, "server"), cluster.server(0, "client"));
@@ -60,6 +61,7 @@ fn a_restart_during_an_outage_drops_nothing_and_opens_nothing() {
 
 #[test]
 fn add_waits_for_the_pod_and_for_policies_that_the_agent_has_missed() {
+    quorate_requirements::require!(NAMESPACES);
     let mut cluster = Cluster::start(Mode::Network);
     cluster.nodes[1].kill_agent();
     let (node, client) = (&cluster.nodes[0], cluster.server(0, "client"));
@@ -87,6 +89,7 @@ fn add_waits_for_the_pod_and_for_policies_that_the_agent_has_missed() {
 
 #[test]
 fn a_reused_address_inherits_neither_rules_nor_flows() {
+    quorate_requirements::require!(NAMESPACES);
     let mut cluster = Cluster::without_agents(Mode::Network);
     // It has room for one pod.
     (cluster.api).apply("nodes", cluster.nodes[0].object("198.18.1.0/30"));
@@ -112,6 +115,7 @@ fn a_reused_address_inherits_neither_rules_nor_flows() {
 
 #[test]
 fn a_pod_cannot_send_from_another_address() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::Network);
     let (sender, other) = (cluster.server(0, "sender"), cluster.server(0, "other"));
     let receiver = cluster.pod(1, "default", "receiver");
@@ -131,6 +135,7 @@ fn a_pod_cannot_send_from_another_address() {
 
 #[test]
 fn foreign_changes_are_undone() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::Network);
     cluster.api.apply("networkpolicies", only_8080());
     let (server, client) = (cluster.server(0, "server"), cluster.server(1, "client"));
@@ -145,6 +150,7 @@ fn foreign_changes_are_undone() {
 
 #[test]
 fn uninstall_leaves_the_node_as_it_was() {
+    quorate_requirements::require!(NAMESPACES);
     for mode in [Mode::Network, Mode::PolicyOnly] {
         let mut cluster = Cluster::without_agents(mode);
         let node = &mut cluster.nodes[0];
@@ -170,6 +176,7 @@ fn uninstall_leaves_the_node_as_it_was() {
 
 #[test]
 fn a_dual_stack_cluster_is_refused() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::without_agents(Mode::Network);
     let mut object = cluster.nodes[1].object("198.18.2.0/24");
     object["spec"]["podCIDRs"] = json!(["198.18.2.0/24", "fd00:2::/64"]);
@@ -185,6 +192,7 @@ fn a_dual_stack_cluster_is_refused() {
 
 #[test]
 fn the_chained_plugin_refuses_what_it_cannot_enforce() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::PolicyOnly);
     let node = &cluster.nodes[0];
     let pod = node.sandbox("default", "pod");

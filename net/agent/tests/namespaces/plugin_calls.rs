@@ -26,6 +26,7 @@ fn links(node: &Namespace) -> usize {
 
 #[test]
 fn add_connects_check_verifies_and_del_removes() {
+    quorate_requirements::require!(NAMESPACES);
     let (node, config, _state) = network("198.18.1.0/24");
     let (server, client) = (Namespace::new(), Namespace::new());
     let call = Call::new(&config, "server", &server);
@@ -67,6 +68,7 @@ fn add_connects_check_verifies_and_del_removes() {
 
 #[test]
 fn bad_input_gets_the_error_of_the_specification() {
+    quorate_requirements::require!(NAMESPACES);
     let (node, config, _state) = network("198.18.1.0/24");
     let pod = Namespace::new();
     let call = Call::new(&config, "c", &pod);
@@ -112,6 +114,7 @@ fn bad_input_gets_the_error_of_the_specification() {
 
 #[test]
 fn a_full_range_is_reported_until_gc_frees_an_address() {
+    quorate_requirements::require!(NAMESPACES);
     let (node, config, _state) = network("198.18.1.0/30");
     let pods = [Namespace::new(), Namespace::new()];
     let [first, second] = [0, 1].map(|it| Call::new(&config, &format!("c{it}"), &pods[it]));
@@ -131,6 +134,7 @@ fn a_full_range_is_reported_until_gc_frees_an_address() {
 
 #[test]
 fn concurrent_and_killed_calls_neither_share_nor_leak_an_address() {
+    quorate_requirements::require!(NAMESPACES);
     const ADDRESSES: usize = 29;
     let (node, config, _state) = network("198.18.1.0/27");
     let pods: Vec<Namespace> = (0..ADDRESSES).map(|_| Namespace::new()).collect();

@@ -38,11 +38,13 @@ struct Probe {
 
 #[test]
 fn packets_equal_explain() {
+    quorate_requirements::require!(NAMESPACES);
     compare(Mode::Network, 0..40);
 }
 
 #[test]
 fn packets_equal_explain_behind_another_plugin() {
+    quorate_requirements::require!(NAMESPACES);
     compare(Mode::PolicyOnly, 40..55);
 }
 

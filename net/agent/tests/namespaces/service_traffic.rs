@@ -37,6 +37,7 @@ fn eventually_reaches(client: &Namespace, to: &str, server: &str) {
 
 #[test]
 fn a_cluster_ip_serves_pods_and_nodes() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::Network);
     let [a, b] = [(0, "a"), (1, "b")].map(|(node, name)| cluster.server(node, name));
     let (client, node) = (cluster.server(0, "client"), &cluster.nodes[0]);
@@ -72,6 +73,7 @@ fn a_cluster_ip_serves_pods_and_nodes() {
 
 #[test]
 fn external_addresses_follow_the_traffic_policy_and_source_ranges() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::Network);
     let (server, client) = (cluster.server(0, "server"), cluster.server(1, "client"));
     let (outside, [near, far]) = (&cluster.outside, &cluster.nodes);
@@ -124,6 +126,7 @@ fn external_addresses_follow_the_traffic_policy_and_source_ranges() {
 
 #[test]
 fn affinity_survives_a_restart_and_ends_with_its_endpoint_or_timeout() {
+    quorate_requirements::require!(NAMESPACES);
     let mut cluster = Cluster::start(Mode::Network);
     let pods = [(0, "a"), (1, "b")].map(|(node, name)| cluster.server(node, name));
     let client = cluster.server(0, "client").net;
@@ -164,6 +167,7 @@ fn affinity_survives_a_restart_and_ends_with_its_endpoint_or_timeout() {
 
 #[test]
 fn a_udp_flow_follows_its_service() {
+    quorate_requirements::require!(NAMESPACES);
     let cluster = Cluster::start(Mode::Network);
     let [a, b] = [(0, "a"), (1, "b")].map(|(node, name)| cluster.server(node, name));
     let client = cluster.server(0, "client");
@@ -184,6 +188,7 @@ fn a_udp_flow_follows_its_service() {
 
 #[test]
 fn thousands_of_services_fit_in_one_transaction() {
+    quorate_requirements::require!(NAMESPACES);
     let mut cluster = Cluster::without_agents(Mode::Network);
     for number in 0..2500 {
         let address = format!("198.19.{}.{}", number / 250, number % 250 + 1);

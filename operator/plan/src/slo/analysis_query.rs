@@ -188,6 +188,7 @@ mod tests {
 
     #[test]
     fn the_query_fires_above_both_the_objective_and_the_stable_members() {
+        quorate_requirements::require!(PROMTOOL);
         let all = metric_target();
         let analysis = AnalysisQuery {
             all: all.clone(),

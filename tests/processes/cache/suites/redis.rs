@@ -41,6 +41,7 @@ const UNITS: &str = "bitfield bitops expire hyperloglog multi protocol pubsub pu
 
 #[test]
 fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
+    quorate_requirements::require!(TCL);
     let _lock = lock_machine();
     let units = ["unit/protocol", "unit/quit", "unit/type/incr"];
     let (_cache, address) = start_cache(Mode::Standalone)?;

@@ -14,6 +14,7 @@ use fixture::{Clients, endpoints, start_with_auth};
 
 #[test]
 fn boto3_uses_the_example() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let host = LocalHost::start("KvStore")?;
     host.sh("quorate example kvstore | quorate apply -f -")?;
     host.up.wait_ready(host.kind, "demo", DEADLINE)?;
@@ -37,6 +38,7 @@ fn start_bank() -> Result<(LocalHost, Clients)> {
 
 #[test]
 fn signed_transactions_span_ranges_and_contended_items_queue() -> Result<()> {
+    quorate_requirements::require!(PIP);
     let (host, clients) = start_bank()?;
     scenarios(&clients, "authentication contention transfers")?;
     host.up.ensure_no_restarts()

@@ -12,6 +12,7 @@ fn semantics() -> String {
 
 #[test]
 fn the_semantics_and_the_quick_start_hold() -> Result<()> {
+    quorate_requirements::require!(ETCDCTL_3_4);
     let etcdctl = install("etcdctl-3.4")?;
     let host = LocalHost::start("RaftCluster")?;
     host.create(json!({ "members": 1, "etcd": { "progressNotifyIntervalMs": 200 } }))?;

@@ -82,5 +82,6 @@ fn flinks_test_programs_give_flinks_rows_or_are_refused() -> Result<()> {
 
 #[test]
 fn scalar_expressions_give_flinks_types_and_values() {
+    quorate_requirements::require!(PIP);
     scalars::check();
 }

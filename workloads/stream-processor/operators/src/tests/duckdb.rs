@@ -187,6 +187,7 @@ fn compare(seeds: Range<u64>) {
 
 #[test]
 fn generated_queries_match_duckdb() {
+    quorate_requirements::require!(PIP);
     compare(0..150);
 }
 
