@@ -45,6 +45,10 @@ impl Raft {
     pub(crate) fn on_election_timeout(&mut self) {
         self.reset_election_timer();
         self.set_leader(None);
+        // The vote has not been sent yet. A new campaign would discard it, and wait for the same disk.
+        if self.vote.voted_for.is_some() && !self.disk.vote_is_durable() {
+            return;
+        }
         if self.try_defer_campaign() {
             self.role = RoleState::Follower;
         } else if self.configurations.may_campaign(self.config.id) {

@@ -38,6 +38,7 @@ mod state;
 mod status;
 mod transfer;
 mod types;
+mod write_latency;
 
 pub use config::{Config, ConfigError};
 pub use io::*;

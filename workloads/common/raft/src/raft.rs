@@ -14,6 +14,7 @@ use crate::state::{
 };
 use crate::status::{Ignored, MemberProgress, Role};
 use crate::types::*;
+use crate::write_latency::WriteLatency;
 
 impl Raft {
     /// Starts from the persisted state as a follower without a leader. Entries after the applied index count as
@@ -43,6 +44,7 @@ impl Raft {
             election_deadline: now,
             defers_campaign: false,
             deferred_campaigns: 0,
+            write_latency: WriteLatency::default(),
             forwarded: ForwardedReads::new(first_request_id),
             transfer: None,
             ack: None,
@@ -64,10 +66,7 @@ impl Raft {
         match input {
             Input::Tick => self.tick(),
             Input::Receive { from, message } => self.receive(from, message),
-            Input::Written(id) => {
-                self.disk.written(id);
-                self.count_votes();
-            }
+            Input::Written(id) => self.on_written(id),
             Input::Propose {
                 correlation_id,
                 command,
@@ -105,7 +104,10 @@ impl Raft {
         self.flush_reads();
         self.flush_transfer();
         effects.append(&mut self.out);
-        effects.extend(self.disk.take(self.vote, &self.log).map(Effect::Write));
+        if let Some(write) = self.disk.take(self.vote, &self.log) {
+            self.write_latency.submitted(write.id, self.now);
+            effects.push(Effect::Write(write));
+        }
         self.flush_ack();
         let all = self.disk.last_pending_write();
         effects.extend(self.outbox.drain(..).map(|(to, message, barrier)| {
@@ -134,6 +136,16 @@ impl Raft {
             .into_iter()
             .flatten()
             .fold(role, Now::min)
+    }
+
+    fn on_written(&mut self, id: WriteId) {
+        let was_durable = self.disk.vote_is_durable();
+        self.disk.written(id);
+        self.write_latency.written(id, self.now);
+        if !was_durable && self.disk.vote_is_durable() && self.leader.is_none() {
+            self.election_deadline += self.write_latency.allowance(self.config.election_timeout);
+        }
+        self.count_votes();
     }
 
     fn tick(&mut self) {

@@ -11,6 +11,7 @@ use crate::progress::Progress;
 use crate::readers::{ForwardedReads, LeaderReads};
 use crate::status::{Ignored, Role};
 use crate::types::*;
+use crate::write_latency::WriteLatency;
 
 /// Larger terms and indexes from peers are treated as corrupt, so that arithmetic cannot overflow.
 pub(crate) const MAX_INDEX_OR_TERM: u64 = 1 << 62;
@@ -28,6 +29,7 @@ pub struct Raft {
     pub(crate) vote: Vote,
     pub(crate) log: Log,
     pub(crate) disk: Disk,
+    pub(crate) write_latency: WriteLatency,
     pub(crate) configurations: Configurations,
     /// Invariant: `applied` (from [`Input::Applied`]) <= `applying` (emitted by [`Effect::Apply`]) <= `commit`.
     pub(crate) commit: Index,

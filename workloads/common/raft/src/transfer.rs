@@ -1,5 +1,6 @@
 //! Raft leadership transfer (Ongaro's thesis, section 3.10). The leader stops accepting proposals and catches the transferee up.
-//! The transferee then campaigns at once, bypassing pre-vote and the leader lease. A transfer lasts at most one election timeout.
+//! The transferee then campaigns at once, bypassing pre-vote and the leader lease. A transfer lasts at most one election timeout,
+//! plus an allowance for slow writes.
 
 use crate::io::{Effect, Refusal, TransferOutcome};
 use crate::state::{Raft, Transfer};
@@ -9,7 +10,8 @@ impl Raft {
     pub(crate) fn transfer(&mut self, correlation_id: CorrelationId, to: Option<MemberId>) {
         match self.pick_transferee(to) {
             Ok(to) => {
-                let deadline = self.now + self.config.election_timeout;
+                let timeout = self.config.election_timeout;
+                let deadline = self.now + timeout + self.write_latency.allowance(timeout);
                 self.transfer = Some(Transfer {
                     correlation_id,
                     to,
