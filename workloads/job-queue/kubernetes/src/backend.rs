@@ -98,12 +98,13 @@ pub async fn run(scheduler: &dyn Scheduler, config: &Config) {
             Ok(result) => result.err().map(|error| error.to_string()),
             Err(_) => Some("the API server is too slow".into()),
         };
-        let watches = [
+        let causes = [
             backend.pods.error(),
             backend.nodes.error(),
+            backend.rights.problem(&scheduler.policy()),
             backend.batch_jobs.error(),
         ];
-        scheduler.set_backend_problem(watches.into_iter().flatten().next().or(problem));
+        scheduler.set_backend_problem(causes.into_iter().flatten().next().or(problem));
         tokio::time::sleep(PASS_INTERVAL).await;
     }
 }

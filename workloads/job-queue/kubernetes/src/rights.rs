@@ -1,4 +1,4 @@
-//! The optional RBAC rights in each tenant's namespace. A missing one turns off only its feature.
+//! The RBAC rights in each tenant's namespace. A missing optional one turns off only its feature.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -18,6 +18,8 @@ const REVIEW_INTERVAL: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Right {
+    DeletePods,
+    BindPods,
     PodStatus,
     PatchPods,
     Service,
@@ -25,7 +27,10 @@ pub(crate) enum Right {
 }
 
 impl Right {
-    const ALL: [Self; 4] = [
+    const REQUIRED: [Self; 2] = [Self::DeletePods, Self::BindPods];
+    const ALL: [Self; 6] = [
+        Self::DeletePods,
+        Self::BindPods,
         Self::PodStatus,
         Self::PatchPods,
         Self::Service,
@@ -35,6 +40,8 @@ impl Right {
     /// The API group, the resource and the verbs.
     fn rule(self) -> (&'static str, &'static str, &'static [&'static str]) {
         match self {
+            Self::DeletePods => ("", "pods", &["get", "delete"]),
+            Self::BindPods => ("", "pods/binding", &["create"]),
             Self::PodStatus => ("", "pods/status", &["patch"]),
             Self::PatchPods => ("", "pods", &["patch"]),
             Self::Service => ("", "services", &["create", "patch"]),
@@ -45,6 +52,7 @@ impl Right {
     /// Says what the right is for, and where to get it.
     pub fn missing(self) -> String {
         let feature = match self {
+            Self::DeletePods | Self::BindPods => "jobs that run in Pods",
             Self::PodStatus => "the conditions PodScheduled and DisruptionTarget",
             Self::PatchPods => "scheduling gates, volumes, output files and long item lists",
             Self::Service => "the DNS names in QUORATE_HOSTS",
@@ -102,6 +110,16 @@ impl Rights {
         self.reviews
             .get(namespace)
             .is_some_and(|it| it.granted.contains(&right))
+    }
+
+    /// Names the first tenant namespace that lacks a required right.
+    pub fn problem(&self, policy: &Policy) -> Option<String> {
+        policy.tenants.iter().find_map(|tenant| {
+            let namespace = tenant.namespace.as_ref()?;
+            let granted = &self.reviews.get(namespace)?.granted;
+            let right = Right::REQUIRED.iter().find(|it| !granted.contains(*it))?;
+            Some(format!("in the namespace {namespace}, {}", right.missing()))
+        })
     }
 
     /// Reviews new namespaces, and at most one outdated one, so that a pass stays short.
