@@ -4,10 +4,14 @@ use anyhow::Context;
 use quorate_local::PID_ANNOTATION;
 use serde_json::Value;
 
-/// Whether the resource is Ready for its current generation.
+/// Whether the resource is Ready for its current generation, with no unconfirmed symptom.
 pub fn is_ready(resource: &Value) -> bool {
     let conditions = resource["status"]["conditions"].as_array();
-    conditions.into_iter().flatten().any(|condition| {
+    let mut conditions = conditions.into_iter().flatten();
+    if conditions.clone().any(|it| it["type"] == "Unconfirmed") {
+        return false;
+    }
+    conditions.any(|condition| {
         let current = condition["observedGeneration"].is_null()
             || condition["observedGeneration"] == resource["metadata"]["generation"];
         condition["type"] == "Ready" && condition["status"] == "True" && current

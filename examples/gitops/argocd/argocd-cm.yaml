@@ -29,7 +29,9 @@ data:
     if holds("Degraded") then
       -- Degraded fails a sync wave, so a member that restarts during a change must not count.
       local blocks = ready.reason == degraded.reason or not holds("Progressing")
-      if holds("Reconciling") or (blocks and not holds("Ready")) then
+      -- The members are Ready, but lack a broker or a Role that their work needs.
+      local lacks = degraded.reason == "ConnectorFailed" or degraded.reason == "KubernetesBackendFailing"
+      if holds("Reconciling") or (lacks and holds("Ready")) or (blocks and not holds("Ready")) then
         return health("Degraded", degraded)
       end
     end

@@ -1,12 +1,13 @@
 //! Polls the status endpoint of each process that `quorate up` runs, several times per second.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
-use quorate_client::{Client, TlsError};
+use quorate_client::{Client, Error, TlsError};
 use quorate_plan::{StatusResponse, health_address, health_addresses};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -15,7 +16,10 @@ use crate::store::ObjectKey;
 
 /// Keeps the displayed leader and pids less than a second old, including one reconcile.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-const TIMEOUT: Duration = Duration::from_millis(500);
+/// As long as the readiness probe waits, so that every member that passes it can respond.
+const TIMEOUT: Duration = Duration::from_secs(2);
+/// A response is overdue after twice the member's recent latency, but not before this time.
+const MIN_OVERDUE: Duration = Duration::from_millis(500);
 
 /// The latest status of each pod's member.
 #[derive(Debug)]
@@ -76,17 +80,38 @@ pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) ->
     };
     let (members, key, health) = (Arc::clone(members), key.clone(), health.to_string());
     task.spawn(async move {
+        let mut overdue_after = MIN_OVERDUE;
         loop {
-            let status = members.client.status(&health).await;
-            let status = status.map_err(|error| error.to_string());
-            members.record(
-                &key,
-                StatusResponse {
-                    pod_uid: pod_uid.clone(),
-                    at: Timestamp::now(),
-                    status,
-                },
-            );
+            let at = Timestamp::now();
+            let started = Instant::now();
+            let record = |status| {
+                let pod_uid = pod_uid.clone();
+                members.record(
+                    &key,
+                    StatusResponse {
+                        pod_uid,
+                        at,
+                        status,
+                    },
+                );
+            };
+            let mut request = pin!(members.client.status(&health));
+            let result = match tokio::time::timeout(overdue_after, &mut request).await {
+                Ok(result) => result,
+                Err(_) => {
+                    // The previous status must not permit a restart while the member may hang.
+                    record(Err(StatusResponse::TIMED_OUT.to_owned()));
+                    request.await
+                }
+            };
+            if result.is_ok() {
+                let expected = (started.elapsed() * 2).max(overdue_after * 9 / 10);
+                overdue_after = expected.clamp(MIN_OVERDUE, TIMEOUT);
+            }
+            record(result.map_err(|error| match error {
+                Error::TimedOut { .. } => StatusResponse::TIMED_OUT.to_owned(),
+                error => error.to_string(),
+            }));
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     });

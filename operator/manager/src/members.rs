@@ -7,13 +7,17 @@ use futures::future::join_all;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use kube::Api;
-use quorate_client::{Client, ClientCertificate, Resolver, StatusConnection, Timeouts};
+use quorate_client::{Client, ClientCertificate, Error, Resolver, StatusConnection, Timeouts};
 use quorate_engine::HostError;
 use quorate_plan::{StatusResponse, admin_address, health_address};
 use quorate_wire::MemberRequest;
 
-/// Short, so that an unreachable member does not delay the reconcile.
-pub(crate) const TIMEOUT: Duration = Duration::from_millis(500);
+/// As long as the readiness probe waits, so that every member that passes it can respond.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(2);
+/// For a member that keeps missing polls, so that a dead node does not delay every reconcile.
+const SHORT_TIMEOUT: Duration = Duration::from_millis(500);
+/// Such a member still gets [`TIMEOUT`] in one of this many polls, because it may only be slow.
+const FULL_POLL_PERIOD: u64 = 4;
 
 /// Polls the status of one resource's members, over one connection each.
 #[derive(Debug, Default)]
@@ -24,6 +28,29 @@ struct Target {
     pod: String,
     pod_uid: String,
     connection: StatusConnection,
+    /// Consecutive polls that timed out.
+    missed: u64,
+    /// When the last poll ended.
+    polled: Timestamp,
+}
+
+impl Target {
+    async fn poll(&mut self) -> StatusResponse {
+        let is_full = self.missed == 1 || self.missed.is_multiple_of(FULL_POLL_PERIOD);
+        let timeout = if is_full { TIMEOUT } else { SHORT_TIMEOUT };
+        let at = Timestamp::now();
+        let (status, missed) = match self.connection.status(timeout).await {
+            Err(Error::TimedOut { .. }) => (Err(StatusResponse::TIMED_OUT.into()), self.missed + 1),
+            result => (result.map_err(|error| error.to_string()), 0),
+        };
+        self.missed = missed;
+        self.polled = Timestamp::now();
+        StatusResponse {
+            pod_uid: self.pod_uid.clone(),
+            at,
+            status,
+        }
+    }
 }
 
 impl StatusPoller {
@@ -42,6 +69,8 @@ impl StatusPoller {
                     pod: name.clone(),
                     pod_uid: uid.clone(),
                     connection: StatusConnection::new(address),
+                    missed: 0,
+                    polled: Timestamp::UNIX_EPOCH,
                 },
             });
         }
@@ -49,16 +78,20 @@ impl StatusPoller {
 
     /// Queries all members concurrently.
     pub async fn poll(&mut self) -> BTreeMap<String, StatusResponse> {
-        let polls = self.0.iter_mut().map(|target| async move {
-            let status = target.connection.status(TIMEOUT).await;
-            let response = StatusResponse {
-                pod_uid: target.pod_uid.clone(),
-                at: Timestamp::now(),
-                status: status.map_err(|error| error.to_string()),
-            };
-            (target.pod.clone(), response)
-        });
-        join_all(polls).await.into_iter().collect()
+        let polls: Vec<_> = self.0.iter_mut().map(Target::poll).collect();
+        let mut responses = join_all(polls).await;
+        // A member may have failed while a slow one was awaited, and its earlier response must not
+        // permit a restart.
+        let outdated = Timestamp::now() - 2 * SHORT_TIMEOUT;
+        let mut polls = Vec::new();
+        for (target, response) in self.0.iter_mut().zip(&mut responses) {
+            if response.status.is_ok() && target.polled < outdated {
+                polls.push(async move { *response = target.poll().await });
+            }
+        }
+        join_all(polls).await;
+        let pods = self.0.iter().map(|target| target.pod.clone());
+        pods.zip(responses).collect()
     }
 }
 

@@ -59,8 +59,14 @@ pub struct ErrorBudget {
 pub struct StatusResponse {
     /// The UID of the queried pod, to tell it from a later pod with the same name.
     pub pod_uid: String,
-    /// When the response arrived.
+    /// When the request was sent. The status is no older.
     pub at: Timestamp,
     /// The status, or the error message.
     pub status: Result<MemberStatus, String>,
+}
+
+impl StatusResponse {
+    /// The error of a missed poll. It omits the timeout, whose changes would rewrite the status.
+    pub const TIMED_OUT: &str =
+        "the status request timed out; the member is overloaded, hung or partitioned";
 }

@@ -10,7 +10,15 @@ use super::argo_cd::{HEALTH_CHECKS, program};
 use super::example;
 
 /// Conditions as `Type=Reason`, with `!` if false, then the health and the reason in its message.
-const CASES: [(&str, &str); 14] = [
+const CASES: [(&str, &str); 16] = [
+    (
+        "Ready=AsSpecified Degraded=ConnectorFailed",
+        "Degraded ConnectorFailed",
+    ),
+    (
+        "Ready=AsSpecified Degraded=KubernetesBackendFailing",
+        "Degraded KubernetesBackendFailing",
+    ),
     ("Ready=AsSpecified !Degraded=Healthy", "Healthy AsSpecified"),
     ("Ready=AsSpecified Degraded=DiskSlow", "Healthy DiskSlow"),
     ("!Ready=Forming Progressing=Forming", "Progressing Forming"),

@@ -24,6 +24,8 @@ pub enum ConditionType {
     Stalled,
     /// The operator retries a denied write, which kstatus reads as `InProgress`. Absent unless true.
     Reconciling,
+    /// A symptom, such as a missed poll, is too recent to count as a failure. Absent unless true.
+    Unconfirmed,
 }
 
 /// The condition of a type, if it was ever set.
@@ -73,6 +75,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true.
+    /// So is `Unconfirmed`: a symptom, such as a missed poll, that is too recent to count as a failure.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,

@@ -18,8 +18,7 @@ impl RestartRules {
     /// noticed the failure by the time its readiness probe fails, and their own restart blockers are accurate again.
     pub fn wait_for_silent_members(view: &View<'_>) -> Self {
         let members = || (0..view.replicas().unwrap_or(0)).map(|ordinal| view.member(ordinal));
-        let silent =
-            members().find(|it| it.status.is_none() && it.is_ready() && !it.is_terminating());
+        let silent = members().find(|it| it.missed_poll());
         let Some(silent) = silent else {
             return Self::default();
         };

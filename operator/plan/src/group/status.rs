@@ -3,7 +3,7 @@
 use quorate_wire::MemberState;
 
 use super::{Group, marks};
-use crate::pool::{Member, Outage, Reason, ReasonMessage};
+use crate::pool::{Member, Outage, Reason, ReasonMessage, unresponsive_members};
 
 pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
     let formed = group.is_formed();
@@ -18,6 +18,17 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
             degraded_message: Some(message),
         });
     }
+    if formed
+        && may_have_unseen_leader(group)
+        && let Some((reason, cause)) = unresponsive_members(&group.view)
+    {
+        let message = format!("the leader cannot be confirmed; {cause}");
+        return Some(Outage {
+            reason,
+            summary: message.clone(),
+            degraded_message: Some(message),
+        });
+    }
     Some(Outage {
         reason: if formed {
             Reason::NO_LEADER
@@ -27,6 +38,13 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
         summary: "the group has no leader".to_owned(),
         degraded_message: formed.then(|| without_leader(group)),
     })
+}
+
+/// Whether missed polls may be all that hides the leader: no member says that it has none.
+fn may_have_unseen_leader(group: &Group<'_>) -> bool {
+    let members = || group.view.members.values();
+    let mut statuses = members().filter_map(|member| member.group(group.spec.number));
+    members().any(Member::missed_poll) && statuses.all(|status| status.leader.is_some())
 }
 
 /// A deleted pod that ready members still follow. It leads until its `preStop` hook ends, but its own status is no longer used.
@@ -60,7 +78,10 @@ fn without_leader(group: &Group<'_>) -> String {
         text += ", and no pod comes back without its StatefulSet while spec.paused is true";
     }
     if names.is_empty() {
-        return text;
+        return match unresponsive_members(view) {
+            Some((_, cause)) => format!("{text}; {cause}"),
+            None => text,
+        };
     }
     text = format!(
         "{text}, and the disk of {} is empty. Lost members cannot be replaced without a quorum: restore the \

@@ -10,6 +10,7 @@ use quorate_wire::{
     RESTORE_FAILED,
 };
 
+use super::availability::{Unconfirmed, unresponsive_members};
 use super::canary;
 use super::member_set::MemberSet;
 use super::observed_members::Member;
@@ -45,7 +46,19 @@ pub fn update_status_with_warning(
     let problems = member_sets
         .iter()
         .filter_map(|member_set| degradation(*member_set, step));
-    let problem = problems.min_by_key(|(reason, _)| *reason != Reason::MEMBER_DAMAGED);
+    let problem = problems.min_by_key(|(reason, _)| {
+        let is_warning = member_sets.iter().any(|it| is_warning(it.view(), *reason));
+        (*reason != Reason::MEMBER_DAMAGED, is_warning)
+    });
+    let not_ready = first_not_ready_reason(member_sets, step, problem.as_ref());
+    let unconfirmed = Unconfirmed::of(
+        member_sets,
+        problem.as_ref(),
+        not_ready.as_ref(),
+        generation,
+    );
+    let problem = problem.filter(|_| unconfirmed.is_none());
+    let warning = warning.filter(|_| unconfirmed.is_none());
     status.observed_generation = generation;
     status.rollout = rollout_status(member_sets, step);
     if let Some(progress) = status.rollout.as_mut().and_then(|r| r.progress.as_mut()) {
@@ -64,6 +77,7 @@ pub fn update_status_with_warning(
         step,
         problem.as_ref(),
         warning.as_ref(),
+        unconfirmed,
         generation,
         status,
     );
@@ -130,6 +144,7 @@ pub fn set_invalid_conditions(
         .collect::<Vec<_>>()
         .join("; ");
     remove_condition(&mut status.conditions, ConditionType::Reconciling);
+    remove_condition(&mut status.conditions, ConditionType::Unconfirmed);
     for (type_, holds) in [
         (ConditionType::Progressing, false),
         (ConditionType::Degraded, true),
@@ -153,12 +168,21 @@ fn set_conditions(
     step: &Step,
     problem: Option<&ReasonMessage>,
     warning: Option<&ReasonMessage>,
+    unconfirmed: Option<Unconfirmed>,
     generation: Option<i64>,
     status: &mut Status,
 ) {
     let now = member_sets.first().map(|member_set| member_set.view().now);
     let now = Time(now.unwrap_or(Timestamp::UNIX_EPOCH));
+    let has_been_ready = status.stable.is_some();
+    let stays_ready = unconfirmed.as_ref().is_some_and(|it| it.stays_ready);
+    if unconfirmed.is_none() {
+        remove_condition(&mut status.conditions, ConditionType::Unconfirmed);
+    }
     let mut set = |type_, holds, (reason, text): ReasonMessage| {
+        // A phase of the first start can recur, for example in a rebuild.
+        let recurs = reason == Reason::FORMING && has_been_ready;
+        let reason = if recurs { Reason::REPAIRING } else { reason };
         set_condition(
             &mut status.conditions,
             type_,
@@ -171,6 +195,7 @@ fn set_conditions(
     };
     let is_paused = step.is_busy_with(Reason::PAUSED);
     match step.busy.clone() {
+        _ if stays_ready => {}
         Some(busy) => set(ConditionType::Progressing, !is_paused, busy),
         None => set(
             ConditionType::Progressing,
@@ -178,27 +203,27 @@ fn set_conditions(
             (Reason::AS_SPECIFIED, "no change is in progress".to_owned()),
         ),
     }
-    match problem.or(warning).cloned() {
-        Some(problem) => set(ConditionType::Degraded, true, problem),
-        None => set(
+    match (unconfirmed, problem.or(warning).cloned()) {
+        (Some(unconfirmed), _) => set(ConditionType::Unconfirmed, true, unconfirmed.symptom),
+        (None, Some(problem)) => set(ConditionType::Degraded, true, problem),
+        (None, None) => set(
             ConditionType::Degraded,
             false,
             (Reason::HEALTHY, "no problems were found".to_owned()),
         ),
     }
-    match member_sets
-        .iter()
-        .find_map(|member_set| not_ready_reason(*member_set, step, problem))
-    {
+    match first_not_ready_reason(member_sets, step, problem).filter(|_| !stays_ready) {
         None => {
             let reason = if is_paused {
                 Reason::PAUSED
             } else {
                 Reason::AS_SPECIFIED
             };
+            let degraded = problem.or(warning);
             let text: Vec<_> = member_sets
                 .iter()
                 .map(|member_set| member_set.ready_message())
+                .chain(degraded.map(|(reason, _)| format!("degraded by {}", reason.0)))
                 .collect();
             set(ConditionType::Ready, true, (reason, text.join("; ")));
         }
@@ -228,16 +253,20 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
         .or_else(|| stopped(member_set, step))
         .or_else(|| bad_disk(view))
         .or_else(|| bad_certificates(view))
-        .or_else(|| stuck::reason(view))
-        .or_else(|| problem(view, DISK_SLOW, Reason::DISK_SLOW));
+        .or_else(|| stuck::reason(view));
     if found.is_some() {
         return found;
     }
     if let Some(outage) = member_set.outage() {
         return outage.degraded_message.map(|text| (outage.reason, text));
     }
-    if let Some(cause_found) = rolled_back(view) {
-        return Some(cause_found);
+    let dependency = step.busy.clone();
+    let found = rolled_back(view)
+        .or_else(|| unresponsive_members(view))
+        .or_else(|| dependency.filter(|(reason, _)| *reason == Reason::DEPENDENCY_UNAVAILABLE))
+        .or_else(|| problem(view, DISK_SLOW, Reason::DISK_SLOW));
+    if found.is_some() {
+        return found;
     }
     if step.is_busy_with(Reason::UPGRADING) {
         return None;
@@ -376,7 +405,27 @@ fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<ReasonMessage>
     })
 }
 
+/// Whether this is a kind-specific problem that leaves the resource Ready.
+fn is_warning(view: &View<'_>, reason: Reason) -> bool {
+    let mut own = view.pool.program.problems.iter();
+    own.any(|own| !own.affects_readiness && own.code == reason.0)
+}
+
 /// Why the resource is not Ready.
+fn first_not_ready_reason(
+    member_sets: &[&dyn MemberSet<'_>],
+    step: &Step,
+    problem: Option<&ReasonMessage>,
+) -> Option<ReasonMessage> {
+    // A lost member comes before the phase that waits for it, or Argo CD would report progress.
+    let mut views = member_sets.iter().map(|member_set| member_set.view());
+    let has_lost_member = views.any(|view| unresponsive_members(view).is_some());
+    let lost = problem.filter(|it| has_lost_member && it.0 == Reason::MEMBER_UNAVAILABLE);
+    let mut member_sets = member_sets.iter();
+    lost.cloned()
+        .or_else(|| member_sets.find_map(|it| not_ready_reason(*it, step, problem)))
+}
+
 fn not_ready_reason(
     member_set: &dyn MemberSet<'_>,
     step: &Step,
@@ -395,11 +444,9 @@ fn not_ready_reason(
     let busy = step.busy.as_ref();
     if let Some(busy) = busy.filter(|(reason, _)| *reason != Reason::PAUSED) {
         // What blocks progress is more useful than the current phase.
-        let own = view.pool.program.problems;
         let is_beside = |reason: &Reason| {
-            let mut own = own.iter().filter(|own| !own.affects_readiness);
             [Reason::MEMBER_UNAVAILABLE, Reason::SPREAD_VIOLATED].contains(reason)
-                || own.any(|own| own.code == reason.0)
+                || is_warning(view, *reason)
         };
         let cause = problem.filter(|(reason, _)| !is_beside(reason));
         return Some(cause.unwrap_or(busy).clone());

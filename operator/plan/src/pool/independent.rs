@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use quorate_wire::{MemberRequest, MemberState};
 
+use super::availability::{is_starting, unresponsive_members};
 use super::canary::advance_canary;
 use super::claims;
 use super::gate::{before_all, before_scaling};
@@ -298,12 +299,24 @@ impl<'a> MemberSet<'a> for Independent<'a> {
     }
 
     fn outage(&self) -> Option<Outage> {
-        let mut members = self.view.members.values();
-        let none_serves = self.view.wanted() > 0 && !members.any(|member| self.serves(member));
-        none_serves.then(|| Outage {
-            reason: Reason::FORMING,
-            summary: "no member is serving yet".to_owned(),
-            degraded_message: None,
+        let view = &self.view;
+        if view.wanted() == 0 || view.members.values().any(|member| self.serves(member)) {
+            return None;
+        }
+        let mut missing = self.missing().into_iter();
+        let (reason, degraded_message) = if !view.has_been_ready() {
+            (Reason::FORMING, None)
+        } else if missing.all(|ordinal| is_starting(view, &view.member(ordinal))) {
+            (Reason::WAITING, None)
+        } else {
+            let unresponsive = unresponsive_members(view).map(|(_, message)| message);
+            let message = unresponsive.or_else(|| self.unhealthy_members());
+            (Reason::MEMBER_UNAVAILABLE, message)
+        };
+        Some(Outage {
+            reason,
+            summary: "no member is serving".to_owned(),
+            degraded_message,
         })
     }
 

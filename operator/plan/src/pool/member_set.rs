@@ -23,7 +23,7 @@ pub struct Outage {
     pub reason: Reason,
     /// A short message.
     pub summary: String,
-    /// The message of the `Degraded` condition. `None` if the pool has not started serving yet.
+    /// The message of the `Degraded` condition. `None` while the pool starts.
     pub degraded_message: Option<String>,
 }
 

@@ -7,6 +7,7 @@
 mod adoption;
 mod analysis;
 mod argo_analysis;
+mod availability;
 mod backup;
 mod backup_source;
 pub(crate) mod build;
@@ -34,6 +35,7 @@ pub(crate) mod stuck;
 mod view;
 pub(crate) mod volumes;
 
+pub(crate) use availability::unresponsive_members;
 pub use backup::BACKUP;
 pub(crate) use backup::Backups;
 pub use backup_source::{BackupSource, SourceState};

@@ -194,6 +194,21 @@ impl<'a> Member<'a> {
         self.pod.is_some_and(is_ready)
     }
 
+    /// Whether the operator has no status, although the pod passes its readiness probe.
+    pub fn missed_poll(&self) -> bool {
+        self.status.is_none() && self.is_ready() && !self.is_terminating()
+    }
+
+    /// Whether its first process runs and has not passed the startup probe, as during recovery.
+    pub fn is_in_startup(&self) -> bool {
+        let status = self.pod.and_then(|pod| pod.status.as_ref());
+        let containers = status.and_then(|status| status.container_statuses.as_ref());
+        containers.into_iter().flatten().any(|it| {
+            let runs = it.state.as_ref().is_some_and(|it| it.running.is_some());
+            it.name == MEMBER && runs && it.started == Some(false) && it.restart_count == 0
+        })
+    }
+
     /// Whether its pod has ever been Ready. If not, the Ready condition has not changed since the pod started.
     pub fn has_served(&self) -> bool {
         let since = || {

@@ -152,9 +152,7 @@ fn is_unblocked<'a>(
         true => true,
         false => honours_soft_blockers && !member_set.overrides_blocker(&blocker.code),
     };
-    // A terminating member is expected not to respond.
-    let is_silent = member.status.is_none() && member.is_ready() && !member.is_terminating();
-    if honours_soft_blockers && is_silent && !member_set.can_assess_unreachable(member) {
+    if honours_soft_blockers && member.missed_poll() && !member_set.can_assess_unreachable(member) {
         let pod = member_set.view().pod_name(member.ordinal);
         let why = member
             .status_error

@@ -264,9 +264,14 @@ fn mark_stalled<'a>(member_set: &dyn MemberSet<'a>, refused: &RefusalMessage) ->
 /// Whether an updated member is still unhealthy after [`START_TIMEOUT`].
 fn is_late<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
     let view = member_set.view();
-    let old_enough = member.age(view.now).is_some_and(|age| age > START_TIMEOUT);
     let arrived = member_set.is_healthy(member) && version_mismatch(view, member).is_none();
-    old_enough && view.is_updated(member) && !arrived
+    is_overdue(view, member) && view.is_updated(member) && !arrived
+}
+
+/// Whether a pod has had its time to start. The startup probe limits a process that still opens its
+/// data, which takes long on a slow disk.
+pub(super) fn is_overdue(view: &View<'_>, member: &Member<'_>) -> bool {
+    member.age(view.now).is_some_and(|age| age > START_TIMEOUT) && !member.is_in_startup()
 }
 
 /// A binary of another version than the one specified.

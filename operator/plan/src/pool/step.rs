@@ -36,6 +36,7 @@ reasons! {
     DELETING = "Deleting",
     NO_LEADER = "NoLeader",
     MEMBER_UNAVAILABLE = "MemberUnavailable",
+    DEPENDENCY_UNAVAILABLE = "DependencyUnavailable",
     MEMBER_DAMAGED = "MemberDamaged",
     DISK_FULL = "DiskFull",
     DISK_STALLED = "DiskStalled",

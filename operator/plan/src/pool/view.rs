@@ -132,6 +132,11 @@ impl<'a> View<'a> {
         (ran || self.members.values().any(Member::is_ready)).then_some(plan)
     }
 
+    /// Whether the resource has ever been Ready.
+    pub fn has_been_ready(&self) -> bool {
+        self.old_status.is_some_and(|old| old.stable.is_some())
+    }
+
     /// Whether the specified revision was rolled back.
     pub fn is_rolled_back(&self) -> bool {
         let plan = self.pool.rollout_plan.as_ref();

@@ -3,7 +3,7 @@
 
 use jiff::Timestamp;
 use quorate_api::StreamProcessorStatus;
-use quorate_wire::stream_processor::{INCOMPATIBLE_SQL, JobPhase, JobStatus};
+use quorate_wire::stream_processor::{CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus};
 
 use super::constants::{GROUP, StreamProcessors};
 use super::status::{coordinator, job_status};
@@ -13,6 +13,9 @@ use crate::pool::{MemberSet, Reason, Step, View};
 use crate::{Action, Decision, Observed};
 
 type Desired = crate::Desired<StreamProcessors>;
+
+/// The brokers of a new resource may be in the same manifest, and `Degraded` fails a GitOps sync.
+const BROKER_GRACE_SECONDS: i64 = 25;
 
 const UPDATING_JOB: Reason = Reason("UpdatingJob");
 
@@ -67,7 +70,10 @@ fn after_phases(desired: &Desired, group: &Group<'_>, before: &Step) -> Step {
             "there is no CommitLog {} in this namespace: create it, or correct spec.commitLog",
             log.name
         );
-        return Step::waits(Reason::WAITING, message);
+        if is_new(desired, group.view()) {
+            return Step::waits(Reason::WAITING, message);
+        }
+        return Step::waits(Reason::DEPENDENCY_UNAVAILABLE, message);
     }
     let view = group.view();
     let Some((ordinal, job)) = coordinator(&view.observed_members) else {
@@ -120,8 +126,18 @@ fn await_running(desired: &Desired, view: &View<'_>, job: &JobStatus) -> Step {
     match job.phase {
         JobPhase::Running | JobPhase::Finished => Step::default(),
         JobPhase::Pending if desired.valid.job.sql.trim().is_empty() => Step::default(),
-        phase => Step::waits(Reason::WAITING, format!("the job is {phase:?}")),
+        phase => match job.problems.iter().find(|it| it.code == CONNECTOR_FAILED) {
+            Some(problem) if !is_new(desired, view) => {
+                Step::waits(Reason(CONNECTOR_FAILED), &problem.message)
+            }
+            _ => Step::waits(Reason::WAITING, format!("the job is {phase:?}")),
+        },
     }
+}
+
+fn is_new(desired: &Desired, view: &View<'_>) -> bool {
+    let created = desired.resource.metadata.creation_timestamp.as_ref();
+    created.is_some_and(|it| view.now.duration_since(it.0).as_secs() < BROKER_GRACE_SECONDS)
 }
 
 fn restart_rules(desired: &Desired, view: &View<'_>) -> RestartRules {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::plan::{Hold, Plan, has_ended};
 use super::validate::{APP, is_served};
 use crate::pool::stuck::{container_failure, scheduling_failure};
-use crate::pool::{is_ready, report_budget};
+use crate::pool::{Member, is_ready, report_budget};
 use crate::{Event, Observed, Reason, ReasonMessage};
 
 /// New pods have no metrics at first, so an autoscaler's failure is reported only after this time.
@@ -182,7 +182,7 @@ fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
         let created = plan.app.metadata.creation_timestamp.as_ref();
         let is_due =
             created.is_none_or(|it| now.duration_since(it.0).as_secs() >= DEPENDENCY_GRACE_SECONDS);
-        return is_due.then(|| (Reason("DependencyUnavailable"), cause.clone()));
+        return is_due.then(|| (Reason::DEPENDENCY_UNAVAILABLE, cause.clone()));
     }
     let live = if plan.is_observed() {
         &plan.live
@@ -221,7 +221,7 @@ fn pod_problem(name: &str, pod: &Pod) -> Option<ReasonMessage> {
     ))
 }
 
-/// A pod that has passed its startup probe, and is unready although it has run for a minute.
+/// A pod that has passed its startup probe, and is unready after it has served or run for a minute.
 fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
     let (name, _) = active_pods(plan.observed)
         .filter(|(_, pod)| !is_ready(pod))
@@ -233,7 +233,11 @@ fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
             let container = containers.find(|it| it.name == APP && it.started != Some(false));
             let since =
                 container.and_then(|it| it.state.as_ref()?.running.as_ref()?.started_at.as_ref());
-            since.is_some_and(|since| now.duration_since(since.0).as_secs() >= 60)
+            let member = Member {
+                pod: Some(*pod),
+                ..Member::default()
+            };
+            since.is_some_and(|it| member.has_served() || now.duration_since(it.0).as_secs() >= 60)
         })?;
     let text = format!(
         "{name} runs but fails its readiness probe; check that it listens on $HOST and $PORT"

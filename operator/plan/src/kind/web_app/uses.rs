@@ -48,7 +48,8 @@ impl<'a> Connection<'a> {
             folder: folder.to_ascii_lowercase().replace('_', "-"),
             prefix,
             binding,
-            is_ready: conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"),
+            is_ready: serves(&resource["status"])
+                || conditions.any(|it| it["type"] == "Ready" && it["status"] == "True"),
         })
     }
 
@@ -59,6 +60,12 @@ impl<'a> Connection<'a> {
             .iter()
             .map(|(name, entry)| (format!("{}{name}", self.prefix), entry))
     }
+}
+
+/// Whether a resource has been Ready and has a Ready pod. Several slow resources may never be Ready
+/// at the same moment.
+fn serves(status: &Value) -> bool {
+    status["stable"].is_object() && status["readyReplicas"].as_i64() > Some(0)
 }
 
 /// The pods that serve an entry, if `resources` has its resource and that is valid.

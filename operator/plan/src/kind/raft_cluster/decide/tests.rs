@@ -3,6 +3,7 @@
 
 mod adoption;
 mod argo_analysis;
+mod availability;
 mod bootstrap;
 mod budgets;
 mod canary;

@@ -324,6 +324,7 @@ fn a_group_without_its_statefulset_serves_on_and_says_what_is_being_done() {
             .contains("its StatefulSet is gone")
     );
     orphaned.silence(0);
+    orphaned.unready(0);
     let text = orphaned.message("Degraded");
     assert!(text.contains("no pod comes back"), "{text}");
 }

@@ -1,0 +1,72 @@
+//! Tests of the conditions while members are slow or lost.
+
+use serde_json::json;
+
+use super::scenario::Scenario;
+
+fn ready() -> Scenario {
+    let mut scenario = Scenario::formed(3);
+    scenario.write_status();
+    scenario
+}
+
+fn reasons(scenario: &Scenario) -> [String; 2] {
+    ["Ready", "Degraded"].map(|type_| scenario.condition(type_).1)
+}
+
+/// Writes the status, as if that had happened long ago.
+fn persist(scenario: &mut Scenario) {
+    scenario.write_status();
+    let conditions = scenario.resource["status"]["conditions"].as_array_mut();
+    for condition in conditions.unwrap() {
+        condition["lastTransitionTime"] = json!("1970-01-01T00:00:00Z");
+    }
+}
+
+#[test]
+fn a_missed_poll_is_reported_only_if_it_lasts_and_never_as_no_leader() {
+    for silent in [&[0][..], &[2], &[1, 2], &[0, 1, 2]] {
+        let mut slow = ready();
+        silent.iter().for_each(|ordinal| slow.silence(*ordinal));
+        slow.write_status();
+        assert_eq!(reasons(&slow), ["AsSpecified", "Healthy"]);
+        assert_eq!(slow.condition("Unconfirmed").1, "MemberUnavailable");
+        for _ in 0..2 {
+            persist(&mut slow);
+            assert_eq!(reasons(&slow), ["MemberUnavailable"; 2]);
+        }
+        let message = slow.message("Degraded");
+        assert!(message.contains(&format!("demo-rcl-{}", silent[0])));
+    }
+}
+
+#[test]
+fn a_response_ends_the_doubt() {
+    let mut slow = ready();
+    slow.silence(0);
+    slow.write_status();
+    slow.observed.members = ready().observed.members;
+    assert_eq!(slow.decided_status(), ready().decided_status());
+}
+
+#[test]
+fn a_failed_readiness_probe_confirms_at_once() {
+    let mut lost = ready();
+    lost.lose_leader();
+    assert_eq!(reasons(&lost), ["AsSpecified", "Healthy"]);
+    lost.unready(0);
+    assert_eq!(reasons(&lost), ["NoLeader"; 2]);
+}
+
+#[test]
+fn a_missed_poll_holds_an_upgrade_and_degrades_it_if_it_lasts() {
+    let mut upgrade = ready();
+    upgrade.outdate([0, 1, 2]);
+    upgrade.set_partition(3);
+    assert_eq!(upgrade.step(), "replicas 3 partition 2");
+    upgrade.silence(1);
+    assert_eq!(upgrade.step(), "replicas 3 partition 3");
+    assert_eq!(reasons(&upgrade), ["Upgrading", "Healthy"]);
+    persist(&mut upgrade);
+    assert_eq!(reasons(&upgrade), ["MemberUnavailable"; 2]);
+}
