@@ -16,6 +16,15 @@ impl World {
         (self.now() / ms(1)) as i64
     }
 
+    pub(super) fn produce_backlog(&mut self) {
+        for time in 0..self.kind.parameters.backlog {
+            let partition = self.rng.usize(..self.kind.parameters.partitions);
+            let key = self.shape.pick(self.kind.parameters.keys, &mut self.rng) as i64;
+            let record = self.kind.oracle.event(key, time);
+            self.append_input(partition, &record);
+        }
+    }
+
     /// Appends events. Higher partitions lag in event time, so a watermark that skips one is wrong.
     pub(super) fn produce_events(&mut self) {
         let delay = self.rng.u64(..ms(80));

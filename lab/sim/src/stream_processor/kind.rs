@@ -129,6 +129,7 @@ impl Kind for StreamProcessor {
             node.is_wanted = false;
         }
         world.reconcile_job();
+        world.produce_backlog();
         world.produce_events();
     }
 

@@ -15,6 +15,8 @@ pub struct Oracle {
     is_exactly_once: bool,
     /// Whether every partition's order is promised: nothing repeats, and the level never rises.
     pub is_ordered: bool,
+    /// The events up to this ID are in time order, which they keep over all input partitions.
+    backlog: i64,
     /// The key and the input partition of each event.
     keys: BTreeMap<i64, i64>,
     partitions: BTreeMap<i64, usize>,
@@ -61,6 +63,7 @@ impl Oracle {
         Self {
             is_exactly_once: parameters.is_exactly_once,
             is_ordered: parameters.is_exactly_once && parameters.upgrade_at_ms.is_none(),
+            backlog: parameters.backlog,
             ..Self::default()
         }
     }
@@ -108,11 +111,14 @@ impl Oracle {
         let (mut copies, mut late, mut undecodable) =
             (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
         let mut last_ids = BTreeMap::new();
+        let mut last_of_backlog = BTreeMap::new();
         for (partition, row) in rows(kafka, "copies") {
             let id = number(&row["id"]);
             once(copies.insert(id), &row);
             if self.is_ordered {
                 assert_order(&mut last_ids, (self.partitions[&id], partition), id, &row);
+                let position = id.min(self.backlog + 1);
+                assert_order(&mut last_of_backlog, partition, position, &row);
             }
         }
         let mut pairs = BTreeSet::new();

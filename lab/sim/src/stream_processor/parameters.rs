@@ -50,6 +50,8 @@ pub struct Parameters {
     /// The only node whose files are damaged, so that another copy of each remains.
     pub faulty_volume: Option<usize>,
     pub partitions: usize,
+    /// The events that are in the topic before the job starts, one per millisecond.
+    pub backlog: i64,
     pub keys: usize,
     pub file_bytes: usize,
     pub state_buffer_bytes: usize,
@@ -67,6 +69,7 @@ impl Parameters {
             faulty_volume: (has_failures && !shared_checkpoints && rng.bool())
                 .then(|| rng.usize(..VOTERS)),
             partitions: rng.usize(1..=5),
+            backlog: if rng.bool() { rng.i64(1..300) } else { 0 },
             keys: if shape.is_large {
                 500
             } else {

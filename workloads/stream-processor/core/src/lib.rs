@@ -12,6 +12,7 @@ pub mod embedded;
 mod execution;
 mod group_set;
 mod io;
+mod merge_queue;
 mod message;
 pub mod metadata;
 mod planted;

@@ -287,6 +287,23 @@ pub(crate) struct Batch {
     /// Whether rows wait behind paused work at the sender, which stops only the sources.
     #[prost(bool, tag = "8")]
     pub has_backlog: bool,
+    /// Absent if it has not changed in this epoch.
+    #[prost(message, optional, tag = "9")]
+    pub progress: Option<MergePosition>,
+}
+
+/// A worker's position in the time order of the merged sources.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct MergePosition {
+    /// The time before which its whole backlog is decoded.
+    #[prost(sint64, tag = "1")]
+    pub decoded_ms: i64,
+    /// Whether it decodes no more in this epoch.
+    #[prost(bool, tag = "2")]
+    pub is_final: bool,
+    /// For each stage, the earliest time of the rows that this or an earlier stage will still emit.
+    #[prost(sint64, repeated, tag = "3")]
+    pub next_ms: Vec<i64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -307,6 +324,9 @@ pub(crate) struct Rows {
     /// Each change follows one byte with its key group.
     #[prost(bytes = "vec", tag = "3")]
     pub changes: Vec<u8>,
+    /// The time of each change, if the node merges its input.
+    #[prost(sint64, repeated, tag = "4")]
+    pub times_ms: Vec<i64>,
 }
 
 /// Output of a stateful node, for the worker that merges it in time order.

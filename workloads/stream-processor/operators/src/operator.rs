@@ -193,6 +193,11 @@ impl Operator {
             && self.keyed.as_ref().is_some_and(|it| it.emits_at_timers())
     }
 
+    /// Whether its output is append-only, and follows its input without waiting for a timer.
+    pub fn emits_on_arrival(&self) -> bool {
+        !self.node.updating && self.keyed.as_ref().is_none_or(|it| !it.emits_at_timers())
+    }
+
     /// Stores encoded output changes that belong to this time, for [`Self::release`].
     pub fn hold(
         &self,

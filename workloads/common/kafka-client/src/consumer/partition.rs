@@ -71,6 +71,8 @@ pub struct PartitionReader {
     buffered_bytes: usize,
     /// The end of the log in the last response.
     end: Option<i64>,
+    /// When that response was requested.
+    requested_at: i64,
     /// The period in which fetches have shown that there is nothing to read.
     pub(super) quiet: Option<(i64, i64)>,
 }
@@ -83,6 +85,7 @@ impl PartitionReader {
             buffer: VecDeque::new(),
             buffered_bytes: 0,
             end: None,
+            requested_at: i64::MIN,
             quiet: None,
         }
     }
@@ -117,6 +120,12 @@ impl PartitionReader {
         self.quiet.map(|(since, until)| until - since)
     }
 
+    /// Whether everything has been consumed that the log held at the time `since`.
+    pub fn is_caught_up(&self, since: i64) -> bool {
+        self.is_finished()
+            || self.buffer.is_empty() && self.has_fetched_all() && self.requested_at >= since
+    }
+
     pub(super) fn has_room(&self, max_bytes: usize) -> bool {
         self.buffered_bytes < max_bytes && self.fetch_offset < self.position.stop
     }
@@ -127,6 +136,7 @@ impl PartitionReader {
 
     pub(super) fn append(&mut self, fetched: Fetched, requested_at: i64, now: i64) {
         self.end = Some(fetched.end);
+        self.requested_at = requested_at;
         for batch in fetched.batches {
             self.fetch_offset = self.fetch_offset.max(batch.next_offset());
             self.buffered_bytes += batch.bytes.len();

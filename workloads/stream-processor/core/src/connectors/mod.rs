@@ -23,9 +23,10 @@ use quorate_stream_processor_operators::{Change, Rejected, Rejection};
 use quorate_stream_sql::{Field, Operation, Plan, SinkConnector, Value};
 
 pub use config::ConnectorConfig;
+pub(crate) use sink::OutputMerge;
 pub use sink::SINK_SHARDS;
 pub(crate) use source::FAR_AHEAD_MS;
-pub use source::SourceWatermark;
+pub use source::{MergeProgress, SourceWatermark};
 pub use status::{ConnectorStatus, Halt};
 
 use dead_letter::{BadRecord, shorten};
@@ -33,7 +34,7 @@ use registry::Registry;
 use sink::{RecordEncoder, Sinks};
 use source::{ReadBatch, Sources};
 
-/// Changes from one partition. There may be none, if only its offset has advanced.
+/// Changes of one source. There may be none, if only an offset has advanced.
 pub struct SourceBatch {
     /// The source's index in the plan.
     pub node: usize,
@@ -173,14 +174,7 @@ impl Connectors {
         if self.halt.is_some() {
             return None;
         }
-        let has_dead_letters = self.dead_letter_target.is_some();
-        let mut batch = ReadBatch {
-            changes: Vec::new(),
-            bad_records: Vec::new(),
-            room: max_rows,
-            has_dead_letters,
-            now,
-        };
+        let mut batch = ReadBatch::new(max_rows, self.dead_letter_target.is_some(), now);
         let node = self.sources.read(&mut self.registry, &mut batch)?;
         for record in &batch.bad_records {
             self.reject_record(node, record, now);
@@ -190,6 +184,56 @@ impl Connectors {
             node,
             changes: batch.changes,
         })
+    }
+
+    /// Leaves the topics of these source nodes to [`Self::read_merged`].
+    pub fn enable_merge(&mut self, is_merged: impl Fn(usize) -> bool) {
+        self.sources.enable_merge(is_merged);
+    }
+
+    pub fn is_merging(&self) -> bool {
+        self.sources.is_merging()
+    }
+
+    /// Decodes up to `max_bytes` of each merged topic.
+    pub fn read_ahead(&mut self, max_bytes: usize) {
+        let mut scratch = ReadBatch::new(0, self.dead_letter_target.is_some(), self.reactor.now());
+        self.sources
+            .read_ahead(&mut self.registry, &mut scratch, max_bytes);
+    }
+
+    pub fn merge_progress(&mut self) -> MergeProgress {
+        self.sources.merge_progress(self.reactor.now())
+    }
+
+    /// Takes decoded records up to the time `until`, in batches of one time each.
+    pub fn read_merged(&mut self, until: i64, max_rows: usize) -> Vec<(i64, SourceBatch)> {
+        let mut batches = Vec::<(i64, SourceBatch)>::new();
+        if self.halt.is_some() {
+            return batches;
+        }
+        for (node, record) in self.sources.read_merged(until, max_rows) {
+            if let Some(bad_record) = &record.bad_record {
+                self.reject_record(node, bad_record, self.reactor.now());
+            }
+            self.counters.records_in += u64::from(record.change.is_some());
+            match batches.last_mut() {
+                Some((time, batch)) if (*time, batch.node) == (record.time, node) => {
+                    batch.changes.extend(record.change);
+                }
+                _ => {
+                    let changes = Vec::from_iter(record.change);
+                    batches.push((record.time, SourceBatch { node, changes }));
+                }
+            }
+        }
+        batches
+    }
+
+    /// Writes this time behind the next records, for an `OutputMerge`. Whether there is one may
+    /// change only at a barrier.
+    pub fn set_record_time(&mut self, time: Option<i64>) {
+        self.sinks.record_time = time;
     }
 
     /// A source's watermark after the rows that have been read.

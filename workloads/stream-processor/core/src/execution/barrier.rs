@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use quorate_stream_processor_operators::StateError;
 
 use super::Execution;
 use super::key_groups::Half;
@@ -41,18 +42,25 @@ pub enum Upload {
 }
 
 impl Execution {
-    pub(super) fn advance_barrier(&mut self) {
-        if self.next_assignment.is_none() || self.is_halted() {
-            return;
+    pub(super) fn advance_barrier(&mut self) -> Result<(), StateError> {
+        if self.next_assignment.is_some()
+            && !self.is_halted()
+            && (self.barrier > 0 || self.is_ready() && self.finish_reading()?)
+        {
+            self.pass_stage();
+        }
+        Ok(())
+    }
+
+    fn pass_stage(&mut self) {
+        if self.barrier == self.last_stage {
+            self.release_output();
         }
         if self.barrier + 1 == self.last_stage && self.connectors.has_unpartitioned_output() {
             // It belongs to this epoch, but has no shard yet.
             return;
         }
         if self.barrier == 0 {
-            if !self.is_ready() {
-                return;
-            }
             self.paused_at = self.now.monotonic;
             self.snapshot_connectors(Half::Sources);
         } else if self.has_work || self.active_peers().any(|peer| peer.barrier < self.barrier) {
@@ -98,8 +106,12 @@ impl Execution {
             self.connectors.checkpoint_completed(epoch);
         }
         (self.epoch, self.barrier) = (epoch + 1, 0);
+        assert!(self.are_queues_empty(), "the barrier empties the queues");
+        self.final_decoded = None;
+        self.sent_progress = None;
         for peer in &mut self.peers {
             peer.barrier = 0;
+            peer.progress = None;
         }
         if self.due_lowering().is_some() {
             self.reset_watermarks();

@@ -1,10 +1,11 @@
 //! The plan as a worker runs it.
 
-use quorate_stream_processor_operators::{Operator, Rejected, Rejection, Timers};
+use quorate_stream_processor_operators::{Change, Operator, Rejected, Rejection, Timers};
 use quorate_stream_sql::{Operation, Plan, SinkConnector};
 
 use crate::group_set::KEY_GROUPS;
 use crate::io::NodeStatus;
+use crate::merge_queue::MergeQueue;
 use crate::message::Lateness;
 use crate::metadata::Metadata;
 
@@ -36,10 +37,32 @@ pub struct Vertex {
     pub budget: usize,
     /// Whether its rows reach a topic without another shuffle.
     pub feeds_topic: bool,
+    /// Whether its rows reach a topic without waiting for a timer, and so need ordered input.
+    pub is_merged: bool,
+    /// The rows that wait for earlier ones, by worker and input.
+    pub queue: MergeQueue<(u64, usize), Queued>,
+    /// The time of the last row from `queue`, which its timers and paused work take too.
+    pub row_time: i64,
+    /// The watermark behind the queued rows.
+    pub arrival_watermark: i64,
     /// The latest row count and output watermark, for the status.
     pub status: NodeStatus,
     /// By input.
     pub lateness: Vec<Lateness>,
+}
+
+pub struct Queued {
+    pub input: usize,
+    pub group: usize,
+    pub change: Change,
+    /// The watermark at its arrival. The node's stays there, so that waiting makes no row late.
+    pub watermark: i64,
+}
+
+impl Queued {
+    pub fn bytes(&self) -> usize {
+        size_of::<Self>() + size_of_val(&self.change.row[..])
+    }
 }
 
 impl Vertex {
@@ -95,6 +118,10 @@ pub fn build(
             budget: 0,
             feeds_topic: matches!(&node.operation, Operation::Sink(sink)
                 if matches!(sink.connector, SinkConnector::Kafka(_))),
+            is_merged: false,
+            queue: MergeQueue::default(),
+            row_time: i64::MIN,
+            arrival_watermark: i64::MIN,
             status: NodeStatus::default(),
             lateness: (0..node.inputs.len() as u32)
                 .map(|input| Lateness {
@@ -106,6 +133,11 @@ pub fn build(
         });
     }
     for index in (0..vertices.len()).rev() {
+        let vertex = &vertices[index];
+        let mut consumers = vertex.consumers.iter();
+        let is_needed = vertex.role == Role::Sink && vertex.feeds_topic
+            || consumers.any(|(it, _)| vertices[*it].is_merged);
+        vertices[index].is_merged = is_needed && vertex.operator.emits_on_arrival();
         if vertices[index].feeds_topic && !matches!(vertices[index].role, Role::Stateful(_)) {
             for input in &plan.nodes[index].inputs {
                 vertices[input.node].feeds_topic = true;

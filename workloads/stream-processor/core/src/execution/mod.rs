@@ -9,6 +9,7 @@
 mod barrier;
 pub mod channel;
 mod graph;
+mod input_order;
 mod key_groups;
 mod lowering;
 mod merge;
@@ -30,10 +31,10 @@ pub use self::barrier::{Sealed, Upload};
 use self::graph::Vertex;
 use self::peer::{Peer, Pressure};
 use self::rows::Held;
-use crate::connectors::{ConnectorConfig, Connectors};
+use crate::connectors::{ConnectorConfig, Connectors, OutputMerge};
 use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::io::{Config, Effect, NodeStatus, Now};
-use crate::message::{Body, Frame, Lateness, Watermark};
+use crate::message::{Body, Frame, Lateness, MergePosition, Watermark};
 use crate::metadata::{Assignment, Lowering, Metadata, ORDERED_OUTPUT_LEVEL};
 use crate::planted::planted;
 use crate::state::overlay::Overlay;
@@ -81,6 +82,16 @@ pub struct Execution {
     held_bytes: usize,
     /// When the restore or the latest barrier began.
     paused_at: Duration,
+
+    /// The time of the rows that are being produced. See [`input_order`].
+    row_time: i64,
+    /// The size of the nodes' queues, and whether rows wait there only for a budget.
+    queued_bytes: usize,
+    has_due_rows: bool,
+    queued_output: OutputMerge,
+    /// How far the sources had decoded when they stopped for this epoch's barrier.
+    final_decoded: Option<i64>,
+    sent_progress: Option<MergePosition>,
 
     /// Whether the latest poll has left work that needs no input.
     has_work: bool,
@@ -152,6 +163,12 @@ impl Execution {
             held: Vec::new(),
             held_bytes: 0,
             paused_at: now.monotonic,
+            row_time: i64::MIN,
+            queued_bytes: 0,
+            has_due_rows: false,
+            queued_output: OutputMerge::default(),
+            final_decoded: None,
+            sent_progress: None,
             has_work: true,
             has_ended: false,
             effects: Vec::new(),
@@ -197,6 +214,8 @@ impl Execution {
         if self.has_ordered_output() {
             self.connectors
                 .enable_ordered_output(self.config.file_bytes);
+            self.connectors
+                .enable_merge(|node| self.vertices[node].is_merged);
         }
     }
 
@@ -217,6 +236,8 @@ impl Execution {
                 self.routes[group] = Some(index);
             }
         }
+        // Whether records carry times depends on the number of workers.
+        self.set_row_time(i64::MIN);
     }
 
     /// Returns the frame if it is not for one of this worker's channels.
@@ -284,9 +305,11 @@ impl Execution {
         }
         self.renew_budgets();
         self.receive_batches()?;
+        self.release_rows()?;
         self.advance_watermarks()?;
-        self.advance_barrier();
-        self.read_sources()
+        self.advance_barrier()?;
+        self.read_sources()?;
+        self.release_rows()
     }
 
     /// Whether this worker still sends batches in the current epoch.
@@ -297,6 +320,14 @@ impl Execution {
     fn flush(&mut self) {
         if self.is_sending() {
             self.shuffle_output();
+            self.release_output();
+            let progress = self.merges_workers().then(|| self.progress());
+            if progress != self.sent_progress {
+                for peer in self.peers.iter_mut().filter(|peer| peer.is_active()) {
+                    peer.batch.progress.clone_from(&progress);
+                }
+                self.sent_progress = progress;
+            }
             let pressure = Pressure {
                 is_congested: self.is_congested(),
                 has_backlog: self.has_backlog(),
@@ -321,6 +352,7 @@ impl Execution {
     fn is_congested(&self) -> bool {
         self.state.active_bytes() > 2 * self.config.state_buffer_bytes
             || self.held_bytes > self.config.state_buffer_bytes
+            || self.are_queues_full()
             || !self.is_restored()
             || self.connectors.halt().is_some()
             || self.connectors.is_full()
@@ -367,10 +399,11 @@ impl Execution {
     pub fn wants_checkpoint(&self) -> bool {
         self.state.active_bytes() > self.config.state_buffer_bytes
             || self.connectors.wants_checkpoint()
+            || self.are_queues_full()
     }
 
     pub fn is_finished(&self) -> bool {
-        self.has_ended && self.connectors.is_drained()
+        self.has_ended && self.are_queues_empty() && self.connectors.is_drained()
     }
 
     /// A worker that has not answered for longer than a failure takes to detect.

@@ -8,7 +8,7 @@ use quorate_stream_processor_operators::{Change, codec};
 use super::channel::Channel;
 use crate::group_set::GroupSet;
 use crate::io::Config;
-use crate::message::{Batch, Rows, Watermark};
+use crate::message::{Batch, MergePosition, Rows, Watermark};
 use crate::metadata::Owner;
 
 /// What a worker asks the others to stop. See the same fields of [`Batch`].
@@ -29,6 +29,7 @@ pub struct Peer {
     /// The fields of its latest batches.
     pub watermarks: Vec<Watermark>,
     pub barrier: u32,
+    pub progress: Option<MergePosition>,
     pub pressure: Pressure,
     /// The watermarks last sent to it.
     pub sent_watermarks: Vec<Watermark>,
@@ -48,6 +49,7 @@ impl Peer {
             batch: Batch::default(),
             watermarks: Vec::new(),
             barrier: 0,
+            progress: None,
             pressure: Pressure::default(),
             sent_watermarks: Vec::new(),
             sent_pressure: Pressure::default(),
@@ -60,7 +62,14 @@ impl Peer {
         !self.groups.is_empty()
     }
 
-    pub fn push_change(&mut self, node: usize, input: usize, group: usize, change: &Change) {
+    pub fn push_change(
+        &mut self,
+        node: usize,
+        input: usize,
+        group: usize,
+        change: &Change,
+        time: Option<i64>,
+    ) {
         let (node, input, rows) = (node as u32, input as u32, &mut self.batch.rows);
         if rows
             .last()
@@ -70,11 +79,13 @@ impl Peer {
                 node,
                 input,
                 changes: Vec::new(),
+                times_ms: Vec::new(),
             });
         }
-        let changes = &mut rows.last_mut().expect("it was just added").changes;
-        changes.push(group as u8);
-        codec::encode_change(change, changes);
+        let last = rows.last_mut().expect("it was just added");
+        last.changes.push(group as u8);
+        codec::encode_change(change, &mut last.changes);
+        last.times_ms.extend(time);
     }
 
     /// Queues the batch, if there is anything to tell.

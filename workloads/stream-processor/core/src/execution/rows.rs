@@ -36,13 +36,17 @@ impl Execution {
     pub(super) fn read_sources(&mut self) -> Result<(), StateError> {
         let mut rows = 0;
         while self.barrier == 0 && !self.has_work && !self.are_sources_stopped() {
-            let Some(batch) = self.connectors.read(BATCH_ROWS, self.now.unix_ms) else {
-                // The read may have skipped records, or found the end of a partition.
-                return self.advance_watermarks();
-            };
-            rows += batch.changes.len().max(1);
-            self.forward(batch.node, batch.changes)?;
+            let mut read = self.read_merged(BATCH_ROWS)?;
+            if let Some(batch) = self.connectors.read(BATCH_ROWS, self.now.unix_ms) {
+                read += batch.changes.len().max(1);
+                self.forward(batch.node, batch.changes)?;
+            }
+            // Even an empty read may have skipped records, or found the end of a partition.
             self.advance_watermarks()?;
+            if read == 0 {
+                break;
+            }
+            rows += read;
             self.has_work |= rows >= POLL_ROWS || self.is_budget_low();
         }
         Ok(())
@@ -60,16 +64,17 @@ impl Execution {
                     self.on_handoff(handoff);
                 }
                 for rows in &batch.rows {
-                    self.receive_rows(rows)?;
+                    self.receive_rows(self.peers[peer].id, rows)?;
                 }
                 for chunk in batch.output {
-                    self.route_output(chunk.group as usize, chunk.records);
+                    self.route_output(self.peers[peer].id, chunk.group as usize, chunk.records);
                 }
                 for results in batch.results {
                     self.route_results(results)?;
                 }
                 let peer = &mut self.peers[peer];
                 peer.barrier = peer.barrier.max(batch.barrier);
+                peer.progress = batch.progress.or(peer.progress.take());
                 peer.pressure = Pressure {
                     is_congested: batch.is_congested,
                     has_backlog: batch.has_backlog,
@@ -83,16 +88,21 @@ impl Execution {
         Ok(())
     }
 
-    fn receive_rows(&mut self, rows: &Rows) -> Result<(), StateError> {
+    fn receive_rows(&mut self, worker: u64, rows: &Rows) -> Result<(), StateError> {
         let (node, mut encoded, mut output) =
             (rows.node as usize, &rows.changes[..], Output::default());
+        let input = rows.input as usize;
+        let mut times = rows.times_ms.iter();
         while let Some(&group) = encoded.split_off_first() {
             assert!(
                 self.owned.contains(group.into()),
                 "workers in one epoch have the same routes"
             );
             let change = codec::decode_change(&mut encoded)?;
-            self.route(node, rows.input as usize, group.into(), change, &mut output)?;
+            match times.next() {
+                Some(time) => self.enqueue(worker, *time, (node, input), group.into(), change),
+                None => self.process(node, input, group.into(), change, &mut output)?,
+            }
         }
         self.emit(node, output)
     }
@@ -109,7 +119,7 @@ impl Execution {
         let (mut held, mut output) = (held.into_iter().peekable(), Output::default());
         while let Some(next) = held.next() {
             match next {
-                Held::Output(group, records) => self.route_output(group, records),
+                Held::Output(group, records) => self.accept_output(group, records),
                 Held::Results(results) => self.route_results(results)?,
                 Held::Change {
                     node,
@@ -117,7 +127,7 @@ impl Execution {
                     group,
                     change,
                 } => {
-                    self.route(node, input, group, change, &mut output)?;
+                    self.process(node, input, group, change, &mut output)?;
                     if !matches!(held.peek(), Some(Held::Change { node: next, .. }) if *next == node)
                     {
                         self.emit(node, std::mem::take(&mut output))?;
@@ -240,10 +250,27 @@ impl Execution {
         change: Change,
         output: &mut Output,
     ) -> Result<(), StateError> {
+        let time =
+            (self.vertices[node].is_merged && self.merges_workers()).then_some(self.row_time);
+        match (self.routes[group], time) {
+            (Some(peer), _) => self.peers[peer].push_change(node, input, group, &change, time),
+            (None, Some(time)) => self.enqueue(self.id, time, (node, input), group, change),
+            (None, None) => self.process(node, input, group, change, output)?,
+        }
+        Ok(())
+    }
+
+    /// Gives a change to one of this worker's key groups.
+    pub(super) fn process(
+        &mut self,
+        node: usize,
+        input: usize,
+        group: usize,
+        change: Change,
+        output: &mut Output,
+    ) -> Result<(), StateError> {
         let kind = change.kind;
-        if let Some(peer) = self.routes[group] {
-            self.peers[peer].push_change(node, input, group, &change);
-        } else if self.waiting.contains(group) {
+        if self.waiting.contains(group) {
             self.held_bytes += size_of::<Held>() + size_of_val(&change.row[..]);
             self.held.push(Held::Change {
                 node,
@@ -287,17 +314,25 @@ impl Execution {
     /// Sends the encoded output to its sink shards.
     pub(super) fn shuffle_output(&mut self) {
         for (group, records) in self.connectors.take_output() {
-            self.route_output(group as usize, records);
+            self.route_output(self.id, group as usize, records);
         }
     }
 
-    fn route_output(&mut self, group: usize, records: Bytes) {
+    fn route_output(&mut self, worker: u64, group: usize, records: Bytes) {
         if let Some(peer) = self.routes[group] {
             self.peers[peer].batch.output.push(OutputChunk {
                 group: group as u32,
                 records,
             });
-        } else if self.waiting.contains(group) {
+        } else if self.merges_workers() {
+            self.queued_output.push(worker, group as u32, &records);
+        } else {
+            self.accept_output(group, records);
+        }
+    }
+
+    pub(super) fn accept_output(&mut self, group: usize, records: Bytes) {
+        if self.waiting.contains(group) {
             self.held_bytes += records.len();
             self.held.push(Held::Output(group, records));
         } else {

@@ -27,9 +27,13 @@ impl Execution {
     }
 
     pub(super) fn has_backlog(&self) -> bool {
+        self.has_due_rows || (0..self.vertices.len()).any(|node| self.node_has_backlog(node))
+    }
+
+    pub(super) fn node_has_backlog(&self, node: usize) -> bool {
         let running = self.owned - self.waiting;
-        let mut stateful = self.vertices.iter().filter(|it| !it.timers.is_empty());
-        stateful.any(|vertex| running.iter().any(|it| vertex.timers[it].has_backlog()))
+        let timers = &self.vertices[node].timers;
+        !timers.is_empty() && running.iter().any(|group| timers[group].has_backlog())
     }
 
     /// Whether the node may do more work in this poll, and leave `reserve` of its budget. If only

@@ -113,14 +113,23 @@ impl Execution {
     }
 
     /// Fires the timers that are due. The output watermark stays behind those that are left.
-    fn advance_stateful(&mut self, node: usize, input: Watermark) -> Result<(), StateError> {
+    fn advance_stateful(&mut self, node: usize, mut input: Watermark) -> Result<(), StateError> {
         let vertex = &mut self.vertices[node];
         if vertex.stage < self.barrier {
             // The barrier has passed this node, so it must not emit until the next epoch.
             return Ok(());
         }
+        vertex.arrival_watermark = input.time_ms;
+        for (_, row) in vertex.queue.heads() {
+            input = input.min(Watermark {
+                time_ms: row.watermark,
+                is_idle: false,
+            });
+        }
         vertex.watermark = vertex.watermark.max(input.time_ms);
+        self.set_row_time(self.vertices[node].row_time);
         let next_due = self.fire_timers(node)?;
+        self.set_row_time(i64::MIN);
         let vertex = &self.vertices[node];
         let fired = next_due.map_or(vertex.watermark, |time| {
             vertex.watermark.min(time.saturating_sub(1))
@@ -143,6 +152,9 @@ impl Execution {
             return;
         }
         self.has_ended = false;
+        for vertex in &mut self.vertices {
+            vertex.arrival_watermark = i64::MIN;
+        }
         self.watermarks.fill(Watermark::UNKNOWN);
         for peer in &mut self.peers {
             peer.watermarks.clear();

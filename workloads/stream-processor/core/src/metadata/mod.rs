@@ -21,7 +21,7 @@ use crate::group_set::GroupSet;
 
 /// The highest feature level of this version.
 pub const FEATURE_LEVEL: u32 = 2;
-/// The level from which sink shards follow output partitions, results are merged in time order,
+/// The level from which sink shards follow output partitions, rows are merged in time order,
 /// checkpoints hold paused work, and an epoch can span transactions.
 pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
 

@@ -6,7 +6,7 @@ use quorate_wire::stream_processor::{Guarantee, Job};
 use serde_json::Value;
 
 use crate::embedded::TestCluster;
-use crate::{Config, FEATURE_LEVEL};
+use crate::{Config, FEATURE_LEVEL, Request};
 
 const ROWS: i64 = 3000;
 const KEYS: i64 = 50;
@@ -78,13 +78,75 @@ fn a_second_job_counts_every_row_of_a_backfill() {
         append(&mut first, 0..ROWS + 2 * KEYS);
         first.run_until(|it| it.kafka.read_committed("middle").len() as i64 == ROWS + 2 * KEYS);
         assert!(is_sorted_within(&rows(&first, "middle"), 0));
-        let config = Config::new(String::new(), "second".into(), 100);
-        let mut second = TestCluster::with_config(job(1, COUNT), config);
-        std::mem::swap(&mut first.kafka, &mut second.kafka);
-        second.checkpoint();
-        let counts: Vec<_> = rows(&second, "result").iter().map(|row| row[3]).collect();
-        assert_eq!(counts[..ROWS as usize / 60], [60; ROWS as usize / 60]);
-        assert_eq!(second.cluster.status().late_records, 0);
+        assert_second_job_counts_all(first);
+    }
+}
+
+fn assert_second_job_counts_all(mut first: TestCluster) {
+    let config = Config::new(String::new(), "second".into(), 100);
+    let mut second = TestCluster::with_config(job(1, COUNT), config);
+    std::mem::swap(&mut first.kafka, &mut second.kafka);
+    second.checkpoint();
+    let counts: Vec<_> = rows(&second, "result").iter().map(|row| row[3]).collect();
+    assert_eq!(counts[..ROWS as usize / 60], [60; ROWS as usize / 60]);
+    assert_eq!(second.cluster.status().late_records, 0);
+}
+
+/// One row a second, over partitions of very different sizes. Partition 3 stays empty.
+fn append_skewed(test: &mut TestCluster, topic: &str, seconds: impl Iterator<Item = i64>) {
+    test.kafka.create_topic(topic, 4);
+    for second in seconds {
+        let partition = if second % 97 == 0 {
+            2
+        } else {
+            i32::from(second % 5 == 0)
+        };
+        let value = format!(r#"{{"k":{},"ms":{},"n":1}}"#, second % KEYS, second * 1000);
+        test.kafka.append(
+            topic,
+            partition,
+            None,
+            Some(value.as_bytes()),
+            second * 1000,
+        );
+    }
+}
+
+#[test]
+fn a_backfill_of_several_partitions_leaves_in_time_order_through_scaling_and_a_restart() {
+    let total = ROWS + 2 * KEYS;
+    let statements = [
+        COPY,
+        "CREATE TABLE untimed (k BIGINT, ms BIGINT) WITH ('connector' = 'kafka', 'topic' = 'input',
+           'format' = 'json', 'scan.startup.mode' = 'earliest-offset');
+         INSERT INTO middle SELECT k, ms, 1 FROM untimed;",
+        "INSERT INTO middle SELECT k, ms, n FROM input WHERE k < 10
+         UNION ALL SELECT k, ms, n FROM other WHERE k >= 10;",
+        "INSERT INTO middle SELECT k, ms, n FROM input WHERE k < 10;
+         INSERT INTO middle SELECT k, ms, n FROM input WHERE k >= 10;",
+        "INSERT INTO middle SELECT a.k, a.ms, b.n FROM input a JOIN other b
+         ON a.k = b.k AND b.ts BETWEEN a.ts AND a.ts + INTERVAL '5' SECOND;",
+        "INSERT INTO middle SELECT a.k, a.ms, b.n FROM input a JOIN other b ON a.k = b.k
+         WHERE b.ms < 50000;",
+    ];
+    for (statement, replicas) in statements.iter().flat_map(|it| [(it, 1), (it, 3)]) {
+        let job = job(replicas, statement);
+        let mut test = cluster(job, FEATURE_LEVEL, 2);
+        append_skewed(&mut test, "input", 0..total);
+        append_skewed(&mut test, "other", 0..total);
+        test.run_until(|it| {
+            it.cluster
+                .worker(0)
+                .is_some_and(|it| it.status().connectors.records_out > 100)
+        });
+        test.request(0, Request::Checkpoint).unwrap();
+        test.scale(4 - replicas);
+        test.restart(0);
+        test.checkpoint();
+        let rows = rows(&test, "middle");
+        assert_eq!(rows.len() as i64, total, "{replicas}: {statement}");
+        assert!(is_sorted_within(&rows, 0), "{replicas}: {statement}");
+        assert_second_job_counts_all(test);
     }
 }
 

@@ -1,6 +1,7 @@
 //! Sinks: records are grouped by shard, sent to the shard's key group, and published from there.
 
 mod encoder;
+mod merge;
 mod outbox;
 mod progress;
 mod publish;
@@ -16,6 +17,7 @@ use quorate_kafka_client::{ProducerRecord, Reactor};
 use quorate_stream_sql::KafkaSink;
 
 pub(super) use encoder::RecordEncoder;
+pub(crate) use merge::OutputMerge;
 pub use progress::SINK_SHARDS;
 
 use super::config::ConnectorConfig;
@@ -36,6 +38,8 @@ pub(super) struct Sinks {
     reactor: Reactor,
     /// Every worker numbers the targets alike.
     targets: Vec<Target>,
+    /// For each target, the first with the same topic and writer. They share ordered chunks.
+    first_of_topic: Vec<u32>,
     /// The size at which a transaction ends, once the feature level has ordered output.
     transaction_bytes: Option<usize>,
     /// Chunks under construction, by target and shard. Each starts with those two numbers. With
@@ -48,6 +52,8 @@ pub(super) struct Sinks {
     /// Writers of output from before an edit or a restore, which are dropped once it is published.
     retired: Vec<Writer>,
     completed: u64,
+    /// Follows each record in its chunk, while the output of several workers is merged.
+    pub record_time: Option<i64>,
 }
 
 impl Sinks {
@@ -56,6 +62,7 @@ impl Sinks {
             config: config.clone(),
             reactor: reactor.clone(),
             targets: Vec::new(),
+            first_of_topic: Vec::new(),
             transaction_bytes: None,
             open: BTreeMap::new(),
             closed: Vec::new(),
@@ -63,6 +70,7 @@ impl Sinks {
             writers: Vec::new(),
             retired: Vec::new(),
             completed: 0,
+            record_time: None,
         }
     }
 
@@ -82,8 +90,14 @@ impl Sinks {
             .writers
             .iter()
             .position(|it| it.destination == destination);
-        self.targets
-            .push(Target::new(topic, known.unwrap_or(self.writers.len())));
+        let writer = known.unwrap_or(self.writers.len());
+        let same = self
+            .targets
+            .iter()
+            .position(|it| it.topic == topic && it.writer == writer);
+        self.first_of_topic
+            .push(same.unwrap_or(self.targets.len()) as u32);
+        self.targets.push(Target::new(topic, writer));
         if known.is_none() {
             self.writers.push(self.writer(destination));
         }
@@ -115,13 +129,20 @@ impl Sinks {
     }
 
     pub fn write(&mut self, target: u32, record: ProducerRecord<'_>) {
+        self.write_at(target, record, self.record_time);
+    }
+
+    fn write_at(&mut self, mut target: u32, record: ProducerRecord<'_>, time: Option<i64>) {
+        let time = time.into_iter().flat_map(i64::to_be_bytes);
         let is_ordered = self.is_ordered();
         let shard = if is_ordered {
+            target = self.first_of_topic[target as usize];
             self.targets[target as usize].shard_of(record, self.reactor.now())
         } else {
             Some(self.shard_by_key(record.0.key))
         };
         let Some(shard) = shard else {
+            self.targets[target as usize].unpartitioned.extend(time);
             return;
         };
         let chunk = self.open.entry((target, shard)).or_default();
@@ -134,6 +155,7 @@ impl Sinks {
             }
         }
         records::put(chunk, record);
+        chunk.extend(time);
         if chunk.len() >= CHUNK_BYTES {
             self.closed
                 .push((shard % self.config.key_groups, close(chunk)));
@@ -191,7 +213,8 @@ impl Sinks {
             let waiting = std::mem::take(&mut target.unpartitioned);
             let mut rest = &waiting[..];
             while let Some(record) = records::take(&mut rest) {
-                self.write(index as u32, record);
+                let time = self.record_time.map(|_| rest.get_i64());
+                self.write_at(index as u32, record, time);
             }
         }
     }

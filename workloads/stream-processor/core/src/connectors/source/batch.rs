@@ -14,9 +14,24 @@ pub(in crate::connectors) struct ReadBatch {
     /// Whether a source skips a bad record instead of stopping before it.
     pub has_dead_letters: bool,
     pub now: i64,
+    /// The encoded size of its Kafka records, and the timestamp of the last.
+    pub bytes: usize,
+    pub timestamp: Option<i64>,
 }
 
 impl ReadBatch {
+    pub fn new(room: usize, has_dead_letters: bool, now: i64) -> Self {
+        Self {
+            changes: Vec::new(),
+            bad_records: Vec::new(),
+            room,
+            has_dead_letters,
+            now,
+            bytes: 0,
+            timestamp: None,
+        }
+    }
+
     /// Adds a change and advances its partition's watermark, unless it has no valid event time.
     /// `timestamp` is that of its record.
     pub fn push(

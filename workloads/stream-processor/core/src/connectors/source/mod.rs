@@ -4,6 +4,8 @@ mod batch;
 mod commits;
 mod datagen;
 mod decoder;
+mod merge;
+mod read_ahead;
 mod reader;
 mod topic;
 
@@ -13,6 +15,7 @@ use quorate_kafka_client::Reactor;
 use quorate_stream_sql::{Operation, Plan, Source, SourceConnector};
 
 pub(super) use batch::ReadBatch;
+pub use merge::MergeProgress;
 
 use super::config::ConnectorConfig;
 use super::registry::Registry;
@@ -47,6 +50,7 @@ struct Entry {
     fingerprint: u64,
     source: Source,
     reader: Box<dyn Reader>,
+    is_merged: bool,
 }
 
 impl Entry {
@@ -89,6 +93,7 @@ impl Sources {
                     fingerprint: node.fingerprint,
                     source: (**source).clone(),
                     reader,
+                    is_merged: false,
                 });
             };
             match &source.connector {
@@ -175,14 +180,12 @@ impl Sources {
             .filter_map(|entry| entry.reader.deadline())
     }
 
-    /// Reads from the next topic or generator that has records, and returns its node.
+    /// Reads from the next topic or generator that has records and is not merged, and returns its node.
     pub fn read(&mut self, registry: &mut Registry, batch: &mut ReadBatch) -> Option<usize> {
         (0..self.entries.len()).find_map(|_| {
             self.turn = (self.turn + 1) % self.entries.len();
             let entry = &mut self.entries[self.turn];
-            entry
-                .reader
-                .read(&entry.source, registry, batch)
+            (!entry.is_merged && entry.reader.read(&entry.source, registry, batch))
                 .then_some(entry.node)
         })
     }

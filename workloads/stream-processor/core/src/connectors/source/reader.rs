@@ -3,6 +3,7 @@
 use quorate_stream_sql::Source;
 
 use super::batch::ReadBatch;
+use super::read_ahead::{MergeBy, ReadAhead};
 use crate::connectors::registry::Registry;
 use crate::connectors::snapshot::TopicSnapshot;
 use crate::connectors::status::{ConnectorStatus, Halt};
@@ -16,6 +17,23 @@ pub(super) struct PartitionTime {
     pub watermark_offset: Option<i64>,
     /// How long it has had nothing to read.
     pub quiet_ms: Option<i64>,
+}
+
+/// A topic whose records are merged with others by time, instead of taken by [`Reader::read`].
+pub(super) trait MergedReader {
+    /// Decodes about `max_bytes` ahead, and at least one record of each partition.
+    fn read_ahead(
+        &mut self,
+        source: &Source,
+        by: MergeBy,
+        registry: &mut Registry,
+        scratch: &mut ReadBatch,
+        max_bytes: usize,
+    );
+    /// The time before which the whole backlog is decoded.
+    fn decoded_until(&self, now: i64) -> i64;
+    /// The partitions that have decoded records.
+    fn decoded(&mut self) -> Vec<&mut ReadAhead>;
 }
 
 /// Reads the partitions of one topic or generator that lie in this worker's key groups.
@@ -39,6 +57,10 @@ pub(super) trait Reader: Send {
     }
     /// Reads from one partition. Returns false if none has anything.
     fn read(&mut self, source: &Source, registry: &mut Registry, batch: &mut ReadBatch) -> bool;
+    /// `None` for a generator, which has no backlog to merge.
+    fn as_topic(&mut self) -> Option<&mut dyn MergedReader> {
+        None
+    }
     fn poll(&mut self, _now: i64) -> Result<(), Halt> {
         Ok(())
     }

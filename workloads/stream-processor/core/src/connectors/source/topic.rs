@@ -1,20 +1,22 @@
 //! One topic of a Kafka source: the discovery of its partitions, their offsets and watermarks.
 
+mod records;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_kafka::{ErrorCode, READ_COMMITTED};
 use quorate_kafka_client::{
-    Client, Consumed, Consumer, PartitionReader, Position, Reactor, RetryTask, StartOffset,
+    Client, Consumer, PartitionReader, Position, Reactor, RetryTask, StartOffset,
 };
-use quorate_stream_processor_operators::formats::{FormatError, SchemaRequest};
+use quorate_stream_processor_operators::formats::SchemaRequest;
 use quorate_stream_sql::{KafkaSource, Source, Startup};
 
 use super::batch::ReadBatch;
 use super::commits::GroupCommits;
-use super::decoder::{DecodeError, RecordDecoder};
-use super::reader::{PartitionTime, Reader};
+use super::decoder::RecordDecoder;
+use super::read_ahead::{Cursor, ReadAhead};
+use super::reader::{MergedReader, PartitionTime, Reader};
 use crate::connectors::config::{ConnectorConfig, stable_hash};
-use crate::connectors::dead_letter::BadRecord;
 use crate::connectors::registry::Registry;
 use crate::connectors::snapshot::{PartitionSnapshot, TopicSnapshot};
 use crate::connectors::status::{ConnectorStatus, Halt};
@@ -52,6 +54,24 @@ struct PartitionState {
     last_read: u64,
     /// The timestamp of the last record that was visited.
     timestamp: Option<i64>,
+    ahead: ReadAhead,
+}
+
+impl PartitionState {
+    /// Behind the records that are decoded.
+    fn decoding_cursor(&self, reader: &PartitionReader) -> Cursor {
+        Cursor {
+            next: reader.position().next,
+            watermark: self.watermark,
+            watermark_offset: self.watermark_offset,
+        }
+    }
+
+    /// Behind the records that have entered the plan.
+    fn cursor(&self, reader: &PartitionReader) -> Cursor {
+        let first = self.ahead.records.front();
+        first.map_or_else(|| self.decoding_cursor(reader), |it| it.before)
+    }
 }
 
 fn isolation(options: &KafkaSource) -> i8 {
@@ -123,6 +143,7 @@ impl TopicReader {
                 watermark_offset: stored.and_then(|it| it.watermark_offset),
                 last_read: 0,
                 timestamp: None,
+                ahead: ReadAhead::new(),
             },
         );
     }
@@ -235,13 +256,13 @@ impl Reader for TopicReader {
         let own = self.readers().filter(|(_, state, _)| state.group == group);
         let partitions: Vec<_> = own
             .map(|(index, state, reader)| {
-                let Position { next, stop } = reader.position();
+                let cursor = state.cursor(reader);
                 PartitionSnapshot {
                     index,
-                    next,
-                    stop,
-                    watermark: state.watermark,
-                    watermark_offset: state.watermark_offset,
+                    next: cursor.next,
+                    stop: reader.position().stop,
+                    watermark: cursor.watermark,
+                    watermark_offset: cursor.watermark_offset,
                 }
             })
             .collect();
@@ -283,12 +304,17 @@ impl Reader for TopicReader {
                 quiet_ms: None,
             });
         }
-        for (index, state, reader) in self.readers().filter(|(.., reader)| !reader.is_finished()) {
+        for (index, state, reader) in self.readers() {
+            let is_drained = state.ahead.records.is_empty();
+            if is_drained && reader.is_finished() {
+                continue;
+            }
+            let cursor = state.cursor(reader);
             visit(PartitionTime {
                 index: Some(index),
-                watermark: state.watermark,
-                watermark_offset: state.watermark_offset,
-                quiet_ms: reader.quiet_ms(),
+                watermark: cursor.watermark,
+                watermark_offset: cursor.watermark_offset,
+                quiet_ms: reader.quiet_ms().filter(|_| is_drained),
             });
         }
     }
@@ -297,6 +323,10 @@ impl Reader for TopicReader {
         for state in self.partitions.values_mut() {
             if state.watermark > after {
                 (state.watermark, state.watermark_offset) = (i64::MIN, None);
+            }
+            let cursors = state.ahead.records.iter_mut().map(|it| &mut it.before);
+            for cursor in cursors.filter(|it| it.watermark > after) {
+                (cursor.watermark, cursor.watermark_offset) = (i64::MIN, None);
             }
         }
     }
@@ -321,64 +351,12 @@ impl Reader for TopicReader {
         let state = self.partitions.get_mut(&index).expect("it was chosen");
         self.reads += 1;
         state.last_read = self.reads;
-        let reader = self.consumer.partition_mut(index).expect("it is assigned");
-        reader.consume(|consumed| {
-            let (record, encoded) = match consumed {
-                _ if batch.room == 0 => return false,
-                Consumed::Record(record, encoded) => (record, encoded),
-                Consumed::Unreadable { offset, reason } => {
-                    return batch.reject(BadRecord {
-                        reason: "unreadable",
-                        ..BadRecord::new(&self.topic, index, offset, reason.into())
-                    });
-                }
-            };
-            state.timestamp = Some(record.timestamp);
-            let change =
-                self.decoder
-                    .decode((&self.topic, index), &record, encoded, &registry.schemas);
-            let watermark = state.watermark;
-            let pushed = change.and_then(|(change, ignored)| {
-                batch
-                    .push(source, change, record.timestamp, &mut state.watermark)
-                    .map_err(|error| self.decoder.invalid_time(error))?;
-                Ok(ignored)
-            });
-            if state.watermark > watermark {
-                state.watermark_offset = Some(record.offset);
-            }
-            let bad_record = |error, blocks| BadRecord {
-                key: record.key.map(Vec::from),
-                value: record.value.map(Vec::from),
-                blocks,
-                ..BadRecord::new(&self.topic, index, record.offset, error)
-            };
-            match pushed {
-                Ok(ignored) => {
-                    batch.bad_records.extend(ignored.map(|error| BadRecord {
-                        reason: "partial",
-                        ..bad_record(error, false)
-                    }));
-                    true
-                }
-                Err(DecodeError {
-                    error: FormatError::Pending(request),
-                    ..
-                }) => {
-                    registry.request(&request);
-                    self.awaited_schema = Some(request);
-                    false
-                }
-                Err(DecodeError {
-                    error: FormatError::Invalid(error),
-                    is_ignored,
-                }) => batch.reject(bad_record(error, !is_ignored)),
-            }
-        });
-        if reader.lag() == 0 {
-            state.timestamp = None;
-        }
+        self.decode(index, source, registry, batch);
         true
+    }
+
+    fn as_topic(&mut self) -> Option<&mut dyn MergedReader> {
+        Some(self)
     }
 
     fn poll(&mut self, now: i64) -> Result<(), Halt> {
@@ -421,11 +399,13 @@ impl Reader for TopicReader {
 
     fn report(&self, status: &mut ConnectorStatus) {
         for (_, state, reader) in self.readers() {
-            status.lag_records += reader.lag();
+            let decoded = reader.position().next - state.cursor(reader).next;
+            status.lag_records += reader.lag() + decoded.unsigned_abs();
             status.oldest_unread_ms = status
                 .oldest_unread_ms
                 .into_iter()
                 .chain(state.timestamp)
+                .chain(state.ahead.records.front().and_then(|it| it.timestamp))
                 .min();
         }
         let (topic, now) = (&self.topic, self.client.reactor().now());

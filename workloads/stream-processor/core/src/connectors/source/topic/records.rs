@@ -1,0 +1,136 @@
+//! Decodes the fetched records of a topic, for a batch or ahead of a merge.
+
+use quorate_kafka_client::Consumed;
+use quorate_stream_processor_operators::formats::FormatError;
+use quorate_stream_sql::Source;
+
+use super::TopicReader;
+use crate::connectors::dead_letter::BadRecord;
+use crate::connectors::registry::Registry;
+use crate::connectors::source::batch::ReadBatch;
+use crate::connectors::source::decoder::DecodeError;
+use crate::connectors::source::read_ahead::{MergeBy, ReadAhead};
+use crate::connectors::source::reader::MergedReader;
+
+/// How long a fetch proves that a partition has no backlog. After a pause or a network fault, the
+/// partitions of the first leader to answer must not run ahead of the others.
+const CAUGHT_UP_MS: i64 = 5000;
+
+impl TopicReader {
+    /// Fills the batch from one partition.
+    pub(super) fn decode(
+        &mut self,
+        index: i32,
+        source: &Source,
+        registry: &mut Registry,
+        batch: &mut ReadBatch,
+    ) {
+        let state = self.partitions.get_mut(&index).expect("it is assigned");
+        let reader = self.consumer.partition_mut(index).expect("it is assigned");
+        reader.consume(|consumed| {
+            let (record, encoded) = match consumed {
+                _ if batch.room == 0 => return false,
+                Consumed::Record(record, encoded) => (record, encoded),
+                Consumed::Unreadable { offset, reason } => {
+                    return batch.reject(BadRecord {
+                        reason: "unreadable",
+                        ..BadRecord::new(&self.topic, index, offset, reason.into())
+                    });
+                }
+            };
+            state.timestamp = Some(record.timestamp);
+            batch.timestamp = state.timestamp;
+            batch.bytes += encoded.len();
+            let change =
+                self.decoder
+                    .decode((&self.topic, index), &record, encoded, &registry.schemas);
+            let watermark = state.watermark;
+            let pushed = change.and_then(|(change, ignored)| {
+                batch
+                    .push(source, change, record.timestamp, &mut state.watermark)
+                    .map_err(|error| self.decoder.invalid_time(error))?;
+                Ok(ignored)
+            });
+            if state.watermark > watermark {
+                state.watermark_offset = Some(record.offset);
+            }
+            let bad_record = |error, blocks| BadRecord {
+                key: record.key.map(Vec::from),
+                value: record.value.map(Vec::from),
+                blocks,
+                ..BadRecord::new(&self.topic, index, record.offset, error)
+            };
+            match pushed {
+                Ok(ignored) => {
+                    batch.bad_records.extend(ignored.map(|error| BadRecord {
+                        reason: "partial",
+                        ..bad_record(error, false)
+                    }));
+                    true
+                }
+                Err(DecodeError {
+                    error: FormatError::Pending(request),
+                    ..
+                }) => {
+                    registry.request(&request);
+                    self.awaited_schema = Some(request);
+                    false
+                }
+                Err(DecodeError {
+                    error: FormatError::Invalid(error),
+                    is_ignored,
+                }) => batch.reject(bad_record(error, !is_ignored)),
+            }
+        });
+        if reader.lag() == 0 {
+            state.timestamp = None;
+        }
+    }
+}
+
+impl MergedReader for TopicReader {
+    fn read_ahead(
+        &mut self,
+        source: &Source,
+        by: MergeBy,
+        registry: &mut Registry,
+        scratch: &mut ReadBatch,
+        max_bytes: usize,
+    ) {
+        self.awaited_schema
+            .take_if(|request| !registry.pending.contains_key(request));
+        let share = max_bytes / self.partitions.len().max(1);
+        for index in Vec::from_iter(self.partitions.keys().copied()) {
+            while self.awaited_schema.is_none() {
+                let state = &self.partitions[&index];
+                let reader = self.consumer.partition(index).expect("it is assigned");
+                if !reader.is_readable() || !state.ahead.has_room(share) {
+                    break;
+                }
+                let before = state.decoding_cursor(reader);
+                (scratch.room, scratch.bytes, scratch.timestamp) = (1, 0, None);
+                self.decode(index, source, registry, scratch);
+                if scratch.room == 0 {
+                    let state = self.partitions.get_mut(&index).expect("it is assigned");
+                    state.ahead.push(before, scratch, source, by);
+                }
+            }
+        }
+    }
+
+    fn decoded_until(&self, now: i64) -> i64 {
+        if self.discovered.is_none() && !self.consumer.is_topic_missing() {
+            return i64::MIN;
+        }
+        let behind = self
+            .readers()
+            .filter(|(.., reader)| !reader.is_caught_up(now - CAUGHT_UP_MS));
+        let times = behind.map(|(_, state, _)| state.ahead.time);
+        times.min().unwrap_or(i64::MAX)
+    }
+
+    fn decoded(&mut self) -> Vec<&mut ReadAhead> {
+        let all = self.partitions.values_mut().map(|state| &mut state.ahead);
+        all.filter(|ahead| !ahead.records.is_empty()).collect()
+    }
+}
