@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use jiff::Timestamp;
 use quorate_backup::{BackupStore, S3Credentials};
 use quorate_kind_clients::table::{age, lines};
-use quorate_local::BACKUP;
+use quorate_local::{BACKUP, RELEASE_BACKUPS};
 use quorate_operations::backup;
 use quorate_resource_client::ResourceClient;
 use quorate_wire::{S3Bucket, is_suspect_backup};
@@ -32,6 +32,11 @@ enum BackupCommand {
     },
     /// Lists backups, oldest first.
     List(Source),
+    /// Accepts a loss of data (DataReset), so that retention may delete the earlier backups.
+    Release {
+        /// KIND/NAME.
+        resource: String,
+    },
     /// Reads a whole backup and checks its checksums.
     Verify {
         #[command(flatten)]
@@ -112,6 +117,7 @@ pub(crate) async fn backup(
             );
             print(&lines(&rows))
         }
+        BackupCommand::Release { resource } => release(&open(resource)?).await,
         BackupCommand::Verify { source, name } => {
             let (name, result) = match (source.store()?, name.clone()) {
                 (Some(_), None) => bail!("name the backup; `quorate backup list` shows the names"),
@@ -146,6 +152,21 @@ pub(crate) async fn backup(
             print(&format!("backup {name} is intact{caveat}\n"))
         }
     }
+}
+
+async fn release(resource: &ClusterResource<'_>) -> Result<()> {
+    let reset_id = |object: &Value| text(&object["status"]["data"]["reset"]["id"]);
+    let id = reset_id(&resource.get().await?);
+    ensure!(
+        !id.is_empty(),
+        "nothing to release: the resource has not served from an empty volume"
+    );
+    resource
+        .annotate_until((RELEASE_BACKUPS, &id), |object| reset_id(object) != id)
+        .await?;
+    print(&format!(
+        "accepted the reset of {id}; new backups now replace the earlier ones\n"
+    ))
 }
 
 async fn with_backups(resource: &ClusterResource<'_>) -> Result<Value> {

@@ -13,6 +13,8 @@ use crate::selection::named_target;
 
 /// The operator looks at a changed resource within seconds.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(60);
+const NOT_ACCEPTED: &str =
+    "the operator has not acted on the request yet; see the resource's conditions";
 
 pub(crate) struct ClusterResource<'a> {
     client: ResourceClient,
@@ -36,6 +38,28 @@ impl<'a> ClusterResource<'a> {
             .client
             .get(self.resource_type, None, Some(self.name))
             .await?)
+    }
+
+    /// Sets an annotation that the operator acts on at once, and waits until the resource `is_done`.
+    pub async fn annotate_until(
+        &self,
+        annotation: (&str, &str),
+        is_done: impl Fn(&Value) -> bool,
+    ) -> Result<()> {
+        let namespace = self.client.namespace();
+        self.client
+            .annotate(self.resource_type, namespace, self.name, annotation)
+            .await?;
+        let mut watch = self
+            .client
+            .watch(Query::new(self.resource_type, Some(namespace)).name(self.name));
+        let deadline = Instant::now() + ACCEPT_TIMEOUT;
+        loop {
+            let resource = timeout_at(deadline, watch.next_object()).await;
+            if is_done(&resource.ok().context(NOT_ACCEPTED)??) {
+                return Ok(());
+            }
+        }
     }
 
     /// Sets an annotation, and waits until the status object at `pointer` names it as its `request` and `is_done`.
@@ -63,9 +87,10 @@ impl<'a> ClusterResource<'a> {
         loop {
             let resource = match deadline {
                 None => watch.next_object().await?,
-                Some(deadline) => timeout_at(deadline, watch.next_object()).await.ok().context(
-                    "the operator has not acted on the request yet; see the resource's conditions",
-                )??,
+                Some(deadline) => timeout_at(deadline, watch.next_object())
+                    .await
+                    .ok()
+                    .context(NOT_ACCEPTED)??,
             };
             deadline = match resource
                 .pointer(pointer)

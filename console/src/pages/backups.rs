@@ -29,6 +29,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     ];
     for (title, field) in [
         ("Restored from", "restoredFrom"),
+        ("Restore warning", "restoreWarning"),
         ("Retention failed", "retentionError"),
     ] {
         lines.extend(

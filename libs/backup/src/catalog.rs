@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use anyhow::{Result, anyhow, ensure};
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
-use quorate_wire::{BackupSummary, is_backup_name};
+use quorate_wire::{BackupSummary, DataSettings, is_backup_name};
 
 use crate::manifest::Manifest;
 use crate::store::{BackupStore, StoreError};
@@ -18,6 +18,7 @@ pub struct Backup {
     pub(crate) store: BackupStore,
     name: String,
     manifests: Vec<Manifest>,
+    attachment: Option<Manifest>,
 }
 
 impl Backup {
@@ -26,9 +27,14 @@ impl Backup {
         &self.manifests[0].contents.kind
     }
 
+    /// The settings of that resource that the data depends on.
+    pub fn settings(&self) -> &DataSettings {
+        &self.manifests[0].contents.settings
+    }
+
     /// Its name, time, size and state.
     pub fn summary(&self) -> Result<BackupSummary> {
-        let parts = || self.manifests.iter();
+        let parts = || self.manifests.iter().chain(&self.attachment);
         Ok(BackupSummary {
             name: self.name.clone(),
             time: parts()
@@ -45,6 +51,16 @@ impl Backup {
     /// Passes all records to `visit`, a block at a time. They are verified only when this returns `Ok`.
     pub fn read(&self, mut visit: impl FnMut(Vec<(Bytes, Bytes)>) -> Result<()>) -> Result<()> {
         self.manifests
+            .iter()
+            .try_for_each(|manifest| self.store.read_part(&self.name, manifest, &mut visit))
+    }
+
+    /// Like [`Self::read`], for the records of the attachment, if there is one.
+    pub fn read_attachment(
+        &self,
+        mut visit: impl FnMut(Vec<(Bytes, Bytes)>) -> Result<()>,
+    ) -> Result<()> {
+        self.attachment
             .iter()
             .try_for_each(|manifest| self.store.read_part(&self.name, manifest, &mut visit))
     }
@@ -72,6 +88,7 @@ impl Backup {
     }
 
     fn read_all(&self) -> Result<()> {
+        self.read_attachment(|_| Ok(()))?;
         if self.manifests[0].chunk_bytes.is_none() {
             return self.read(|_| Ok(()));
         }
@@ -106,6 +123,13 @@ impl BackupStore {
             )));
         };
         let (count, partition_count) = (first.part.count, first.contents.partition_count);
+        let mut attachment = None;
+        if first.contents.has_attachment {
+            attachment = self.manifest(name, count)?;
+            if attachment.is_none() {
+                return Ok(Err(anyhow!("it is incomplete: part {count} is missing")));
+            }
+        }
         let mut manifests = vec![first];
         for index in 1..count {
             match self.manifest(name, index)? {
@@ -138,6 +162,7 @@ impl BackupStore {
                     store: self.clone(),
                     name: name.into(),
                     manifests,
+                    attachment,
                 }),
             },
         )

@@ -24,6 +24,7 @@ mod part;
 mod reloading_bucket;
 mod retention;
 mod s3;
+mod settings;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -35,4 +36,5 @@ pub use manifest::Contents;
 pub use part::{Sink, encode_part};
 pub use reloading_bucket::ReloadingBucket;
 pub use s3::S3Credentials;
+pub use settings::compare_settings;
 pub use store::BackupStore;

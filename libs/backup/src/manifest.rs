@@ -1,7 +1,7 @@
 //! The manifest of one part of a backup.
 
 use anyhow::{Context, Result, ensure};
-use quorate_wire::BackupPart;
+use quorate_wire::{BackupPart, DataSettings};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -22,6 +22,26 @@ pub struct Contents {
     pub partitions: Vec<u16>,
     /// The number of partitions of the resource.
     pub partition_count: u16,
+    /// Empty in the backups of release 4 and earlier.
+    #[serde(default, skip_serializing_if = "DataSettings::is_empty")]
+    pub settings: DataSettings,
+    /// Whether an attachment follows the last part.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_attachment: bool,
+}
+
+impl Contents {
+    /// A part with all data of a resource.
+    pub fn whole(kind: &str, time: i64) -> Self {
+        Self {
+            kind: kind.into(),
+            time,
+            partitions: vec![0],
+            partition_count: 1,
+            settings: DataSettings::new(),
+            has_attachment: false,
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

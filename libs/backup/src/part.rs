@@ -33,6 +33,26 @@ impl BackupStore {
         self.write_records(name, part, contents, None, export)
     }
 
+    /// Writes a backup of one part, and a second stream of records. That attachment is stored as a
+    /// part beyond the count, so releases that do not know it still restore the rest.
+    pub fn write_with_attachment(
+        &self,
+        name: &str,
+        mut contents: Contents,
+        export: impl FnOnce(Sink<'_>) -> Result<()>,
+        attach: impl FnOnce(Sink<'_>) -> Result<()>,
+    ) -> Result<()> {
+        // Both streams must come from the same snapshot.
+        ensure!(
+            self.manifest(name, 1)?.is_none() || self.manifest(name, 0)?.is_some(),
+            "the member restarted during the backup"
+        );
+        contents.has_attachment = true;
+        let part = |index| BackupPart { index, count: 1 };
+        self.write_part(name, part(1), contents.clone(), attach)?;
+        self.write_part(name, part(0), contents, export)
+    }
+
     pub(crate) fn write_records(
         &self,
         name: &str,

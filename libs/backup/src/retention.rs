@@ -10,10 +10,11 @@ use crate::store::BackupStore;
 impl BackupStore {
     /// Deletes the backups before `latest` whose names end in `suffix`, and that are incomplete or have `keep` successors.
     /// A suspect backup succeeds only suspect ones, and one that failed verification succeeds none. A backup that cannot
-    /// be read is neither counted nor deleted.
-    pub fn prune(&self, suffix: &str, keep: usize, latest: &str) -> Result<()> {
+    /// be read is neither counted nor deleted, and neither is one in `held`.
+    pub fn prune(&self, suffix: &str, keep: usize, latest: &str, held: &[String]) -> Result<()> {
         let (mut good, mut intact, mut result) = (0, 0, Ok(()));
         let names = self.names()?.into_iter().rev();
+        let names = names.filter(|name| !held.contains(name));
         for name in names.filter(|name| name.ends_with(suffix) && name.as_str() <= latest) {
             let Ok(backup) = self.inspect(&name) else {
                 continue;

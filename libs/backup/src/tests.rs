@@ -21,10 +21,9 @@ fn with_store(test: impl FnOnce(&BackupStore, &Path)) {
 
 fn contents(partition: u16, partition_count: u16) -> Contents {
     Contents {
-        kind: "Test".into(),
-        time: 7,
         partitions: vec![partition],
         partition_count,
+        ..Contents::whole("Test", 7)
     }
 }
 
@@ -111,13 +110,13 @@ fn retention_counts_only_complete_backups_of_its_own_resource() {
         }
         write(store, "4-own", (0, 2), 1);
         write(store, "5-own", (0, 2), 1);
-        store.prune("-own", 2, "5-own").unwrap();
+        store.prune("-own", 2, "5-own", &[]).unwrap();
         assert_eq!(
             Vec::from_iter(store.names().unwrap()),
             ["0-other", "2-own", "3-own", "5-own"]
         );
         write(store, "5-own", (1, 2), 1);
-        store.prune("-own", 2, "5-own").unwrap();
+        store.prune("-own", 2, "5-own", &[]).unwrap();
         assert_eq!(
             Vec::from_iter(store.names().unwrap()),
             ["0-other", "3-own", "5-own"]
@@ -128,8 +127,35 @@ fn retention_counts_only_complete_backups_of_its_own_resource() {
 /// Writes a backup, applies retention, and returns the remaining names.
 fn rotate(store: &BackupStore, name: &str, keep: usize) -> Vec<String> {
     write(store, name, (0, 1), 0);
-    store.prune("-own", keep, name).unwrap();
+    store.prune("-own", keep, name, &[]).unwrap();
     Vec::from_iter(store.names().unwrap())
+}
+
+#[test]
+fn an_attachment_is_read_apart_and_verified() {
+    with_store(|store, folder| {
+        store
+            .write_with_attachment(
+                "1",
+                contents(0, 1),
+                |sink| sink(b"row", b""),
+                |sink| sink(b"file", b""),
+            )
+            .unwrap();
+        let backup = store.open("1").unwrap();
+        let mut keys = Vec::new();
+        let mut visit = |records: Vec<(bytes::Bytes, bytes::Bytes)>| {
+            keys.extend(records.into_iter().map(|(key, _)| key));
+            Ok(())
+        };
+        backup.read(&mut visit).unwrap();
+        backup.read_attachment(&mut visit).unwrap();
+        assert_eq!(keys, ["row", "file"]);
+        fs::write(folder.join("1/part-1.data"), "").unwrap();
+        assert!(error_of(store, "1").contains("part 1 is truncated"));
+        fs::remove_file(folder.join("1/part-1.json")).unwrap();
+        assert!(store.open("1").is_err());
+    });
 }
 
 #[test]
@@ -198,7 +224,7 @@ fn a_chunk_stays_while_any_backup_needs_it() {
         });
         assert!(failed.is_err());
         for (keep, latest, chunks) in [(2, "3-own", 4), (2, "4-own", 3), (1, "4-own", 2)] {
-            store.prune("-own", keep, latest).unwrap();
+            store.prune("-own", keep, latest, &[]).unwrap();
             assert_eq!(chunk_files(folder).len(), chunks);
         }
         let backup = store.open("3-own").unwrap();

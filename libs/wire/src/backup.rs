@@ -1,5 +1,6 @@
 //! Backup settings, requests and results that the operator and the members exchange.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
@@ -66,6 +67,22 @@ pub struct BackupConfig {
     pub due: Option<i64>,
     /// The backup to start from. It is absent once the resource has been Ready.
     pub restore: Option<RestoreSource>,
+    /// A backup stores them, and a restore compares them with the stored ones.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub settings: DataSettings,
+}
+
+/// The settings that a resource's data depends on, by their path in its spec.
+pub type DataSettings = BTreeMap<String, DataSetting>;
+
+/// A setting under which data would expire, be dropped or become unreachable if it were reduced.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub enum DataSetting {
+    /// A larger `amount` keeps more. `text` is the value as the spec has it.
+    Limit { amount: u64, text: String },
+    /// Things that the data refers to.
+    Names(BTreeSet<String>),
 }
 
 /// A location with its retention rule.
@@ -98,6 +115,10 @@ pub struct RestoreSource {
     /// Where it is.
     pub location: BackupLocation,
     pub name: String,
+    /// The [`DataSettings`] that may keep less than the backup's.
+    #[serde(rename = "acceptChanges")]
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub accept_changes: Vec<String>,
 }
 
 /// `POST /admin/backup`: starts an operation, whose result appears in [`BackupProgress`]. A repeated ID has no effect.
@@ -110,6 +131,9 @@ pub struct BackupRequest {
     pub name: String,
     /// The part to write. Without it, the backup is only verified.
     pub part: Option<BackupPart>,
+    /// The backups that retention must not delete.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub held: Vec<String>,
 }
 
 /// One member's share of a backup.
@@ -137,6 +161,9 @@ pub struct BackupProgress {
     pub backups: Vec<BackupSummary>,
     /// The backup that this process has restored.
     pub restored: Option<String>,
+    /// Whether that backup had [`DataSettings`], and the member compared them.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub compared_settings: bool,
 }
 
 /// A complete backup.

@@ -56,11 +56,15 @@ impl FakeCluster {
     pub fn new(
         kind: &'static dyn AnyKind,
         desired: &dyn AnyDesired,
-        resource: Value,
+        mut resource: Value,
         before: InitialState,
         env: Env,
         now: Timestamp,
     ) -> Self {
+        // A member that is down gets a made-up disk, which must not look like a lost volume.
+        if let Some(Value::Object(data)) = resource.pointer_mut("/status/data") {
+            data.remove("volumes");
+        }
         let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
         let (namespace, name, uid) = (text("namespace"), text("name"), text("uid"));
         let cluster_id = resource["status"]["adoptedClusterId"]

@@ -334,14 +334,17 @@ async fn reject<H: Host>(
         .unwrap_or_default();
     let done = maintain(host, expectations, &maintenance).await;
     let mut events = vec![event];
-    events.extend(maintenance.events);
+    events.extend_from_slice(&maintenance.events);
     events.extend(done.as_ref().err().and_then(HostError::event));
     emit_new_events(host, expectations, &events).await;
     expectations.set_ongoing_events(events);
-    let status = match rejected {
+    let mut status = match rejected {
         Rejected::Invalid(errors) => kind.invalid_status(resource, &errors, observed, now),
         Rejected::Schema(_) => None,
     };
+    if let Some(status) = &mut status {
+        maintenance.report_reset(status.common());
+    }
     let mut status = status.map_or_else(|| resource["status"].clone(), |status| status.json());
     if let Some(backup) = &maintenance.backup {
         status["backup"] = serde_json::json!(backup);

@@ -67,7 +67,7 @@ pub use pod_process::{PodProcess, RestartHold};
 pub use pod_status::PID_ANNOTATION;
 pub use predict::{predict_creation, predict_data_change};
 pub use quorate_dry_run::{ActionKind, DryRunResult, FinalState, ObjectDiff, PlannedAction};
-pub use quorate_plan::{BACKUP, REBUILD_FROM, ROLLOUT, RolloutVerb};
+pub use quorate_plan::{BACKUP, REBUILD_FROM, RELEASE_BACKUPS, ROLLOUT, RolloutVerb};
 pub use quorate_wire::SummaryPair;
 pub use resources::{Column, ResourceType, ResourceTypes, Writers, resource_types};
 pub use rows::{MemberRow, ResourceRow, member_rows, resource_row, resource_rows};

@@ -36,10 +36,11 @@ use crate::common::rules::Rules;
 use crate::history;
 use crate::kstatus::with_default_status;
 use crate::maintenance::{self, Maintenance};
+use crate::pool::data_reset::{self, ResetDetector};
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{
-    self, BackupSource, Backups, KindNames, ManagedCertificate, ObservedMembers, Pool, PoolName,
-    RemovedTokens, SourceState, TokenSecret, revision,
+    self, BackupSource, Backups, Durability, KindNames, ManagedCertificate, ObservedMembers, Pool,
+    PoolName, RemovedTokens, TokenSecret, revision,
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
 use crate::{
@@ -112,17 +113,13 @@ pub trait StatefulKind: Send + Sync + 'static {
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
     fn voters(valid: &Self::Valid) -> Option<Voters>;
-    /// Ranks the pools that hold data as sources of a backup, best first. The default suits a Raft group, whose member
-    /// takes its snapshot after a linearizable read, or fails.
+    /// Which volumes the data depends on, so that their loss is reported and costs no backup.
+    fn durability(valid: &Self::Valid) -> Durability;
+    /// Ranks the pools that hold data as sources of a backup, best first.
     fn backup_sources(
-        _resource: &Self::Resource,
-        _pools: &[&ObservedMembers<'_>],
-    ) -> Vec<BackupSource> {
-        vec![BackupSource {
-            pool: 0,
-            state: SourceState::Current,
-        }]
-    }
+        resource: &Self::Resource,
+        pools: &[&ObservedMembers<'_>],
+    ) -> Vec<BackupSource>;
     /// For fake members: the kind-specific status after a kind-specific request (path and body), or the initial one for `None`.
     /// A file of their ConfigMap counts as a request: the path is its name, and the body has `pool` and `content`.
     /// Returns `None` for a request that does not belong to this kind, and a
@@ -171,9 +168,7 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
     /// The fields common to all kinds.
     fn common(&mut self) -> &mut Status;
     /// The backup status, if the kind has backups.
-    fn backup(&mut self) -> Option<&mut Option<BackupStatus>> {
-        None
-    }
+    fn backup(&mut self) -> Option<&mut Option<BackupStatus>>;
 
     /// The record of [`RemovedTokens::remaining`], if the kind's tokens depend on its spec.
     fn removed_tokens(&mut self) -> Option<&mut Vec<String>> {
@@ -181,9 +176,7 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
     }
 
     /// Whether clients may have written to the resource, so that its backup must not be restored again.
-    fn has_served(&mut self) -> bool {
-        self.common().stable.is_some()
-    }
+    fn has_served(&mut self) -> bool;
 
     /// Clears the fields that are valid only while an operator observes the members.
     fn clear_observed(&mut self) {}
@@ -193,6 +186,14 @@ pub trait KindStatus: Clone + Debug + Default + Serialize + Send + Sync + 'stati
 impl KindStatus for Status {
     fn common(&mut self) -> &mut Status {
         self
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<BackupStatus>> {
+        None
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.stable.is_some()
     }
 }
 
@@ -299,7 +300,32 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         Some(K::pools(&K::validate(&before, env).ok()?))
     }
 
-    fn backups<'a>(&'a self, observed: &'a Observed, now: Timestamp) -> Option<Backups<'a>> {
+    /// It must precede the backups of the same reconcile, or an empty member's would count as good.
+    fn detect_reset(
+        &self,
+        status: &mut K::Status,
+        observed: &Observed,
+        now: Timestamp,
+    ) -> Option<crate::Event> {
+        let detector = ResetDetector {
+            durability: K::durability(&self.valid),
+            pools: &self.pools,
+            meta: self.resource.meta(),
+            platform: self.env.platform,
+            observed,
+            now,
+        };
+        let backups = status.backup().and_then(|it| it.clone());
+        detector.update(KindStatus::common(status), backups.as_ref())
+    }
+
+    fn backups<'a>(
+        &'a self,
+        status: &mut K::Status,
+        observed: &'a Observed,
+        now: Timestamp,
+    ) -> Option<Backups<'a>> {
+        let data = KindStatus::common(status).data.as_ref();
         let is_group = K::voters(&self.valid).is_some();
         Backups::of(
             &self.pools,
@@ -308,6 +334,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
             observed,
             now,
         )
+        .map(|backups| backups.after_reset(data.and_then(|it| it.reset.as_ref())))
     }
 
     /// Backups run beside all other phases, and never delay them.
@@ -319,7 +346,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     ) {
         let has_served = decision.status.has_served();
         if decision.stage.is_some()
-            && let Some(backups) = self.backups(observed, now)
+            && let Some(backups) = self.backups(&mut decision.status, observed, now)
             && let Some(status) = decision.status.backup()
         {
             let step = backups.advance(
@@ -696,7 +723,13 @@ where
         };
         let mut status = desired.resource.status()?.clone();
         let (meta, has_served) = (desired.resource.meta(), status.has_served());
-        if let Some((backups, status)) = desired.backups(observed, now).zip(status.backup()) {
+        work.events
+            .extend(desired.detect_reset(&mut status, observed, now));
+        work.status = Some(KindStatus::common(&mut status).clone());
+        if let Some((backups, status)) = desired
+            .backups(&mut status, observed, now)
+            .zip(status.backup())
+        {
             work.backup = status.take();
             work.advance_backups(&backups, meta, has_served, &desired.pools, observed);
         }
@@ -779,6 +812,9 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
         let mut decision = K::decide(self, observed, now);
+        let reset = self.detect_reset(&mut decision.status, observed, now);
+        decision.events.extend(reset);
+        data_reset::degrade(&mut KindStatus::common(&mut decision.status).conditions);
         self.advance_backups(&mut decision, observed, now);
         let is_applied = decision.stage.is_some();
         if is_applied {

@@ -1,7 +1,7 @@
 //! Backups and certificate renewal of a resource whose spec is invalid. They follow the last applied spec.
 
 use kube::core::ObjectMeta;
-use quorate_api::BackupStatus;
+use quorate_api::{BackupStatus, ConditionType, Status, condition, remove_condition};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -22,9 +22,20 @@ pub struct Maintenance {
     pub events: Vec<Event>,
     /// The new `status.backup`, if the resource has backups.
     pub backup: Option<BackupStatus>,
+    /// The status after the check for lost volumes.
+    pub(crate) status: Option<Status>,
 }
 
 impl Maintenance {
+    /// Writes `data` and the condition `DataReset`.
+    pub fn report_reset(&self, status: &mut Status) {
+        let Some(checked) = &self.status else { return };
+        status.data.clone_from(&checked.data);
+        let reset = condition(&checked.conditions, ConditionType::DataReset);
+        remove_condition(&mut status.conditions, ConditionType::DataReset);
+        status.conditions.extend(reset.cloned());
+    }
+
     /// Advances the backups of the last applied spec.
     pub(crate) fn advance_backups(
         &mut self,
@@ -37,7 +48,8 @@ impl Maintenance {
         let status = self.backup.get_or_insert_default();
         if observed.unobserved_writes.is_empty() {
             let step = backups.advance(meta, has_served, status);
-            (self.actions, self.events) = (step.actions, step.events);
+            self.actions.extend(step.actions);
+            self.events.extend(step.events);
             let pools = pools.iter();
             self.config_maps = pools
                 .filter_map(|pool| with_current_backup_file(pool, &observed.objects))

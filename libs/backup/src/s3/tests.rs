@@ -43,7 +43,7 @@ fn with_s3(
 fn back_up_twice_and_prune(store: &BackupStore) {
     write(store, "1-own", (0, 1), 100);
     write(store, "2-own", (0, 1), 100);
-    store.prune("-own", 1, "2-own").unwrap();
+    store.prune("-own", 1, "2-own", &[]).unwrap();
     assert_eq!(Vec::from_iter(store.names().unwrap()), ["2-own"]);
 }
 
@@ -204,7 +204,7 @@ fn a_locked_backup_is_reported_and_older_ones_are_deleted() {
             (it.method == "DELETE" && it.target.contains("/2/")).then_some(Fault::Status(403))
         });
         assert_eq!(
-            store.prune("", 1, "3").unwrap_err().to_string(),
+            store.prune("", 1, "3", &[]).unwrap_err().to_string(),
             "cannot delete the old backup 2"
         );
         assert_eq!(Vec::from_iter(store.names().unwrap()), ["2", "3"]);

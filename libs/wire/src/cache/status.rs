@@ -17,6 +17,9 @@ pub struct CacheMemberStatus {
     /// Resharding progress, in cluster mode.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub layout: Option<CacheLayout>,
+    /// The identity of its snapshot folder, with persistence. Release 4 reports none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub data_id: Option<String>,
     /// How many keys it holds.
     pub keys: u64,
     /// Memory used, including overhead, in bytes.

@@ -49,6 +49,11 @@ pub struct RestoreFrom {
     /// The backup's name, from `quorate backup list`.
     #[schemars(length(min = 1, max = 100))]
     pub name: String,
+    /// The spec fields that may keep less data than they did in the backup's resource. A refused
+    /// restore names them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 32), inner(length(max = 64)))]
+    pub accept_changes: Vec<String>,
     /// An S3-compatible store.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub s3: Option<S3Location>,
@@ -120,6 +125,9 @@ pub struct BackupStatus {
     /// The backup that the resource started from.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restored_from: Option<String>,
+    /// What the restore could not check.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub restore_warning: Option<String>,
     /// Why a later change of `spec.restoreFrom` was refused.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_refusal: Option<String>,

@@ -2,6 +2,7 @@
 
 mod auth;
 mod backup;
+mod data;
 mod logging;
 mod monitoring;
 pub(crate) mod network_policy;
@@ -20,6 +21,7 @@ pub use backup::{
     Backup, BackupEntry, BackupOperation, BackupStatus, RESTORE_ONLY_AT_CREATION, RestoreFrom,
     S3Location, VolumeLocation,
 };
+pub use data::{DataReset, DataStatus, VolumeIdentity};
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::AsRefStr;
 
+use super::data::DataStatus;
 use super::rollout::{Release, Rollout};
 
 /// `status.observedGeneration` until the operator first writes the status. It is the CRD's default.
@@ -24,6 +25,8 @@ pub enum ConditionType {
     Stalled,
     /// The operator retries a denied write, which kstatus reads as `InProgress`. Absent unless true.
     Reconciling,
+    /// Every copy of some data was lost with its volume. Absent unless true.
+    DataReset,
     /// A symptom, such as a missed poll, is too recent to count as a failure. Absent unless true.
     Unconfirmed,
 }
@@ -75,6 +78,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true.
+    /// So is `DataReset`.
     /// So is `Unconfirmed`: a symptom, such as a missed poll, that is too recent to count as a failure.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -98,6 +102,9 @@ pub struct Status {
     /// none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted_cluster_id: Option<String>,
+    /// The identity of the data, for members that store it without a Raft group.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub data: Option<DataStatus>,
     /// The release that all members ran when the cluster last matched its spec. An aborted upgrade returns to it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stable: Option<Release>,

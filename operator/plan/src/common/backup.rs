@@ -6,7 +6,8 @@ use jiff::{SignedDuration, Timestamp};
 use kube::core::ObjectMeta;
 use quorate_api::{Backup, BackupStatus, RestoreFrom, S3Location, VolumeLocation};
 use quorate_wire::{
-    BackupConfig, BackupDestination, BackupLocation, RestoreSource, S3Bucket, is_backup_name,
+    BackupConfig, BackupDestination, BackupLocation, DataSettings, RestoreSource, S3Bucket,
+    is_backup_name,
 };
 use sha2::{Digest, Sha256};
 
@@ -38,6 +39,7 @@ impl BackupPlan {
     pub fn checked(
         backup: Option<&Backup>,
         restore: Option<&RestoreFrom>,
+        settings: DataSettings,
         meta: &ObjectMeta,
         status: Option<&BackupStatus>,
         errors: &mut ValidationErrors,
@@ -78,11 +80,25 @@ impl BackupPlan {
                 }
             }
         }
-        if let Some(RestoreFrom { name, s3, volume }) = restore
+        if let Some(RestoreFrom {
+            name,
+            accept_changes,
+            s3,
+            volume,
+        }) = restore
             && let Some((location, mount)) =
                 locate("spec.restoreFrom", s3.as_ref(), volume.as_ref(), errors)
         {
             plan.source = Some(mount);
+            for field in accept_changes
+                .iter()
+                .filter(|it| !settings.contains_key(*it))
+            {
+                errors.add(
+                    "spec.restoreFrom.acceptChanges",
+                    format!("a restore does not compare {field}: list only fields that its refusal names"),
+                );
+            }
             let field = "spec.restoreFrom.name";
             match status.and_then(|status| status.restored_from.as_ref()) {
                 _ if !is_backup_name(name) => errors.add(
@@ -93,6 +109,7 @@ impl BackupPlan {
                     plan.config.restore = Some(RestoreSource {
                         location,
                         name: name.clone(),
+                        accept_changes: accept_changes.clone(),
                     })
                 }
                 Some(restored) if restored == name => {}
@@ -102,6 +119,9 @@ impl BackupPlan {
                     ))
                 }
             }
+        }
+        if plan.is_enabled() {
+            plan.config.settings = settings;
         }
         plan
     }

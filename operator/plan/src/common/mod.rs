@@ -8,6 +8,7 @@ pub(crate) mod canonical;
 pub(crate) mod check;
 pub(crate) mod claim_owner;
 pub(crate) mod curl;
+pub(crate) mod data_settings;
 pub(crate) mod endpoint;
 pub(crate) mod hosts;
 pub(crate) mod memory;

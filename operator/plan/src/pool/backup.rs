@@ -5,7 +5,7 @@
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::core::ObjectMeta;
-use quorate_api::{BackupEntry, BackupOperation, BackupStatus};
+use quorate_api::{BackupEntry, BackupOperation, BackupStatus, DataReset};
 use quorate_wire::{
     BACKUP_REQUEST, BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary,
     MemberRequest, Role, SUSPECT_MARK, is_backup_name, is_suspect_backup,
@@ -33,6 +33,7 @@ pub(crate) struct Backups<'a> {
     sources: Vec<BackupSource>,
     /// Whether any one member has all data. Otherwise a whole pool has.
     is_group: bool,
+    held: Vec<String>,
     now: Timestamp,
 }
 
@@ -66,7 +67,47 @@ impl<'a> Backups<'a> {
             sources: sources(&members),
             pools,
             is_group,
+            held: Vec::new(),
             now,
+        })
+    }
+
+    /// Protects the backups from before a loss of data. New ones are suspect, so that members of
+    /// every release keep the good ones. Holding also covers the data between two losses.
+    pub fn after_reset(mut self, reset: Option<&DataReset>) -> Self {
+        let Some(reset) = reset else { return self };
+        self.held.clone_from(&reset.held_backups);
+        for source in &mut self.sources {
+            if source.state == SourceState::Current {
+                source.state = SourceState::Suspect(format!(
+                    "it lacks the data from before the reset of {}",
+                    reset.id
+                ));
+            }
+        }
+        self
+    }
+
+    /// Warns once if a member has restored a backup without comparing its settings.
+    fn report_unchecked_restore(&self, status: &mut BackupStatus) -> Option<Event> {
+        let fields: Vec<_> = self.first.backup.config.settings.keys().cloned().collect();
+        if fields.is_empty() || status.restore_warning.is_some() {
+            return None;
+        }
+        let members = self.pools.iter().flat_map(|(_, pool)| pool.statuses());
+        let name = members
+            .filter_map(|member| member.backup.as_ref())
+            .find_map(|it| it.restored.as_ref().filter(|_| !it.compared_settings))?;
+        let message = format!(
+            "backup {name} records no settings, or the members are too old to compare them. Data \
+             may expire or be dropped unless these fields are as in the original: {}",
+            fields.join(", ")
+        );
+        status.restore_warning = Some(message.clone());
+        Some(Event {
+            warning: true,
+            reason: "RestoreUnchecked",
+            message,
         })
     }
 
@@ -92,7 +133,10 @@ impl<'a> Backups<'a> {
                 let restored = members.find_map(|member| member.backup.as_ref()?.restored.clone());
                 status.restored_from = restored.or_else(|| Some(source.name.clone()));
             }
-            return Step::default();
+            return Step {
+                events: Vec::from_iter(self.report_unchecked_restore(status)),
+                ..Step::default()
+            };
         }
         let Some(destination) = &config.destination else {
             return Step::default();
@@ -332,6 +376,7 @@ impl<'a> Backups<'a> {
                         destination: destination.clone(),
                         name: operation.name.clone(),
                         part,
+                        held: self.held.clone(),
                     };
                     actions.extend(Action::admin_request(
                         pod,

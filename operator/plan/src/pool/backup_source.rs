@@ -9,6 +9,16 @@ pub struct BackupSource {
     pub state: SourceState,
 }
 
+impl BackupSource {
+    /// The first pool, for a kind whose ready member backs up all acknowledged writes or fails.
+    pub fn first_pool() -> Vec<Self> {
+        vec![Self {
+            pool: 0,
+            state: SourceState::Current,
+        }]
+    }
+}
+
 /// Whether a pool has the resource's data. The text gives the reason, for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum SourceState {

@@ -277,6 +277,11 @@ impl<'a> MemberSet<'a> for Independent<'a> {
         None
     }
 
+    /// Such members report it themselves, as a restart blocker.
+    fn sole_copy(&self, _: &Member<'a>) -> Option<&str> {
+        None
+    }
+
     fn may_orphan_pods(&self) -> Result<(), RefusalMessage> {
         match self.missing().first() {
             None => Ok(()),

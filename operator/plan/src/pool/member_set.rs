@@ -66,9 +66,7 @@ pub trait MemberSet<'a> {
     fn restart_impact(&self, member: &Member<'a>) -> Option<String>;
 
     /// Why this member holds the only reachable copy of some data, if it does. It counts like a restart blocker with `blocks_rollback`.
-    fn sole_copy(&self, _: &Member<'a>) -> Option<&str> {
-        None
-    }
+    fn sole_copy(&self, member: &Member<'a>) -> Option<&str>;
 
     /// The ordinal of the pool's leader, if it has one.
     fn leader(&self) -> Option<i32> {

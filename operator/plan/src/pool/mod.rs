@@ -15,6 +15,7 @@ mod canary;
 mod canary_traffic;
 pub(crate) mod claims;
 mod conditions;
+pub(crate) mod data_reset;
 mod decision;
 mod gate;
 mod independent;
@@ -45,6 +46,7 @@ pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{
     finish_status, set_invalid_conditions, update_status, update_status_with_warning,
 };
+pub use data_reset::{Durability, RELEASE_BACKUPS};
 pub(crate) use decision::build_decision;
 pub(crate) use gate::{PhaseResult, before_all, before_scaling, before_upgrades, run_phases};
 pub use independent::Independent;

@@ -14,8 +14,9 @@ use super::{Example, PoolSize, defaults};
 use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
-    self, Audience, CommonSpec, Independent, KindNames, MemberSet, Pool, PoolName, Port, Program,
-    Step, View, before_all, before_scaling, before_upgrades, claims, rollout, volumes,
+    self, Audience, BackupSource, CommonSpec, Durability, Independent, KindNames, MemberSet, Pool,
+    PoolName, Port, Program, Step, View, before_all, before_scaling, before_upgrades, claims,
+    rollout, volumes,
 };
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
@@ -80,6 +81,14 @@ pub struct DuoStatus {
 impl KindStatus for DuoStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        None
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }
 
@@ -192,6 +201,14 @@ impl StatefulKind for Duos {
 
     fn voters(_: &ValidDuo) -> Option<Voters> {
         Some(GROUP.voters)
+    }
+
+    fn durability(_: &ValidDuo) -> Durability {
+        Durability::Group
+    }
+
+    fn backup_sources(_: &Duo, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        Vec::new()
     }
 
     fn classes() -> Vec<RequestClass> {

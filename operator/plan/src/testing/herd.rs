@@ -11,8 +11,8 @@ use super::{Example, PoolSize, defaults};
 use crate::common::check::ValidationErrors;
 use crate::common::rules::Rules;
 use crate::pool::{
-    self, Audience, CommonSpec, Independent, KindNames, Pool, PoolName, Port, Problem, Program,
-    Step, View, before_all, before_scaling, rollout,
+    self, Audience, BackupSource, CommonSpec, Durability, Independent, KindNames, Pool, PoolName,
+    Port, Problem, Program, Step, View, before_all, before_scaling, rollout,
 };
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
@@ -144,6 +144,14 @@ impl StatefulKind for Herds {
 
     fn voters(_: &ValidHerd) -> Option<Voters> {
         None
+    }
+
+    fn durability(_: &ValidHerd) -> Durability {
+        Durability::NotOnVolumes
+    }
+
+    fn backup_sources(_: &Herd, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        Vec::new()
     }
 
     fn classes() -> Vec<RequestClass> {

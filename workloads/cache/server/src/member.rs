@@ -84,8 +84,12 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         is_low_memory: true,
         ..ClientListener::new(http, connections.http, routes, None)
     });
-    let state = persistence.as_ref().map(|it| it.state.subscribe());
-    let status = CacheStatusSource::new(&member, running.reports.clone(), cluster.as_ref(), state);
+    let status = CacheStatusSource::new(
+        &member,
+        running.reports.clone(),
+        cluster.as_ref(),
+        persistence.as_deref(),
+    );
     let backups = Backups::new(&member, &settings.backup)?;
     member.serve_health(health, backups.report_in(status));
 

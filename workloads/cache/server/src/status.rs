@@ -12,13 +12,14 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
-use crate::persistence::PersistenceState;
+use crate::persistence::{Persistence, PersistenceState};
 
 /// Supplies the health listener with the member's status.
 pub struct CacheStatusSource {
     about: MemberInfo,
     /// Random per process.
     incarnation: String,
+    data_id: Option<String>,
     reports: watch::Receiver<Report>,
     cluster: Option<ClusterStatus>,
     persistence: Option<watch::Receiver<PersistenceState>>,
@@ -39,7 +40,7 @@ impl CacheStatusSource {
         member: &Member,
         reports: watch::Receiver<Report>,
         metadata: Option<&Cluster>,
-        persistence: Option<watch::Receiver<PersistenceState>>,
+        persistence: Option<&Persistence>,
     ) -> Self {
         let (about, stop) = (member.info.clone(), member.stop.clone());
         let cluster = metadata.map(|metadata| ClusterStatus {
@@ -52,7 +53,8 @@ impl CacheStatusSource {
             incarnation: format!("{:016x}", fastrand::u64(1..)),
             reports,
             cluster,
-            persistence,
+            data_id: persistence.and_then(Persistence::data_id),
+            persistence: persistence.map(|it| it.state.subscribe()),
             stop,
         }
     }
@@ -62,6 +64,7 @@ impl StatusSource for CacheStatusSource {
     fn status(&self) -> MemberStatus {
         let ready = self.readiness().is_ok();
         let mut own = self.reports.borrow().status();
+        own.data_id.clone_from(&self.data_id);
         let mut status = match &self.cluster {
             Some(cluster) => {
                 own.role = Some(cluster.role());

@@ -24,7 +24,6 @@ use tokio::sync::mpsc;
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
-use crate::backup::{Backups, group_routes};
 use crate::lifecycle::Member;
 
 /// Small buffers: the metadata is small, and the workload needs the memory.
@@ -128,11 +127,6 @@ impl<M: Machine> MetadataGroup<M> {
     /// The admin routes by which the operator manages the group.
     pub fn admin_routes(&self) -> Router {
         Admin::new(self.handle(), ADMIN_TIMEOUT).routes()
-    }
-
-    /// The admin routes for backup and restore, for a kind whose data is all in the group.
-    pub fn backup_routes(&self, backups: &Backups) -> Router {
-        group_routes(backups, &self.handle, GROUP)
     }
 
     /// The group's part of `/status` and `/readyz`.

@@ -48,6 +48,10 @@ struct ClusterSnapshot {
 }
 
 impl Snapshot for ClusterSnapshot {
+    fn partitions(&self) -> (Vec<u16>, u16) {
+        (vec![0], 1)
+    }
+
     fn export(self, sink: Sink<'_>) -> Result<()> {
         let mut export = Export::default();
         let result = self.run(&mut export, self.range_timeout, sink);

@@ -43,6 +43,10 @@ pub fn routes(
 struct Export(Savepoint, Arc<Checkpoints>);
 
 impl Snapshot for Export {
+    fn partitions(&self) -> (Vec<u16>, u16) {
+        (vec![0], 1)
+    }
+
     fn export(self, sink: Sink<'_>) -> Result<()> {
         Ok(self.0.export(&*self.1, &mut |key, value| {
             sink(key, value).map_err(io::Error::other)

@@ -19,7 +19,9 @@ use serde_json::Value;
 
 use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
+use crate::pool::{
+    self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
+};
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
@@ -94,6 +96,21 @@ impl StatefulKind for Caches {
 
     fn voters(valid: &ValidCache) -> Option<Voters> {
         (valid.mode == CacheMode::Cluster).then_some(GROUP.voters)
+    }
+
+    fn durability(valid: &ValidCache) -> Durability {
+        match valid.mode {
+            CacheMode::Cluster => Durability::Group,
+            CacheMode::Standalone if valid.persistence.is_none() => Durability::NotOnVolumes,
+            CacheMode::Standalone => Durability::Copies {
+                per_pool: vec![1],
+                id: |member| member.kind_status::<CacheMemberStatus>()?.data_id,
+            },
+        }
+    }
+
+    fn backup_sources(_: &Cache, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
@@ -200,6 +217,10 @@ impl KindStatus for CacheStatus {
 
     fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
         Some(&mut self.backup)
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }
 

@@ -5,10 +5,12 @@ use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
     Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
 };
+use quorate_wire::DataSettings;
 
 use super::constants::{NAMES, POOL};
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
+use crate::common::data_settings::{limit, ranked, size};
 use crate::common::hosts::{client_names, pod_patterns};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::rules::Rules;
@@ -111,6 +113,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        data_settings(spec),
         &resource.metadata,
         status,
         &mut errors,
@@ -144,4 +147,20 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
 /// A member's peak memory: the keys, an eighth for tables and fragmentation, and 64 MiB for the program.
 fn required_memory(memory: u128) -> u128 {
     (memory + memory / 8).div_ceil(MIB) * MIB + 64 * MIB
+}
+
+/// Keys are evicted beyond `memory`, and a key or a reply beyond its limit cannot be read.
+fn data_settings(spec: &quorate_api::CacheSpec) -> DataSettings {
+    let keeps_keys = spec.eviction == Eviction::NoEviction;
+    DataSettings::from([
+        size("memory", &spec.memory),
+        ranked(
+            "eviction",
+            keeps_keys.into(),
+            format!("{:?}", spec.eviction),
+        ),
+        limit("limits.maxKeyBytes", spec.limits.max_key_bytes),
+        limit("limits.maxValueBytes", spec.limits.max_value_bytes),
+        limit("limits.maxOutputBytes", spec.limits.max_output_bytes),
+    ])
 }

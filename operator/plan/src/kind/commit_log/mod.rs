@@ -21,7 +21,9 @@ use quorate_wire::commit_log::{
 use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Problem, Program, saturating};
+use crate::pool::{
+    self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
+};
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
@@ -130,6 +132,20 @@ impl StatefulKind for CommitLogs {
 
     fn voters(valid: &ValidCommitLog) -> Option<Voters> {
         group_of(valid, valid.brokers).map(|group| group.voters)
+    }
+
+    fn durability(valid: &ValidCommitLog) -> Durability {
+        if valid.is_cluster() {
+            return Durability::Group;
+        }
+        Durability::Copies {
+            per_pool: vec![1],
+            id: |member| member.id().map(str::to_owned),
+        }
+    }
+
+    fn backup_sources(_: &CommitLog, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
@@ -294,6 +310,10 @@ impl KindStatus for CommitLogStatus {
 
     fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
         Some(&mut self.backup)
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }
 

@@ -5,11 +5,13 @@ use quorate_api::commit_log::{
 };
 use quorate_api::spec::KindSpec;
 use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
+use quorate_wire::DataSettings;
 
 use super::constants::{NAMES, POOL};
 use super::listener::recorded_addresses;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
+use crate::common::data_settings::limit;
 use crate::common::hosts::{client_names, pod_host, pod_patterns};
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
@@ -51,6 +53,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        data_settings(spec),
         &resource.metadata,
         resource.status.as_ref().and_then(|it| it.backup.as_ref()),
         &mut errors,
@@ -77,4 +80,9 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
         limits: Checked::new(spec.limits.clone()),
     };
     errors.into_result(valid)
+}
+
+/// A backup has the configs that topics override, but not the retention that they inherit.
+fn data_settings(spec: &quorate_api::CommitLogSpec) -> DataSettings {
+    DataSettings::from([limit("topics.retentionMs", spec.topics.retention_ms)])
 }

@@ -23,7 +23,7 @@ use serde_json::Value;
 
 use crate::common::auth::export;
 use crate::common::curl::curl;
-use crate::pool::{BackupSource, KindNames, Pool, PoolName};
+use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Refusal, Rules,
@@ -79,6 +79,17 @@ impl StatefulKind for GeoStores {
 
     fn voters(_: &ValidGeoStore) -> Option<Voters> {
         None
+    }
+
+    fn durability(valid: &ValidGeoStore) -> Durability {
+        if !valid.spec.remote_regions.is_empty() {
+            return Durability::NotOnVolumes;
+        }
+        let factors = valid.regions.iter().map(|it| it.spec.replication_factor);
+        Durability::Copies {
+            per_pool: factors.map(|it| it.unsigned_abs() as usize).collect(),
+            id: |member| member.id().map(str::to_owned),
+        }
     }
 
     fn backup_sources(resource: &GeoStore, pools: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {

@@ -82,6 +82,8 @@ pub fn validate(resource: &GeoStore, env: &Env) -> Result<ValidGeoStore, Vec<Inv
     let backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        // No setting expires, evicts or hides a key.
+        quorate_wire::DataSettings::new(),
         &resource.metadata,
         status,
         &mut errors,

@@ -1,5 +1,6 @@
 //! The JobQueue kind: a Raft group of schedulers, and one pool (StatefulSet) for each pool of workers.
 
+mod backup;
 mod binding;
 mod constants;
 mod decide;
@@ -23,7 +24,7 @@ use quorate_wire::GroupRequest;
 use quorate_wire::job_queue::WorkerRollout;
 use serde_json::Value;
 
-use crate::pool::{KindNames, Pool, PoolName};
+use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
@@ -78,6 +79,14 @@ impl StatefulKind for JobQueues {
 
     fn voters(_: &ValidJobQueue) -> Option<Voters> {
         Some(GROUP.voters)
+    }
+
+    fn durability(_: &ValidJobQueue) -> Durability {
+        Durability::Group
+    }
+
+    fn backup_sources(_: &JobQueue, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
@@ -148,5 +157,9 @@ impl KindStatus for JobQueueStatus {
 
     fn clear_observed(&mut self) {
         (self.leader, self.running_jobs, self.pending_jobs) = (None, None, None);
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }

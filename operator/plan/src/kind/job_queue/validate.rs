@@ -109,6 +109,7 @@ pub fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Inv
     let backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        super::backup::data_settings(spec),
         &resource.metadata,
         status,
         &mut errors,

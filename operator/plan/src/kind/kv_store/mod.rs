@@ -20,7 +20,7 @@ use serde_json::Value;
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::Voters;
-use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
+use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{Decision, Desired, Env, Invalid, Observed, ObservedMembers, Rules, StatefulKind};
 
@@ -81,6 +81,14 @@ impl StatefulKind for KvStores {
 
     fn voters(_: &ValidKvStore) -> Option<Voters> {
         Some(VOTERS)
+    }
+
+    fn durability(_: &ValidKvStore) -> Durability {
+        Durability::Group
+    }
+
+    fn backup_sources(_: &KvStore, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {

@@ -70,4 +70,8 @@ impl KindStatus for KvStoreStatus {
     fn backup(&mut self) -> Option<&mut Option<BackupStatus>> {
         Some(&mut self.backup)
     }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
+    }
 }

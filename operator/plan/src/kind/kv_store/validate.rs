@@ -5,10 +5,12 @@ use std::collections::BTreeMap;
 
 use quorate_api::spec::KindSpec;
 use quorate_api::{Auth, KvStore, KvStoreLimits, KvStoreRanges, KvStoreWrites};
+use quorate_wire::DataSettings;
 
 use super::constants::NAMES;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
+use crate::common::data_settings::names;
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
 use crate::{Env, Invalid};
@@ -40,6 +42,7 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        data_settings(spec),
         &resource.metadata,
         resource.status.as_ref().and_then(|it| it.backup.as_ref()),
         &mut errors,
@@ -54,4 +57,14 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
         limits: Checked::new(spec.limits.clone()),
         auth: spec.auth.clone(),
     })
+}
+
+/// A table's name and mode are part of its keys.
+fn data_settings(spec: &quorate_api::KvStoreSpec) -> DataSettings {
+    let tables = || spec.tables.iter();
+    let listed = tables().map(|it| format!("{} ({:?})", it.name, it.writes));
+    let implied = tables()
+        .all(|it| it.name != "default")
+        .then(|| "default (Mixed)".to_owned());
+    DataSettings::from([names("tables", listed.chain(implied))])
 }

@@ -18,7 +18,7 @@ use serde_json::Value;
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
-use crate::pool::{KindNames, Pool, PoolName, Program};
+use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Program};
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Refusal, Rules,
@@ -83,6 +83,14 @@ impl StatefulKind for RaftClusters {
 
     fn voters(_: &Self::Valid) -> Option<Voters> {
         Some(GROUP.voters)
+    }
+
+    fn durability(_: &ValidRaftCluster) -> Durability {
+        Durability::Group
+    }
+
+    fn backup_sources(_: &RaftCluster, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -158,6 +166,10 @@ impl KindStatus for RaftClusterStatus {
 
     fn clear_observed(&mut self) {
         self.leader = None;
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }
 

@@ -3,11 +3,13 @@
 use quorate_api as api;
 use quorate_api::RaftCluster;
 use quorate_api::spec::KindSpec;
+use quorate_wire::DataSettings;
 
 use super::constants::POOL;
 use super::legacy;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
+use crate::common::data_settings::limit;
 use crate::common::hosts::client_names;
 use crate::common::rules::Rules;
 use crate::pool::CommonSpec;
@@ -52,6 +54,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     let backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        data_settings(spec),
         &resource.metadata,
         status,
         &mut errors,
@@ -77,4 +80,9 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
         is_legacy: legacy::is_legacy(resource),
     };
     errors.into_result(valid)
+}
+
+/// A key beyond the limit can be neither read nor deleted. A restore keeps no history anyway.
+fn data_settings(spec: &quorate_api::RaftClusterSpec) -> DataSettings {
+    DataSettings::from([limit("limits.maxKeyBytes", spec.limits.max_key_bytes)])
 }

@@ -20,7 +20,9 @@ use quorate_wire::rate_limiter::RateLimiterMemberStatus;
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::{self, Voters};
-use crate::pool::{self, KindNames, Member, Pool, PoolName, Program, Secret, saturating};
+use crate::pool::{
+    self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Program, Secret, saturating,
+};
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, KindPanels, RequestClass, Series, Severity,
 };
@@ -95,6 +97,14 @@ impl StatefulKind for RateLimiters {
 
     fn voters(valid: &ValidRateLimiter) -> Option<Voters> {
         (valid.mode == RateLimiterMode::Cluster).then_some(GROUP.voters)
+    }
+
+    fn durability(valid: &ValidRateLimiter) -> Durability {
+        Self::voters(valid).map_or(Durability::NotOnVolumes, |_| Durability::Group)
+    }
+
+    fn backup_sources(_: &RateLimiter, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        Vec::new()
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -212,6 +222,14 @@ impl StatefulKind for RateLimiters {
 impl KindStatus for RateLimiterStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
+    }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        None
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
     }
 }
 

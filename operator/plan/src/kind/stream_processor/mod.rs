@@ -23,7 +23,7 @@ use serde_json::{Value, json};
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::Voters;
-use crate::pool::{KindNames, Pool, PoolName, Problem, Program};
+use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Observed, ObservedMembers, Reference, Rules, StatefulKind,
@@ -137,6 +137,14 @@ impl StatefulKind for StreamProcessors {
 
     fn voters(_: &ValidStreamProcessor) -> Option<Voters> {
         Some(GROUP.voters)
+    }
+
+    fn durability(_: &ValidStreamProcessor) -> Durability {
+        Durability::Group
+    }
+
+    fn backup_sources(_: &StreamProcessor, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        BackupSource::first_pool()
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {

@@ -99,4 +99,8 @@ impl KindStatus for StreamProcessorStatus {
     fn clear_observed(&mut self) {
         (self.leader, self.job) = (None, None);
     }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
+    }
 }

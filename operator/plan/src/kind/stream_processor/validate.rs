@@ -6,6 +6,7 @@ use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::stream_processor::{DeliveryGuarantee, StreamProcessor, StreamProcessorLimits};
 use quorate_stream_sql::{Plan, compile};
 use quorate_wire::BackupLocation;
+use quorate_wire::DataSettings;
 use quorate_wire::stream_processor::{Guarantee, Job};
 
 use super::connections::Bindings;
@@ -13,6 +14,7 @@ use super::constants::NAMES;
 use super::{commit_log, edit};
 use crate::common::backup::{BackupMount, BackupPlan, locate};
 use crate::common::check::{Checked, ValidationErrors};
+use crate::common::data_settings::{limit, ranked};
 use crate::common::memory::{MIB, with_memory};
 use crate::common::owner::spec_version;
 use crate::common::rules::Rules;
@@ -66,6 +68,7 @@ pub fn validate(
     common.backup = BackupPlan::checked(
         spec.backup.as_ref(),
         spec.restore_from.as_ref(),
+        data_settings(spec),
         &resource.metadata,
         resource.status.as_ref().and_then(|it| it.backup.as_ref()),
         &mut errors,
@@ -153,4 +156,18 @@ fn required_memory(limits: &StreamProcessorLimits) -> u128 {
     let [cache, buffer] = [limits.state_cache_bytes, limits.state_buffer_bytes]
         .map(|it| u128::from(it.unsigned_abs()));
     (cache + 4 * buffer).div_ceil(MIB) * MIB + 128 * MIB
+}
+
+/// Late records are dropped without a dead-letter topic. The savepoint itself has the script, and
+/// members refuse one that cannot use its state.
+fn data_settings(spec: &quorate_api::StreamProcessorSpec) -> DataSettings {
+    let topic = spec.dead_letter.as_ref().map(|it| it.topic.as_str());
+    DataSettings::from([
+        limit("stateTtlSeconds", spec.state_ttl_seconds),
+        ranked(
+            "deadLetter.topic",
+            topic.is_some().into(),
+            topic.unwrap_or("unset").into(),
+        ),
+    ])
 }

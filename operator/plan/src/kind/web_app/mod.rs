@@ -157,4 +157,12 @@ impl KindStatus for WebAppStatus {
     fn common(&mut self) -> &mut Status {
         &mut self.common
     }
+
+    fn backup(&mut self) -> Option<&mut Option<quorate_api::BackupStatus>> {
+        None
+    }
+
+    fn has_served(&mut self) -> bool {
+        self.common.stable.is_some()
+    }
 }

@@ -114,6 +114,7 @@ impl Report {
         CacheMemberStatus {
             role: None,
             layout: None,
+            data_id: None,
             keys: self.keys,
             used_bytes: self.memory.used(),
             budget_bytes: self.memory.budget,

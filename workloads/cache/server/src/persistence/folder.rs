@@ -16,6 +16,8 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
 const STAGING: &str = "next";
+/// Begins the name of the empty file that identifies the folder.
+const ID_PREFIX: &str = "id-";
 const HEADER: &[u8] = b"header";
 const FRAMES: &[u8] = b"frames";
 /// A frame may be larger than a record can be, so records cut frames anywhere.
@@ -97,6 +99,20 @@ impl SnapshotFolder {
         Ok(Self(path))
     }
 
+    /// The folder's identity, drawn at its first use. A new one tells the operator that the keys
+    /// are lost. It is in a file's name, which a crash cannot leave half written.
+    pub fn id(&self) -> Result<String> {
+        for entry in fs::read_dir(&self.0)? {
+            if let Some(id) = entry?.file_name().to_string_lossy().strip_prefix(ID_PREFIX) {
+                return Ok(id.into());
+            }
+        }
+        let id = format!("{:016x}", fastrand::u64(1..));
+        fs::File::create(self.0.join(format!("{ID_PREFIX}{id}")))?.sync_all()?;
+        fs::File::open(&self.0)?.sync_all()?;
+        Ok(id)
+    }
+
     fn store(&self, stop: &CancellationToken) -> Result<BackupStore> {
         Ok(BackupStore::on_volume(&self.0, "")?.until(stop.clone()))
     }
@@ -126,12 +142,7 @@ impl SnapshotFolder {
     ) -> Result<()> {
         let (staging, older) = (self.0.join(STAGING), self.numbers()?);
         ignore_missing(fs::remove_dir_all(&staging))?;
-        let contents = Contents {
-            kind: crate::KIND.name.into(),
-            time: unix_time().as_secs().cast_signed(),
-            partitions: vec![0],
-            partition_count: 1,
-        };
+        let contents = Contents::whole(crate::KIND.name, unix_time().as_secs().cast_signed());
         self.store(stop)?
             .write_part(STAGING, BackupPart { index: 0, count: 1 }, contents, export)
             .inspect_err(|_| _ = fs::remove_dir_all(&staging))?;

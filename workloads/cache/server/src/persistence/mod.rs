@@ -83,6 +83,16 @@ impl Persistence {
         self.folder.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// See [`SnapshotFolder::id`]. A full volume must not keep the member from starting.
+    pub fn data_id(&self) -> Option<String> {
+        let id = self.folder().id();
+        id.inspect_err(|error| {
+            tracing::warn!(%error, "cannot identify the snapshot folder");
+            self.metrics.failures.inc();
+        })
+        .ok()
+    }
+
     /// Restores a pending backup to an empty volume, loads the latest snapshot and starts the schedule.
     pub async fn start(self: Arc<Self>, backups: &Backups) -> Result<()> {
         if backups.is_restore_pending()? && self.folder().numbers()?.is_empty() {
@@ -194,6 +204,10 @@ impl Persistence {
 pub struct BackupSource(pub Arc<Persistence>);
 
 impl Snapshot for BackupSource {
+    fn partitions(&self) -> (Vec<u16>, u16) {
+        (vec![0], 1)
+    }
+
     fn export(self, sink: Sink<'_>) -> Result<()> {
         let (folder, stop) = (self.0.folder(), &self.0.stop);
         self.0.save(&folder, stop)?;

@@ -14,9 +14,14 @@ use quorate_wire::{Bootstrap, MemberState};
 use super::service::{Backups, Snapshot, json_body};
 use super::surface::RESTORE_ROUTE;
 
-struct GroupSnapshot(Box<dyn Read>, GroupId);
+/// A view of a Raft group's state.
+pub struct GroupSnapshot(pub Box<dyn Read>, GroupId);
 
 impl Snapshot for GroupSnapshot {
+    fn partitions(&self) -> (Vec<u16>, u16) {
+        (vec![0], 1)
+    }
+
     fn export(self, sink: Sink<'_>) -> Result<()> {
         export(&*self.0, self.1, sink)
     }
@@ -25,7 +30,7 @@ impl Snapshot for GroupSnapshot {
 /// `POST /admin/backup`, and `POST /admin/restore`, which the operator sends in place of `/admin/bootstrap`.
 pub fn group_routes(backups: &Backups, handle: &Handle, group: GroupId) -> Router {
     let access = handle.group(group);
-    let routes = backups.routes(move || snapshot(&access));
+    let routes = backups.routes(move || group_snapshot(&access));
     routes.merge(restore_route(backups, handle, group, |backup, import| {
         backup.read(|records| Ok(import.write(records)?))
     }))
@@ -46,7 +51,7 @@ pub fn restore_route(
 }
 
 /// A view with every write that was acknowledged before the call, even on a follower.
-fn snapshot(group: &GroupHandle) -> Result<GroupSnapshot> {
+pub fn group_snapshot(group: &GroupHandle) -> Result<GroupSnapshot> {
     match tokio::runtime::Handle::current().block_on(group.request(Request::Read)) {
         Reply::Ready => Ok(GroupSnapshot(
             group

@@ -6,7 +6,7 @@ mod service;
 mod settings;
 pub mod surface;
 
-pub use group::{group_routes, restore_route};
+pub use group::{GroupSnapshot, group_routes, group_snapshot, restore_route};
 pub use quorate_backup::{Backup, BackupStore, ChunkSink, Contents, Index, Sink, encode_part};
 pub use service::{Backups, PartWriter, Snapshot};
 pub use settings::BackupSettings;

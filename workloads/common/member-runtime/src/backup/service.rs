@@ -7,13 +7,13 @@ use anyhow::{Context, Result, ensure};
 use axum::extract::Request;
 use axum::routing::post;
 use axum::{Json, Router};
-use quorate_backup::{Backup, BackupStore, Contents, Sink};
+use quorate_backup::{Backup, BackupStore, Contents, Sink, compare_settings};
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, busy};
 use quorate_wire::{
-    BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary, MemberProblem,
-    MemberStatus, RESTORE_FAILED, RestoreSource,
+    BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary, DataSettings,
+    MemberProblem, MemberStatus, RESTORE_FAILED, RestoreSource,
 };
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
@@ -36,9 +36,7 @@ const MAX_ERROR_CHARS: usize = 800;
 /// A consistent view of a member's data.
 pub trait Snapshot {
     /// The partitions that it has in full, and the number of all partitions.
-    fn partitions(&self) -> (Vec<u16>, u16) {
-        (vec![0], 1)
-    }
+    fn partitions(&self) -> (Vec<u16>, u16);
 
     /// Produces its records.
     fn export(self, sink: Sink<'_>) -> Result<()>;
@@ -75,6 +73,8 @@ impl<S: Snapshot> PartWriter for S {
 pub struct Backups {
     kind: &'static str,
     settings: BackupSettings,
+    /// The settings when the process started. It may not run with those that the file has now.
+    started_with: Arc<DataSettings>,
     stop: CancellationToken,
     state: Arc<Mutex<State>>,
 }
@@ -94,6 +94,7 @@ impl Backups {
         Ok(Self {
             kind: member.info.kind,
             settings: settings.clone(),
+            started_with: Arc::new(settings.config()?.settings),
             stop: member.stop.clone(),
             state: Arc::default(),
         })
@@ -182,7 +183,9 @@ impl Backups {
         };
         // A store that denies deletions must not make good backups count as failed.
         let prune = || {
-            if let Err(error) = store.prune(&destination.suffix, destination.keep, name) {
+            if let Err(error) =
+                store.prune(&destination.suffix, destination.keep, name, &request.held)
+            {
                 tracing::warn!(
                     error = describe(&error),
                     "the retention rule could not be applied"
@@ -193,10 +196,8 @@ impl Backups {
         let (time, snapshot) = (unix_seconds(), snapshot()?);
 
         let contents = Contents {
-            kind: self.kind.into(),
-            time,
-            partitions: vec![0],
-            partition_count: 1,
+            settings: self.settings.config()?.settings,
+            ..Contents::whole(self.kind, time)
         };
         let written = snapshot.write_part(&store, name, part, contents);
         // Also after a failure, which the remains of earlier attempts may have caused.
@@ -218,12 +219,21 @@ impl Backups {
     /// Calls `load` with the backup that the file names, until that succeeds, the file names none, or the member stops.
     /// `load` may block, and must leave nothing behind when it fails.
     pub async fn restore(&self, load: impl Fn(&Backup) -> Result<()> + Clone + Send + 'static) {
-        let current = || self.settings.config().map(|config| config.restore).ok();
+        let current = || {
+            let config = self.settings.config().ok()?;
+            Some((config.restore, config.settings))
+        };
         while !self.stop.is_cancelled() {
             let (started, before) = (Instant::now(), current());
             let result = match before.clone() {
-                Some(None) => break,
-                Some(Some(source)) => self.restore_once(source, load.clone()).await,
+                Some((None, _)) => break,
+                // Otherwise the data would be loaded under the limits that the user has just raised.
+                Some((_, settings)) if settings != *self.started_with => {
+                    tracing::info!("restarting to restore the backup with the changed settings");
+                    self.stop.cancel();
+                    return;
+                }
+                Some((Some(source), _)) => self.restore_once(source, load.clone()).await,
                 None => Err(anyhow::anyhow!("backup-file cannot be read")),
             };
             let Err(error) = result else { break };
@@ -256,9 +266,14 @@ impl Backups {
                 "it is the backup of a {}",
                 backup.kind()
             );
-            load(&backup)
+            compare_settings(
+                backup.settings(),
+                &backups.started_with,
+                &source.accept_changes,
+            )?;
+            load(&backup).map(|()| !backup.settings().is_empty())
         });
-        loaded
+        let compared_settings = loaded
             .await?
             .with_context(|| format!("backup {name} was not restored"))?;
         tracing::info!(
@@ -266,7 +281,9 @@ impl Backups {
             seconds = started.elapsed().as_secs_f64(),
             "restored a backup"
         );
-        self.state().progress.restored = Some(name);
+        let progress = &mut self.state().progress;
+        progress.restored = Some(name);
+        progress.compared_settings = compared_settings;
         Ok(())
     }
 

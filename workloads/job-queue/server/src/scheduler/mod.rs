@@ -160,10 +160,10 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         group
             .admin_routes()
             .layer(axum::middleware::from_fn_with_state(
-                files,
+                files.clone(),
                 files::scale_in::guard_removal,
             ))
-            .merge(group.backup_routes(&backups))
+            .merge(files::backup::routes(&backups, group.runtime(), files))
             .merge(rollout::routes(handle.clone())),
     );
     member.serve_health(

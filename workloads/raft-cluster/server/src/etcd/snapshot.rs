@@ -64,12 +64,7 @@ fn write(
     send: &dyn Fn(Bytes) -> anyhow::Result<()>,
 ) -> anyhow::Result<()> {
     let time = SystemTime::UNIX_EPOCH.elapsed()?.as_secs();
-    let contents = Contents {
-        kind: "RaftCluster".into(),
-        time: time as i64,
-        partitions: vec![0],
-        partition_count: 1,
-    };
+    let contents = Contents::whole("RaftCluster", time as i64);
     // tar needs the size first, so the data is encoded twice.
     let mut size = 0;
     let manifest = encode_part(

@@ -238,3 +238,70 @@ fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_read
     it.resource["spec"]["paused"] = json!(true);
     assert!(maintenance(&it).is_none());
 }
+
+/// Gives the members these volumes in turn (`-`: not ready), and returns the last status.
+fn with_volumes(it: &mut Scenario, steps: &[&str]) -> Value {
+    for step in steps {
+        let ids = step.chars().filter(|id| *id != ' ');
+        for ((pod, response), id) in it.observed.members.iter_mut().zip(ids) {
+            let status = response.status.as_mut().unwrap();
+            status.incarnation = id.into();
+            status.ready = id != '-';
+            let labels = json!({ crate::OWNER_UID: it.resource["metadata"]["uid"] });
+            let claim = parse(json!({ "metadata": { "uid": pod, "labels": labels } }));
+            it.observed.claims.insert(format!("data-{pod}"), claim);
+        }
+        reconcile(it);
+    }
+    it.resource["status"].clone()
+}
+
+#[test]
+fn data_is_reset_only_if_no_region_kept_a_copy() {
+    let cases: [(u8, &[&str], bool); 7] = [
+        (3, &["--- ---", "aaa aaa"], false),
+        (3, &["bbb aaa", "bbb bbb"], false),
+        (3, &["bbb ---", "bbb aaa"], false),
+        (3, &["bba bba"], false),
+        (2, &["bba bba"], true),
+        (3, &["bbb bbb"], true),
+        (3, &["bbb ---", "bbb bbb"], true),
+    ];
+    for (factor, steps, is_reset) in cases {
+        let mut it = requested();
+        for region in 0..2 {
+            it.resource["spec"]["regions"][region]["replicationFactor"] = json!(factor);
+        }
+        with_volumes(&mut it, &["aaa aaa"]);
+        let reset = with_volumes(&mut it, steps)["data"]["reset"].clone();
+        assert_eq!(
+            reset["heldBackups"] == json!(["old"]),
+            is_reset,
+            "{steps:?}"
+        );
+    }
+}
+
+#[test]
+fn a_reset_under_an_invalid_spec_is_reported_and_makes_backups_suspect() {
+    let mut it = requested();
+    with_volumes(&mut it, &["aaa aaa"]);
+    let mut invalid = it.resource.clone();
+    invalid["spec"]["backup"]["schedule"] = json!("never");
+    invalid["status"]["backup"]["requested"].take();
+    with_volumes(&mut it, &["bbb bbb"]);
+    let kind = crate::kinds()
+        .iter()
+        .find(|it| it.names().kind == "GeoStore");
+    let work = kind
+        .unwrap()
+        .maintenance(&invalid, &it.desired().env, &it.observed, NOW)
+        .unwrap();
+    let mut status = quorate_api::Status::default();
+    work.report_reset(&mut status);
+    assert_eq!(status.conditions[0].type_, "DataReset");
+    assert_eq!(work.events[0].reason, "DataReset");
+    assert!(is_suspect_backup(
+        &work.backup.unwrap().requested.unwrap().name
+    ));
+}

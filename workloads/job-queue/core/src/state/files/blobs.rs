@@ -7,7 +7,7 @@ use crate::error::{Error, Result};
 use crate::files::{Blob, BlobRow, FileReply, Object, Upload, UploadClass};
 use crate::scheduler::Millis;
 use crate::state::State;
-use crate::state::rows::RowKey;
+use crate::state::rows::{RowKey, Rows};
 
 /// How long an upload may take.
 const UPLOAD_TTL: Millis = 6 * 3_600_000;
@@ -31,6 +31,16 @@ impl BlobRow {
             key.replace('/', "."),
             self.generation
         )
+    }
+}
+
+impl Rows {
+    /// The objects whose upload is complete.
+    pub fn into_objects(self) -> Vec<Object> {
+        self.blobs
+            .iter()
+            .filter_map(|(key, row)| Object::parse(&row.object_name(key), row.size?))
+            .collect()
     }
 }
 

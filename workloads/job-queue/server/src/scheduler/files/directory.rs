@@ -43,7 +43,7 @@ impl Volume {
 }
 
 pub(super) struct Directory {
-    root: PathBuf,
+    pub root: PathBuf,
     /// The folder for this scheduler's unfinished writes.
     incoming: PathBuf,
     pub volume: Volume,

@@ -8,8 +8,10 @@
 //! | `store` | uploads, downloads and replication |
 //! | `sweep` | deletes garbage, repairs copies and frees space |
 //! | `scale_in` | delays the removal of a scheduler until its files are copied |
+//! | `backup` | backs up and restores the state together with the files |
 //! | `directory`, `s3` | where objects are kept |
 
+pub(super) mod backup;
 pub(super) mod bus_routes;
 mod directory;
 mod peers;

@@ -1,0 +1,59 @@
+//! The settings that a JobQueue's backup depends on.
+
+use quorate_api::{JobQueueSpec, JobQueueTenant};
+use quorate_wire::DataSettings;
+
+use crate::common::data_settings::{limit, names, size};
+
+/// History and files are deleted beyond their limits. Jobs, cron runs and notifications fail
+/// without what they name.
+pub(super) fn data_settings(spec: &JobQueueSpec) -> DataSettings {
+    let JobQueueSpec {
+        limits, scheduling, ..
+    } = spec;
+    let mut settings = DataSettings::from([
+        names("tenants", spec.tenants.iter().flat_map(tenant_names)),
+        names("webhooks", spec.webhooks.iter().map(|it| it.name.clone())),
+        names("files", file_location(spec)),
+        names(
+            "scheduling.priorityClasses",
+            scheduling.priority_classes.keys().cloned(),
+        ),
+        limit(
+            "scheduling.maxLostAttempts",
+            i64::from(scheduling.max_lost_attempts),
+        ),
+        limit("limits.maxFinishedJobs", limits.max_finished_jobs),
+        limit("limits.maxRecords", limits.max_records),
+        limit("limits.maxLogBytes", limits.max_log_bytes),
+        limit("limits.maxFileBytes", limits.max_file_bytes),
+    ]);
+    if spec.files.is_none() {
+        // A full volume evicts files.
+        settings.extend([size("storage.size", &spec.storage.size)]);
+    }
+    settings
+}
+
+fn tenant_names(tenant: &JobQueueTenant) -> impl Iterator<Item = String> {
+    let queues = tenant.queues.iter().map(|it| ("queue", &it.name));
+    queues
+        .chain(tenant.secrets.iter().map(|name| ("secret", name)))
+        .chain(tenant.volumes.iter().map(|name| ("volume", name)))
+        .map(move |(what, name)| format!("{} ({what} {name})", tenant.name))
+}
+
+/// It omits the endpoint, under which another cluster may know the same store.
+fn file_location(spec: &JobQueueSpec) -> Option<String> {
+    let files = spec.files.as_ref()?;
+    let s3 = files
+        .s3
+        .as_ref()
+        .map(|it| ("bucket", &it.bucket, &it.prefix));
+    let volume = files
+        .volume
+        .as_ref()
+        .map(|it| ("claim", &it.claim_name, &it.prefix));
+    let (what, name, prefix) = s3.or(volume)?;
+    Some(format!("{what} {name}/{}", prefix.trim_matches('/')))
+}

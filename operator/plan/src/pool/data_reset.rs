@@ -1,0 +1,268 @@
+//! Detects and reports that every copy of some data was lost with its volume.
+//!
+//! A Raft group then serves nothing and takes no backup, so its loss is only reported. Other
+//! members start empty and serve. The status therefore records their volumes, and keeps a reset
+//! until the user acknowledges it.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
+use kube::core::ObjectMeta;
+use quorate_api::{
+    BackupStatus, ConditionType, DataReset, DataStatus, Status, VolumeIdentity, condition,
+    remove_condition, set_condition,
+};
+use quorate_wire::MemberState;
+
+use super::observed_members::{Member, ObservedMembers};
+use super::spec::Pool;
+use super::step::Reason;
+use crate::common::advice;
+use crate::{Event, Observed, Platform};
+
+/// Annotation of a resource: `status.data.reset.id` acknowledges that reset, and no later one.
+pub const RELEASE_BACKUPS: &str = "quorate.dev/release-backups";
+const DATA_RESET: &str = "DataReset";
+
+/// Which volumes a resource's data depends on.
+#[derive(Clone, Debug)]
+pub enum Durability {
+    /// None: the data is disposable, or other resources have it too.
+    NotOnVolumes,
+    /// Those of the Raft group in the first pool, whose members never serve from empty volumes.
+    Group,
+    /// Those of members that do. Each pool has all data.
+    Copies {
+        /// How many members of each pool store an item.
+        per_pool: Vec<usize>,
+        /// The identity on a ready member's volume, if its release reports one.
+        id: fn(&Member<'_>) -> Option<String>,
+    },
+}
+
+type Volumes = BTreeMap<String, VolumeIdentity>;
+
+/// The volumes of one resource, as observed.
+pub(crate) struct ResetDetector<'a> {
+    pub durability: Durability,
+    pub pools: &'a [Pool],
+    pub meta: &'a ObjectMeta,
+    pub platform: Platform,
+    pub observed: &'a Observed,
+    pub now: Timestamp,
+}
+
+impl ResetDetector<'_> {
+    /// Updates `status.data` and the condition `DataReset`. Returns the event for a new loss.
+    pub fn update(&self, status: &mut Status, backups: Option<&BackupStatus>) -> Option<Event> {
+        // A pending restore would fill an empty volume again.
+        let is_restoring = self.pools[0].backup.config.restore.is_some() && status.stable.is_none();
+        if is_restoring || !self.observed.unobserved_writes.is_empty() {
+            return None;
+        }
+        let mut data = status.data.take().unwrap_or_default();
+        let annotations = self.meta.annotations.as_ref();
+        let released = annotations.and_then(|it| it.get(RELEASE_BACKUPS));
+        data.reset.take_if(|reset| Some(&reset.id) == released);
+        let members = self.record_volumes(&mut data.volumes);
+        if !members.is_empty() {
+            data.reset = Some(DataReset {
+                id: self.now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+                members,
+                held_backups: held_backups(data.reset.as_ref(), backups),
+            });
+        }
+        let reset = data.reset.as_ref().map(|reset| self.describe(reset));
+        status.data = (data != DataStatus::default()).then_some(data);
+        let Some(message) = self.lost_group(status).or(reset) else {
+            remove_condition(&mut status.conditions, ConditionType::DataReset);
+            return None;
+        };
+        let reported = condition(&status.conditions, ConditionType::DataReset);
+        let is_new = reported.is_none_or(|it| it.message != message);
+        set_condition(
+            &mut status.conditions,
+            ConditionType::DataReset,
+            true,
+            DATA_RESET,
+            &message,
+            self.meta.generation,
+            Time(self.now),
+        );
+        is_new.then_some(Event {
+            warning: true,
+            reason: DATA_RESET,
+            message,
+        })
+    }
+
+    fn members(&self, pool: &Pool) -> ObservedMembers<'_> {
+        let owner = &pool.owner;
+        ObservedMembers::of(
+            pool.set.clone(),
+            owner.uid(),
+            owner.cluster_id(),
+            self.observed,
+            self.now,
+        )
+    }
+
+    /// Returns the pods with new volumes, if every pool may have lost all copies of some item.
+    fn record_volumes(&self, recorded: &mut Volumes) -> Vec<String> {
+        let Durability::Copies { per_pool, id } = &self.durability else {
+            recorded.clear();
+            return Vec::new();
+        };
+        let mut next = Volumes::new();
+        let mut pools = Vec::new();
+        for (pool, &copies) in self.pools.iter().zip(per_pool) {
+            let members = self.members(pool);
+            let mut tally = Tally {
+                copies,
+                ..Tally::default()
+            };
+            for ordinal in 0..pool.members {
+                let pod = members.pod_name(ordinal);
+                let current = identity(&members.member(ordinal), *id);
+                let earlier = recorded.get(&pod);
+                match (earlier, &current) {
+                    (None, _) => {}
+                    (Some(_), None) => tally.unknown += 1,
+                    (Some(old), Some(new)) if is_same(old, new) => tally.intact += 1,
+                    (Some(_), Some(_)) => tally.replaced.push(pod.clone()),
+                }
+                next.extend(current.or(earlier.cloned()).map(|volume| (pod, volume)));
+            }
+            pools.push(tally);
+        }
+        let is_lost = pools.iter().all(Tally::is_lost);
+        // A new volume is recorded only once it is known whether it could be filled from another.
+        let is_undecided =
+            pools.iter().any(|it| !it.replaced.is_empty()) && !pools.iter().any(Tally::is_whole);
+        if is_lost || !is_undecided {
+            *recorded = next;
+        }
+        pools
+            .into_iter()
+            .filter(|_| is_lost)
+            .flat_map(|it| it.replaced)
+            .collect()
+    }
+
+    /// The message for a group that was formed, and whose members are all empty.
+    fn lost_group(&self, status: &Status) -> Option<String> {
+        if !matches!(self.durability, Durability::Group) {
+            return None;
+        }
+        let pool = &self.pools[0];
+        let members = self.members(pool);
+        let is_empty = |ordinal| members.member(ordinal).state() == Some(MemberState::Empty);
+        let has_no_leader = status
+            .conditions
+            .iter()
+            .any(|it| it.reason == Reason::NO_LEADER.0);
+        // A missed poll does not bring the data back.
+        let was_lost = status.data.is_none()
+            && condition(&status.conditions, ConditionType::DataReset).is_some();
+        // The survivor of a rebuild is empty while it imports its own data.
+        let is_lost = has_no_leader
+            && pool.survivor.is_none()
+            && members.statuses().all(|it| it.state == MemberState::Empty)
+            && (was_lost || (0..pool.members).all(is_empty));
+        is_lost.then(|| {
+            "every member has lost its volume. The resource serves nothing and deletes no backup: \
+             bring the volumes back, or create it again, from a backup if it has one"
+                .into()
+        })
+    }
+
+    fn describe(&self, reset: &DataReset) -> String {
+        let owner = &self.pools[0].owner;
+        let backups = if reset.held_backups.is_empty() {
+            "No backup of it is known".to_owned()
+        } else {
+            format!(
+                "Retention keeps {} for a restore into a new resource",
+                reset.held_backups.join(", ")
+            )
+        };
+        let text = format!(
+            "{} started on an empty volume at {}, and the earlier data is lost. {backups}. To \
+             accept the loss, run `quorate backup release {}`",
+            reset.members.join(", "),
+            reset.id,
+            owner.qualified_name()
+        );
+        advice::for_host(&text, self.platform, owner.namespace())
+    }
+}
+
+/// What has become of the recorded volumes of one pool.
+#[derive(Default)]
+struct Tally {
+    copies: usize,
+    intact: usize,
+    unknown: usize,
+    replaced: Vec<String>,
+}
+
+impl Tally {
+    fn is_lost(&self) -> bool {
+        self.intact + self.unknown == 0 || self.replaced.len() >= self.copies
+    }
+
+    fn is_whole(&self) -> bool {
+        self.intact > 0 && self.unknown + self.replaced.len() < self.copies
+    }
+}
+
+/// `None` unless the member is ready. Until then it may not have opened or filled its volume.
+fn identity(member: &Member<'_>, id: fn(&Member<'_>) -> Option<String>) -> Option<VolumeIdentity> {
+    member.status.filter(|status| status.ready)?;
+    Some(VolumeIdentity {
+        claim_uid: member.claim?.metadata.uid.clone()?,
+        id: id(member),
+    })
+}
+
+/// A volume can be emptied under its claim, and can move to another claim with its data.
+fn is_same(old: &VolumeIdentity, new: &VolumeIdentity) -> bool {
+    match (&old.id, &new.id) {
+        (Some(old), Some(new)) => old == new,
+        _ => old.claim_uid == new.claim_uid,
+    }
+}
+
+/// Those held already, the newest good backup, and a newer suspect one.
+fn held_backups(earlier: Option<&DataReset>, status: Option<&BackupStatus>) -> Vec<String> {
+    let mut held = earlier.map_or_else(Vec::new, |it| it.held_backups.clone());
+    let backups = status.into_iter().flat_map(|it| &it.backups);
+    let intact: Vec<_> = backups.filter(|it| !it.failed_verification).collect();
+    let good = intact.iter().rfind(|it| !it.suspect);
+    held.extend(
+        good.into_iter()
+            .chain(intact.last())
+            .map(|it| it.name.clone()),
+    );
+    held.sort();
+    held.dedup();
+    held
+}
+
+/// Repeats `DataReset` in `Degraded`, which is what tools show, unless that has another cause.
+pub(crate) fn degrade(conditions: &mut [Condition]) {
+    let Some(reset) = condition(conditions, ConditionType::DataReset).cloned() else {
+        return;
+    };
+    let type_: &str = ConditionType::Degraded.as_ref();
+    if let Some(degraded) = conditions
+        .iter_mut()
+        .find(|it| it.type_ == type_ && it.status != "True")
+    {
+        *degraded = Condition {
+            type_: type_.into(),
+            ..reset
+        };
+    }
+}
