@@ -29,9 +29,9 @@ data:
     if holds("Degraded") then
       -- Degraded fails a sync wave, so a member that restarts during a change must not count.
       local blocks = ready.reason == degraded.reason or not holds("Progressing")
-      -- The members are Ready, but lack a broker or a Role that their work needs.
-      local lacks = degraded.reason == "ConnectorFailed" or degraded.reason == "KubernetesBackendFailing"
-      if holds("Reconciling") or (lacks and holds("Ready")) or (blocks and not holds("Ready")) then
+      -- A JobQueue without its Role stays Ready for its other tenants.
+      local lacksRole = degraded.reason == "KubernetesBackendFailing"
+      if holds("Reconciling") or (lacksRole and holds("Ready")) or (blocks and not holds("Ready")) then
         return health("Degraded", degraded)
       end
     end

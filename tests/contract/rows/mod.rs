@@ -4,7 +4,8 @@
 
 // mod 3
 
-// mod 4-5
+mod outage;
+mod slow;
 
 // mod 6
 
@@ -20,7 +21,9 @@ pub static ROWS: &[Row] = &[
     //
     // 3
     //
-    // 4-5
+    outage::ROW,
+    slow::CPU,
+    slow::DISK,
     //
     // 6
     //

@@ -12,7 +12,7 @@ use super::example;
 /// Conditions as `Type=Reason`, with `!` if false, then the health and the reason in its message.
 const CASES: [(&str, &str); 16] = [
     (
-        "Ready=AsSpecified Degraded=ConnectorFailed",
+        "!Ready=ConnectorFailed Progressing=ConnectorFailed Degraded=ConnectorFailed",
         "Degraded ConnectorFailed",
     ),
     (

@@ -330,6 +330,16 @@ impl<'a> Backups<'a> {
     ) -> Result<Progress<'a>, String> {
         operation.error.clone().map_or(Ok(()), Err)?;
         if operation.members.is_empty() {
+            if self.best_source().is_some() {
+                return Ok(Progress::NeedsNewSource);
+            }
+            // With every pod Ready, only a missed poll or an election can hide the source.
+            let mut pools = self.pools.iter();
+            let are_ready =
+                pools.any(|(size, pool)| (0..*size).all(|at| pool.member(at).is_ready()));
+            if are_ready && self.now <= operation.start_time.0 + ACCEPT_TIMEOUT {
+                return Ok(Progress::Running(Vec::new()));
+            }
             return Err(
                 "too few members are ready to take it; wait until the resource is Ready".into(),
             );

@@ -3,7 +3,9 @@
 
 use jiff::Timestamp;
 use quorate_api::StreamProcessorStatus;
-use quorate_wire::stream_processor::{CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus};
+use quorate_wire::stream_processor::{
+    AWAITS_TOPIC, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus,
+};
 
 use super::constants::{GROUP, StreamProcessors};
 use super::status::{coordinator, job_status};
@@ -123,15 +125,16 @@ fn await_running(desired: &Desired, view: &View<'_>, job: &JobStatus) -> Step {
             "waiting for the leaving members to be drained",
         );
     }
+    let mut problems = job.problems.iter();
+    let outage =
+        problems.find(|it| it.code == CONNECTOR_FAILED && !it.message.contains(AWAITS_TOPIC));
+    if let Some(outage) = outage.filter(|_| !is_new(desired, view)) {
+        return Step::waits(Reason(CONNECTOR_FAILED), &outage.message);
+    }
     match job.phase {
         JobPhase::Running | JobPhase::Finished => Step::default(),
         JobPhase::Pending if desired.valid.job.sql.trim().is_empty() => Step::default(),
-        phase => match job.problems.iter().find(|it| it.code == CONNECTOR_FAILED) {
-            Some(problem) if !is_new(desired, view) => {
-                Step::waits(Reason(CONNECTOR_FAILED), &problem.message)
-            }
-            _ => Step::waits(Reason::WAITING, format!("the job is {phase:?}")),
-        },
+        phase => Step::waits(Reason::WAITING, format!("the job is {phase:?}")),
     }
 }
 

@@ -10,6 +10,7 @@ use quorate_kafka_client::{
 };
 use quorate_stream_processor_operators::formats::SchemaRequest;
 use quorate_stream_sql::{KafkaSource, Source, Startup};
+use quorate_wire::stream_processor::AWAITS_TOPIC;
 
 use super::batch::ReadBatch;
 use super::commits::GroupCommits;
@@ -412,9 +413,7 @@ impl Reader for TopicReader {
         let error = self.consumer.error().or(self.discovery.lasting_error(now));
         status.errors.extend(error.map(|error| {
             if error.has_code(ErrorCode::UNKNOWN_TOPIC_OR_PARTITION) {
-                return format!(
-                    "topic {topic} does not exist; the job reads it once it is created"
-                );
+                return format!("topic {topic} {AWAITS_TOPIC}");
             }
             format!("cannot read topic {topic}: {error}")
         }));
