@@ -164,6 +164,7 @@ const STORE: &[Row] = &[
     Prints("quorate backup create $R >name", ""),
     Prints("quorate backup list $R | grep -Ff name", ""),
     Prints("quorate backup verify $R | grep -Ff name", ""),
+    Fails("quorate backup release $R", "nothing to release"),
     Prints("quorate status $R --timeout 1m | grep -Ff name", ""),
     Fails(
         "quorate rebuild $R --from store-rcl-0 --accept-data-loss",

@@ -1,6 +1,7 @@
 //! The rows of the table, in the order of the manual.
 
-// mod 1-2
+mod lost_volume;
+mod restore;
 
 // mod 3
 
@@ -17,7 +18,8 @@ use super::Row;
 
 pub static ROWS: &[Row] = &[
     basic::ROW,
-    // 1-2
+    lost_volume::ROW,
+    restore::ROW,
     //
     // 3
     //
