@@ -77,4 +77,16 @@ impl StateMachine for ObservedMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         KeyValue.required_level(command)
     }
+
+    fn needs_space(&self, command: &Bytes) -> bool {
+        KeyValue.needs_space(command)
+    }
+
+    fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
+        KeyValue.restore_value(key, value, index)
+    }
+
+    fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        KeyValue.finish_restore(txn, index)
+    }
 }

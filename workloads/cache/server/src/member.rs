@@ -4,6 +4,7 @@ use anyhow::Context;
 use quorate_cache_core::{Engine, Settings};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::watched_file::WatchedFile;
@@ -20,6 +21,16 @@ use crate::{KIND, acl_file, cluster, hot_keys, password};
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let _volume = match &settings.data_dir {
+        Some(dir) if settings.mode == Mode::Cluster => {
+            Some(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?)
+        }
+        // Loading a snapshot needs no space. The ballast makes room for a smaller one beside it.
+        Some(dir) if settings.snapshot_interval_seconds > 0 => {
+            Some(Volume::open(dir, DEFAULT_RESERVE_BYTES)?)
+        }
+        _ => None,
+    };
     settings.placement.resolve(&member.stop).await?;
     let clients = member.bind_public("client", settings.client_port).await?;
     let http = member.bind_public("http", settings.http_port).await?;

@@ -1,32 +1,25 @@
 //! The broker's free disk space metric, from which alerts predict a full volume.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use prometheus::IntGauge;
 use quorate_commit_log_core::PRODUCER_RESERVE;
+use quorate_member_runtime::volume::FreeSpace;
 use quorate_server_base::metrics::Registry;
-use quorate_store::Disk;
 use quorate_wire::commit_log::PRODUCER_RESERVE_BYTES;
+use tokio::sync::watch::Receiver;
 
 // The operator derives the alerts' thresholds from its own constant.
 const _: () = assert!(PRODUCER_RESERVE.cast_signed() == PRODUCER_RESERVE_BYTES);
 
-const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Producers stop up to a batch short of their reserve, and that must already count as full.
+pub const RESERVE_BYTES: u64 = PRODUCER_RESERVE + (2 << 20);
 
-/// Starts a task that polls the free space.
-pub fn watch(disk: Disk, registry: &Registry) -> Result<(), prometheus::Error> {
+/// Starts a task that keeps the metric current.
+pub fn watch(mut space: Receiver<FreeSpace>, registry: &Registry) -> prometheus::Result<()> {
     let free = gauge(registry)?;
+    space.mark_changed();
     tokio::spawn(async move {
-        loop {
-            let polled = Arc::clone(&disk);
-            // A hung disk blocks only this call.
-            let response = tokio::task::spawn_blocking(move || polled.available()).await;
-            match response.map_err(std::io::Error::other).flatten() {
-                Ok(bytes) => free.set(i64::try_from(bytes).unwrap_or(i64::MAX)),
-                Err(error) => tracing::warn!(%error, "cannot read the volume's free space"),
-            }
-            tokio::time::sleep(POLL_INTERVAL).await;
+        while space.changed().await.is_ok() {
+            free.set(i64::try_from(space.borrow().bytes).unwrap_or(i64::MAX));
         }
     });
     Ok(())

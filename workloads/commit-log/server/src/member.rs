@@ -23,6 +23,9 @@ use crate::{KIND, auth, backup, cluster, disk_space, external_address, limits};
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let volume = member
+        .open_volume(&settings.data_dir, disk_space::RESERVE_BYTES)
+        .await?;
     settings.placement.resolve(&member.stop).await?;
     let clients = member.bind_public("client", settings.client_port).await?;
     let http = member.bind_public("http", settings.http_port).await?;
@@ -51,7 +54,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let disk = RealFs::open(&settings.data_dir)
         .with_context(|| format!("data-dir: {folder} cannot be used"))?;
     let disk: Disk = Arc::new(disk);
-    disk_space::watch(Arc::clone(&disk), &member.registry)?;
+    disk_space::watch(volume.free_space(), &member.registry)?;
     let backups = Backups::new(&member, &settings.backup)?;
     let status = Arc::new(BrokerStatus::new(member.info.clone()));
     let mut serve_health = || {
@@ -141,6 +144,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         has_external_listener: settings.external_port.is_some(),
         reports: running.reports.clone(),
         skipped_schemas,
+        free_space: volume.free_space(),
         stop: member.stop.clone(),
     });
     serve_health();

@@ -2,6 +2,7 @@
 
 use std::sync::OnceLock;
 
+use quorate_member_runtime::volume::FreeSpace;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
@@ -9,7 +10,8 @@ use quorate_wire::commit_log::{
     CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD, RETENTION_FAILING, SCHEMAS_SKIPPED,
 };
 use quorate_wire::{
-    LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+    DISK_FULL, LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RestartBlocker,
+    SummaryPair,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -61,6 +63,7 @@ pub struct StatusReporter {
     pub reports: watch::Receiver<Report>,
     /// Describes the records that the schema registry cannot decode.
     pub skipped_schemas: watch::Receiver<Option<String>>,
+    pub free_space: watch::Receiver<FreeSpace>,
     /// Cancelled when the member is to stop.
     pub stop: CancellationToken,
 }
@@ -82,6 +85,13 @@ impl StatusSource for StatusReporter {
             None => self.about.status(self.incarnation.clone(), ready),
         };
         status.ready = ready;
+        if self.free_space.borrow().is_full {
+            status.problems.retain(|it| it.code != DISK_FULL);
+            status.problems.push(MemberProblem {
+                code: DISK_FULL.into(),
+                message: "free space has reached the reserve, at which produced records are rejected: delete records or topics, shorten their retention, or enlarge the volume".into(),
+            });
+        }
         status
             .problems
             .extend(first_of(DATA_OFFLINE, &report.offline));

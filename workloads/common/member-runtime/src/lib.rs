@@ -8,6 +8,7 @@
 //! | [`ClientListener`] | the HTTP and gRPC port for clients, with host checks and authentication |
 //! | [`Acceptor`] | the accept loop, which the HTTP and Raft listeners use too |
 //! | [`peer`], [`bus`], [`link`] | connections between the members' data paths |
+//! | [`volume`] | the free-space reserve, and the way out of a full disk |
 //! | [`resp`] | a Redis protocol listener |
 //! | [`metadata`] | a Raft group for cluster metadata, and its controller |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -21,6 +22,7 @@ pub mod metadata;
 pub mod peer;
 pub mod resp;
 mod settings;
+pub mod volume;
 mod zone;
 
 pub use client_listener::{ClientListener, password_check};

@@ -10,7 +10,7 @@
 //! The health listener serves until the process exits.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use anyhow::Context;
@@ -34,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::peer::PeerConfig;
 use crate::settings::CommonSettings;
+use crate::volume::Volume;
 
 /// The constants of a workload's server binary.
 #[derive(Clone, Copy, Debug)]
@@ -66,6 +67,7 @@ pub struct Member {
     pub resolver: Arc<Resolver>,
     /// The HTTP listeners. They drain when `stop` is cancelled.
     pub http: HttpListeners,
+    pub(crate) volume: OnceLock<Arc<Volume>>,
     stalled_after: Duration,
 }
 
@@ -103,6 +105,7 @@ impl Member {
             registry,
             heartbeat: Heartbeat::default(),
             resolver: Arc::new(Resolver::new(settings.hosts_file.clone())),
+            volume: OnceLock::new(),
             stalled_after: kind.stalled_after,
         })
     }

@@ -55,7 +55,7 @@ pub struct MetadataGroup<M> {
 }
 
 impl<M: Machine> MetadataGroup<M> {
-    /// Opens the data directory and starts the replica. Peers connect to `listener`.
+    /// Starts the replica, after [`Member::open_volume`]. Peers connect to `listener`.
     pub async fn start(
         member: &Member,
         data_dir: PathBuf,
@@ -73,13 +73,19 @@ impl<M: Machine> MetadataGroup<M> {
     ) -> anyhow::Result<Self> {
         let (info, settings) = (member.info.clone(), &member.settings);
         let (cluster, name) = (info.cluster.clone(), info.name.clone());
+        let volume = member.volume()?;
+        let free_space = Some(volume.free_space());
         let data = spawn_blocking(move || {
             data::open(
                 &data_dir,
                 &cluster,
                 &name,
                 |disk| disk,
-                |dir| Ok(Arc::new(RocksStore::open(dir, &rocks)?)),
+                |dir| {
+                    let store = RocksStore::open(dir, &rocks)?;
+                    volume.add_store(store.space());
+                    Ok(Arc::new(store))
+                },
             )
         });
         let data = data.await??;
@@ -91,6 +97,7 @@ impl<M: Machine> MetadataGroup<M> {
         let options = Options {
             resolver: Arc::clone(&member.resolver),
             tls: info.tls.clone(),
+            free_space,
             ..Options::new(info.cluster.clone(), core, settings.bind_address)
         };
         let (disks, machine) = (data.disks.clone(), Arc::new(M::default()));

@@ -229,13 +229,19 @@ pub(crate) fn current(disk: &dyn FileSystem) -> Option<MemberId> {
 /// are never quarantined.
 pub const BLOBS_DIR: &str = "blobs";
 
-/// The directory entries that belong to the current identity: all but the identity files, blobs and
-/// quarantined data.
+/// The directory entries that belong to the current identity: all but the identity files, blobs,
+/// the ballast and quarantined data.
 fn data_entries(disk: &dyn FileSystem) -> io::Result<Vec<String>> {
     let mut names = disk.list(Path::new(""))?;
     names.retain(|name| {
-        let stays =
-            [paths::IDENTITY, paths::REMOVED, BLOBS_DIR, "lost+found"].contains(&name.as_str());
+        let stays = [
+            paths::IDENTITY,
+            paths::REMOVED,
+            BLOBS_DIR,
+            quorate_store::ballast::NAME,
+            "lost+found",
+        ]
+        .contains(&name.as_str());
         !stays && !name.starts_with("removed-")
     });
     Ok(names)

@@ -42,6 +42,8 @@ pub enum Input {
     },
     /// Whether free space is below the reserve. While it is, this member refuses client writes as a leader.
     ReadOnly(bool),
+    /// Frees the oldest WAL segment, unless it is the only one. There must be room for a flush.
+    ReclaimLog,
     /// A reader of the state found that it fails its checksums.
     Damaged(String),
 }

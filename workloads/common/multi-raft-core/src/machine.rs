@@ -26,20 +26,14 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError>;
 
     /// Whether the command is refused while free space is below the reserve. Commands that free
-    /// space, or that keep leases alive, must pass.
-    fn needs_space(&self, _command: &Bytes) -> bool {
-        true
-    }
+    /// space, end accepted work, take a backup or keep leases alive must pass.
+    fn needs_space(&self, command: &Bytes) -> bool;
 
     /// The value to store for a pair of a backup. `index` is the restored group's log index, far above any earlier one.
-    fn restore_value(&self, _key: &[u8], value: Bytes, _index: u64) -> Result<Bytes, StateError> {
-        Ok(value)
-    }
+    fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError>;
 
     /// Runs after the last restored pair. Counters must skip the values that clients may have seen since the backup.
-    fn finish_restore(&self, _txn: &mut Txn<'_, '_>, _index: u64) -> Result<(), StateError> {
-        Ok(())
-    }
+    fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError>;
 }
 
 /// The error for a command or stored state that this build cannot decode.

@@ -333,6 +333,18 @@ mod tests {
             txn.put(b"value", value.clone());
             Ok(value)
         }
+
+        fn needs_space(&self, _: &Bytes) -> bool {
+            true
+        }
+
+        fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+            Ok(value)
+        }
+
+        fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+            Ok(())
+        }
     }
 
     impl Machine for Register {

@@ -232,6 +232,18 @@ mod tests {
         fn apply(&self, _: &mut Txn<'_, '_>, _: u64, command: Bytes) -> Result<Bytes, StateError> {
             Ok(command)
         }
+
+        fn needs_space(&self, _: &Bytes) -> bool {
+            true
+        }
+
+        fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+            Ok(value)
+        }
+
+        fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+            Ok(())
+        }
     }
 
     fn records(level: u32, key: &'static str) -> Vec<(Bytes, Bytes)> {

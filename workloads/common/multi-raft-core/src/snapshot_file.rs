@@ -24,6 +24,8 @@ use crate::types::GroupId;
 use crate::types::SnapshotFile;
 
 const MAGIC: &[u8; 8] = b"QUORSNAP";
+/// So much of a snapshot is written without a look at the free space.
+const UNCHECKED_BYTES: u64 = 1 << 20;
 const FRAME_HEAD: usize = 8;
 /// Frames are closed beyond this many bytes.
 const FRAME_BYTES: usize = 256 << 10;
@@ -56,6 +58,15 @@ pub(crate) enum SnapshotError {
     Installing,
 }
 
+/// Fails if `bytes` more of a snapshot would take the space that the WAL and the store need.
+pub(crate) fn check_space(disk: &dyn FileSystem, bytes: u64) -> io::Result<()> {
+    let floor = quorate_store::ballast::RELEASE_BELOW_BYTES + UNCHECKED_BYTES;
+    if bytes >= UNCHECKED_BYTES && disk.available()? < floor.saturating_add(bytes) {
+        return Err(io::ErrorKind::StorageFull.into());
+    }
+    Ok(())
+}
+
 /// Durably writes the state in `view`. The file gets its final name only when it is complete.
 pub(crate) fn write(
     disk: &dyn FileSystem,
@@ -75,13 +86,21 @@ pub(crate) fn write(
         (spaces, meta.sessions) = (&SPACES[2..], 0);
     }
     writer.frame(HEADER, &meta.encode())?;
+    let mut checked = 0;
+    let mut append = |key: &[u8], value: &[u8]| {
+        if writer.offset >= checked + UNCHECKED_BYTES {
+            checked = writer.offset;
+            check_space(disk, UNCHECKED_BYTES)?;
+        }
+        writer.pair(key, value)
+    };
     let mut failed = None;
     for space in spaces {
         let (start, end) = (keys::prefix(group, *space), keys::end(group, *space));
         view.scan(
             &start,
             &end,
-            &mut |key, value| match writer.pair(&key[8..], value) {
+            &mut |key, value| match append(&key[8..], value) {
                 Ok(()) => true,
                 Err(error) => {
                     failed = Some(error);
@@ -91,6 +110,7 @@ pub(crate) fn write(
         )?;
     }
     if let Some(error) = failed {
+        disk.remove(&unfinished)?;
         return Err(error.into());
     }
     let (size, crc) = writer.finish()?;

@@ -188,6 +188,7 @@ fn open_part(
         disk.remove(&folder.join(&wanted))?;
         have = 0;
     }
+    snapshot_file::check_space(disk, snapshot.size - have)?;
     if have == 0 {
         disk.remove(&folder.join(&wanted))?;
         disk.create(&folder.join(&wanted))?;

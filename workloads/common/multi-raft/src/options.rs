@@ -7,7 +7,9 @@ use std::time::Duration;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::resolve::Resolver;
 use quorate_server_base::tls::Tls;
-use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
+use tokio::sync::watch;
+
+use crate::space::FreeSpace;
 
 /// Options of the runtime. The groups' own timeouts and limits are in `core`.
 #[derive(Clone, Debug)]
@@ -22,8 +24,8 @@ pub struct Options {
     pub resolver: Arc<Resolver>,
     /// If set, peers use mutual TLS.
     pub tls: Option<Arc<Tls>>,
-    /// Client writes are refused below this many free bytes; 0 disables the check.
-    pub free_space_reserve_bytes: u64,
+    /// The volume's measurements. Without them, no write is refused for lack of space.
+    pub free_space: Option<watch::Receiver<FreeSpace>>,
     /// How long after a write new requests may wait to form a batch, while several others are in flight.
     pub batch_delay: Duration,
     /// Limits of the peer connections.
@@ -43,7 +45,7 @@ impl Options {
             bind_address,
             resolver: Arc::default(),
             tls: None,
-            free_space_reserve_bytes: FREE_SPACE_RESERVE_BYTES.default as u64,
+            free_space: None,
             batch_delay: Duration::ZERO,
             transport: TransportLimits::default(),
         }

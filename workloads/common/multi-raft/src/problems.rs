@@ -61,7 +61,7 @@ pub fn refused(refused: Refused, leader: Option<String>) -> ApiError {
         Refused::NoLeader { .. } => no_leader(leader),
         Refused::Busy(what) => busy(&what),
         Refused::ReadOnly => {
-            let detail = "Free space on the disk is below free-space-reserve-bytes, so writes are refused; reads still work. \
+            let detail = "Free space on the disk is below free-space-reserve-bytes, so writes are refused; reads and deletes still work. \
                           Nothing was done. Enlarge the volume or free space on it.";
             unavailable("disk-full", "Disk full", detail, RETRY_AFTER_REPAIR).leader(leader)
         }

@@ -1,86 +1,41 @@
-//! Monitors a Raft member's free disk space. Below a configured reserve, client writes are refused while votes, compaction and
-//! reads continue, so that a full disk never blocks the group's own work.
+//! Tells the Raft groups about the volume's free space.
 
-use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use prometheus::IntGauge;
-use quorate_store::Disk;
+use quorate_multi_raft_core::Input;
+use tokio::sync::watch;
 
-const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Within this distance of the reserve, a fast writer could use it up between two regular polls.
-const NEAR_RESERVE_BYTES: u64 = 1 << 30;
-const NEAR_POLL_INTERVAL: Duration = Duration::from_millis(100);
+use crate::events::{Event, Events};
 
-/// Updates `free_bytes`, and tells `on_change` whether the disk is now below the reserve. Runs until it is aborted.
-pub async fn watch(disk: Disk, reserve: u64, free_bytes: IntGauge, on_change: impl Fn(bool)) {
-    let mut below = false;
-    let mut failed = false;
-    loop {
-        let mut interval = POLL_INTERVAL;
-        let polled_disk = Arc::clone(&disk);
-        match tokio::task::spawn_blocking(move || polled_disk.available()).await {
-            Ok(Ok(free)) => {
-                failed = false;
-                free_bytes.set(i64::try_from(free).unwrap_or(i64::MAX));
-                if reserve > 0 && free.saturating_sub(reserve) < NEAR_RESERVE_BYTES {
-                    interval = NEAR_POLL_INTERVAL;
-                }
-                let now = is_below(below, free, reserve);
-                if now != below {
-                    below = now;
-                    log_change(below, free, reserve);
-                    on_change(below);
-                }
-            }
-            Ok(Err(error)) if !failed => {
-                failed = true;
-                tracing::warn!(%error, "the free space of the data folder cannot be read");
-            }
-            _ => {}
+/// Gives followers time to fetch the entries of a segment. Afterwards they need a snapshot.
+const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
+
+/// A measurement of a member's volume.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct FreeSpace {
+    /// Excludes what the member withholds for its ballast and for compactions.
+    pub bytes: u64,
+    /// Whether that is below the reserve.
+    pub is_full: bool,
+    /// Whether the memtables fit on the volume.
+    pub can_flush: bool,
+}
+
+pub(crate) async fn follow(mut space: watch::Receiver<FreeSpace>, gauge: IntGauge, events: Events) {
+    let mut was_full = false;
+    let mut waiting_since = Instant::now();
+    space.mark_changed();
+    while space.changed().await.is_ok() {
+        let free = *space.borrow_and_update();
+        gauge.set(i64::try_from(free.bytes).unwrap_or(i64::MAX));
+        if std::mem::replace(&mut was_full, free.is_full) != free.is_full {
+            events.send(Event::Input(Input::ReadOnly(free.is_full)));
+            waiting_since = Instant::now();
         }
-        tokio::time::sleep(interval).await;
-    }
-}
-
-/// Applies hysteresis: writes resume only at an eighth above the reserve, so the state does not flap.
-fn is_below(was: bool, free: u64, reserve: u64) -> bool {
-    if was {
-        free < reserve.saturating_add(reserve / 8)
-    } else {
-        free < reserve
-    }
-}
-
-fn log_change(below: bool, free: u64, reserve: u64) {
-    if below {
-        tracing::warn!(
-            free,
-            reserve,
-            "free space is below free-space-reserve-bytes: client writes are refused by this member until space returns; enlarge the volume or remove data"
-        );
-    } else {
-        tracing::info!(
-            free,
-            reserve,
-            "free space is back: client writes are accepted again"
-        );
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn threshold_has_hysteresis() {
-        assert!(!is_below(false, 800, 800));
-        assert!(is_below(false, 799, 800));
-        assert!(is_below(true, 899, 800));
-        assert!(!is_below(true, 900, 800));
-        assert!(
-            !is_below(false, 0, 0) && !is_below(true, 0, 0),
-            "no reserve, no refusal"
-        );
+        if free.is_full && free.can_flush && waiting_since.elapsed() >= RECLAIM_INTERVAL {
+            events.send(Event::Input(Input::ReclaimLog));
+            waiting_since = Instant::now();
+        }
     }
 }

@@ -161,7 +161,6 @@ pub async fn start(
         peer_listener: Arc::new(peer_listener),
         listener,
         options: Arc::clone(&options),
-        disk: disks.disk,
         _calls: calls.clone(),
     };
     let supervisor = tokio::spawn(supervise(
@@ -213,7 +212,6 @@ struct Parts {
     peer_listener: Arc<PeerListener>,
     listener: TcpListener,
     options: Arc<Options>,
-    disk: Disk,
     /// Keeps the queue open when the workload has dropped its handles: a closed queue is always ready.
     _calls: mpsc::UnboundedSender<Call>,
 }
@@ -230,18 +228,16 @@ async fn supervise(
         peer_listener,
         listener,
         options,
-        disk,
         _calls,
     } = parts;
     let stop = CancellationToken::new();
     let mut background = tokio::task::JoinSet::new();
     background.spawn(Arc::clone(&peer_listener).serve(listener, stop.clone()));
-    if options.free_space_reserve_bytes > 0 {
-        background.spawn(space::watch(
-            disk,
-            options.free_space_reserve_bytes,
+    if let Some(free_space) = options.free_space.clone() {
+        background.spawn(space::follow(
+            free_space,
             metrics.free_bytes.clone(),
-            move |is_below| events.send(Event::Input(Input::ReadOnly(is_below))),
+            events,
         ));
     }
     let result = driver.run().await;

@@ -31,6 +31,8 @@ pub struct GroupsStatus {
     pub can_quarantine: bool,
     /// The member's degradation, if any.
     pub degradation: Option<Degradation>,
+    /// Whether this member, or too many for a quorum, are below the free-space reserve.
+    pub lacks_space: bool,
     /// Whether the disk is stalled while a group advances without it.
     pub left_behind: bool,
     /// Whether every group here is served within the lag bound.
@@ -69,6 +71,7 @@ impl GroupsStatus {
             reason: groups.reason(),
             can_quarantine: groups.can_quarantine(),
             degradation: groups.degradation(),
+            lacks_space: groups.listed_ids().any(|group| groups.lacks_space(group)),
             left_behind: groups.is_left_behind(),
             ready: groups.ready(),
             restart_blockers: groups.restart_blockers(),

@@ -113,6 +113,7 @@ mod tests {
             reason: None,
             can_quarantine: false,
             degradation: None,
+            lacks_space: false,
             left_behind: false,
             ready: true,
             restart_blockers: vec![],

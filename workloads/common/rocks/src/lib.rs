@@ -36,6 +36,7 @@ const MAX_DELETIONS: usize = 8192;
 /// A RocksDB state store in its own directory.
 pub struct RocksStore {
     db: Arc<DB>,
+    space: StoreSpace,
     write_options: WriteOptions,
     get_options: ReadOptions,
     /// Present if the store has a WAL.
@@ -62,6 +63,15 @@ impl RocksStore {
                 .get_options_from_string(overrides)
                 .map_err(state_error)?;
         }
+        if !options.write_ahead_log {
+            // Otherwise a compaction allocates the size of its input, however little of it is live.
+            tuned = tuned
+                .get_options_from_string("allow_fallocate=false")
+                .map_err(state_error)?;
+        }
+        // A compaction that is due would begin at once, and fill the disk again at every start.
+        let is_paused = space::is_short(path)?;
+        tuned.set_disable_auto_compactions(is_paused);
         let recovery_point = options
             .write_ahead_log
             .then(|| RecoveryPoint::open(path))
@@ -75,8 +85,10 @@ impl RocksStore {
         }
         let mut write_options = WriteOptions::default();
         write_options.disable_wal(!options.write_ahead_log);
+        let db = Arc::new(db);
         Ok(RocksStore {
-            db: Arc::new(db),
+            space: StoreSpace::new(Arc::clone(&db), is_paused),
+            db,
             write_options,
             get_options: ReadOptions::default(),
             recovery_point,
@@ -96,7 +108,7 @@ impl RocksStore {
 
     /// A handle to the store's disk space.
     pub fn space(&self) -> StoreSpace {
-        StoreSpace(Arc::clone(&self.db))
+        self.space.clone()
     }
 
     /// Bytes used by memtables, the block cache and table readers, as reported by RocksDB.

@@ -16,6 +16,8 @@ const DELETION_RATIO: f64 = 0.5;
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
 /// The largest size of the level below L0, in memtables.
 const BASE_LEVEL_MEMTABLES: u64 = 8;
+/// Bounds the input of one compaction, and with it the free space that it needs.
+pub(crate) const MAX_COMPACTION_BYTES: u64 = 256 << 20;
 
 /// The limits and the durability mode of a store.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,6 +81,7 @@ impl RocksOptions {
                 BASE_LEVEL_MEMTABLES * self.write_buffer_bytes as u64,
             );
         }
+        options.set_max_compaction_bytes(MAX_COMPACTION_BYTES);
         options.set_max_open_files(self.max_open_files);
         options.set_max_background_jobs(2);
         options.set_bytes_per_sync(1 << 20);

@@ -69,6 +69,16 @@ impl HttpListeners {
     /// Serves the health listener until the process exits, so that draining can be observed. It never uses TLS, because the
     /// kubelet has no certificate.
     pub fn serve_health(&self, listener: TcpListener, routes: Router) {
+        self.serve_health_until(listener, routes, CancellationToken::new());
+    }
+
+    /// Like `serve_health`. The port is free again when the returned task has ended.
+    pub fn serve_health_until(
+        &self,
+        listener: TcpListener,
+        routes: Router,
+        stop: CancellationToken,
+    ) -> tokio::task::JoinHandle<()> {
         let config = HttpListener {
             name: "health",
             listener,
@@ -77,7 +87,7 @@ impl HttpListeners {
             max_connections: ADMIN_MAX_CONNECTIONS,
             routes,
         };
-        tokio::spawn(self.server(config, None).run(CancellationToken::new()));
+        tokio::spawn(self.server(config, None).run(stop))
     }
 
     /// Waits until all listeners have stopped and their in-flight requests have finished.

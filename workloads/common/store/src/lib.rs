@@ -2,6 +2,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod atomic_file;
+pub mod ballast;
 mod bytes_le;
 pub mod conformance;
 mod fs;

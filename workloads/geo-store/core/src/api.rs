@@ -238,6 +238,17 @@ impl Command {
         })
     }
 
+    /// Whether it may add data, and is therefore refused on a full disk.
+    #[must_use]
+    pub fn needs_space(&self) -> bool {
+        use Operation::{Add, Increment, Set};
+        if let Self::Redis(pipeline) = self {
+            return pipeline.needs_space();
+        }
+        self.operations()
+            .any(|it| matches!(it, Increment { .. } | Add { .. } | Set { .. }))
+    }
+
     /// Whether it is a write that has no effect on a replica that lacks earlier writes, or that has a later one.
     ///
     /// Such a write first compares its rows with as many replicas as it writes to. A later request can overtake it meanwhile.

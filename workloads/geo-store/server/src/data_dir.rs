@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anyhow::{Context, bail, ensure};
-use quorate_rocks::{CachedStore, RocksOptions, RocksStore};
+use quorate_rocks::{CachedStore, RocksOptions, RocksStore, StoreSpace};
 use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +35,8 @@ pub struct DataDir {
     pub incarnation: u64,
     /// The replica's store.
     pub store: CachedStore,
+    /// The store's files.
+    pub space: StoreSpace,
 }
 
 /// The content of the identity file. It omits the member's name, because a copy of a replica is a valid replica.
@@ -71,6 +73,7 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
     Ok(DataDir {
         disk,
         incarnation,
+        space: store.space(),
         store: CachedStore::new(SampledStore::new(store), cache_bytes / 3 * 2),
     })
 }

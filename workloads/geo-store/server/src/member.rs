@@ -36,6 +36,9 @@ const DRAIN_NOTICE: Duration = Duration::from_millis(200);
 /// Runs the member until shutdown.
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let volume = member
+        .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
+        .await?;
     let shared = Arc::new(Shared::default());
     let (info, stop) = (member.info.clone(), member.stop.clone());
     let status = StatusReporter::new(info, settings.member_id(), Arc::clone(&shared), stop);
@@ -56,6 +59,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     }
 
     let environment = Environment {
+        volume,
         peers: PeerConfig {
             cluster: settings.store_id().into(),
             ..member.peer_config(settings.bus_port, CONNECT_TIMEOUT)

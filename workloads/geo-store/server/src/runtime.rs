@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
+use prometheus::IntGauge;
 use quorate_geo_store_core::node::{Config, Input};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_member_runtime::peer::PeerConfig;
+use quorate_member_runtime::volume::{FreeSpace, Volume};
 use quorate_rocks::CachedStore;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
@@ -37,6 +39,8 @@ const BATCH_BYTES: usize = 256 << 10;
 
 /// What the state machine needs from its process.
 pub struct Environment {
+    /// The data directory.
+    pub volume: Arc<Volume>,
     /// The peer transport's configuration.
     pub peers: PeerConfig,
     /// The open replication port.
@@ -58,6 +62,7 @@ pub struct Runtime {
     driver: JoinHandle<Result<(), StateError>>,
     stop: DropGuard,
     _tasks: JoinSet<()>,
+    _volume: Arc<Volume>,
 }
 
 /// A failure of a running state machine, after which the process must exit.
@@ -72,6 +77,7 @@ impl Runtime {
         environment: Environment,
     ) -> anyhow::Result<Self> {
         let Environment {
+            volume,
             peers,
             listener,
             registry,
@@ -125,14 +131,9 @@ impl Runtime {
             inbox.clone(),
             problem,
         ));
-        let (is_full, changes) = watch::channel(false);
-        tasks.spawn(quorate_multi_raft::space::watch(
-            data.disk,
-            settings.free_space_reserve_bytes,
-            driver.metrics.free_bytes.clone(),
-            move |now| _ = is_full.send_replace(now),
-        ));
-        tasks.spawn(report_disk_full(changes, inbox.clone()));
+        volume.add_store(data.space);
+        let gauge = driver.metrics.free_bytes.clone();
+        tasks.spawn(follow_free_space(volume.free_space(), gauge, inbox.clone()));
 
         let tokens = Tokens::new(settings.store_id().as_bytes());
         let timeout = Duration::from_millis(settings.request_timeout_ms);
@@ -151,6 +152,7 @@ impl Runtime {
             driver: tokio::task::spawn_blocking(move || runtime.block_on(rounds)),
             stop: stop.drop_guard(),
             _tasks: tasks,
+            _volume: volume,
         })
     }
 
@@ -175,10 +177,15 @@ async fn join(driver: &mut JoinHandle<Result<(), StateError>>) -> Result<(), Fat
     ended.map_err(|error| Fatal(error.to_string()))
 }
 
-async fn report_disk_full(mut changes: watch::Receiver<bool>, inbox: Inbox) {
-    while changes.changed().await.is_ok() {
-        let is_full = *changes.borrow_and_update();
-        inbox.send(Input::DiskFull(is_full)).await;
+async fn follow_free_space(mut space: watch::Receiver<FreeSpace>, gauge: IntGauge, inbox: Inbox) {
+    let mut was_full = false;
+    space.mark_changed();
+    while space.changed().await.is_ok() {
+        let free = *space.borrow_and_update();
+        gauge.set(i64::try_from(free.bytes).unwrap_or(i64::MAX));
+        if std::mem::replace(&mut was_full, free.is_full) != free.is_full {
+            inbox.send(Input::DiskFull(free.is_full)).await;
+        }
     }
 }
 

@@ -74,7 +74,7 @@ impl StatusReporter {
             problems.push(MemberProblem { code, message });
         };
         if snapshot.is_disk_full {
-            report(DISK_FULL, "free disk space is below the reserve, so this member refuses writes; enlarge its volume".into());
+            report(DISK_FULL, "free disk space is below the reserve, so this member refuses new data; delete keys or enlarge its volume".into());
         }
         if let Some(message) = self.shared.topology_problem.borrow().clone() {
             report("BadTopology", message);

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_member_runtime::peer::PeerConfig;
+use quorate_member_runtime::volume::Volume;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
@@ -89,6 +90,7 @@ impl TestMember {
     async fn open(settings: MemberSettings, dir: TempDir, listener: TcpListener) -> Self {
         let (shared, registry) = (Arc::new(Shared::default()), Registry::new());
         let environment = Environment {
+            volume: Volume::open(&settings.data_dir, settings.free_space_reserve_bytes).unwrap(),
             peers: PeerConfig {
                 dialler: Dialler {
                     from: settings.common.bind_address,

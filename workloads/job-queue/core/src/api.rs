@@ -107,3 +107,34 @@ pub enum Request {
     /// From the host's webhook sender. It has no route.
     SyncDeliveries(Vec<DeliveryResult>),
 }
+
+impl Request {
+    /// Whether it adds work, and is therefore refused on a full disk.
+    pub(crate) fn needs_space(&self) -> bool {
+        match self {
+            Self::SubmitJob(..)
+            | Self::SubmitWorkflow(..)
+            | Self::AddTasks(..)
+            | Self::RerunWorkflowFrom(..)
+            | Self::PutCron(..)
+            | Self::TriggerCron(..) => true,
+            Self::ChangeJob(_, verb) | Self::ChangeWorkflow(_, verb) => *verb == Verb::Rerun,
+            Self::GetJob(_)
+            | Self::ExplainJob(_)
+            | Self::ListJobs(_)
+            | Self::GetWorkflow(_)
+            | Self::ListWorkflows(_)
+            | Self::DeleteCron(_)
+            | Self::PauseCron(..)
+            | Self::ListCrons
+            | Self::ListTenants
+            | Self::ListQueues
+            | Self::ListNodes
+            | Self::ChangeNode(..)
+            | Self::GetUsage
+            | Self::GetChargeback(_)
+            | Self::GetRecordStart(_)
+            | Self::SyncDeliveries(_) => false,
+        }
+    }
+}

@@ -26,6 +26,9 @@ pub enum Error {
     /// A limit is reached for now.
     #[error("{0}")]
     LimitReached(String),
+    /// The request adds work while the schedulers are below their free-space reserve.
+    #[error("the schedulers' disks are full; free space on them, or enlarge the volumes")]
+    DiskFull,
     /// This scheduler is not the active leader.
     #[error("this scheduler is not the leader")]
     NotLeader,

@@ -143,6 +143,15 @@ impl StateMachine for JobMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         decode_command(command.clone()).map(|_| COMMAND_LEVEL)
     }
+
+    /// Every reply waits for a batch, so the leader refuses new work before it becomes part of one.
+    fn needs_space(&self, _: &Bytes) -> bool {
+        false
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
 }
 
 impl Machine for JobMachine {

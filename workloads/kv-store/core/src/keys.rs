@@ -35,6 +35,18 @@ impl Class {
     }
 }
 
+/// The second byte of a key of [`Class::DynamoDb`].
+pub mod dynamodb {
+    /// Table definitions.
+    pub const CATALOG: u8 = b'c';
+    /// Items and index entries.
+    pub const DATA: u8 = b'd';
+    /// Background jobs.
+    pub const JOBS: u8 = b'j';
+    /// Client request tokens.
+    pub const TOKENS: u8 = b't';
+}
+
 /// Whether the key accepts eventual writes.
 pub fn is_mixed(key: &[u8]) -> bool {
     Class::of(key) == Some(Class::Mixed)

@@ -31,4 +31,17 @@ impl StateMachine for Machine {
             .required_level(command)
             .or_else(|error| MetadataMachine.required_level(command).or(Err(error)))
     }
+
+    /// A metadata command does not decode as a range's, and passes.
+    fn needs_space(&self, command: &Bytes) -> bool {
+        RangeMachine.needs_space(command)
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }

@@ -13,6 +13,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use quorate_kv_store_core::api::Scan;
+use quorate_kv_store_core::keys::dynamodb::{CATALOG, DATA, JOBS, TOKENS};
 use quorate_kv_store_core::keys::{Class, prefix_end};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -40,11 +41,11 @@ fn hash(bytes: &[u8]) -> [u8; 4] {
 }
 
 pub fn table(name: &str) -> Bytes {
-    key(b'c', name.as_bytes()).into()
+    key(CATALOG, name.as_bytes()).into()
 }
 
 pub fn jobs() -> Vec<u8> {
-    key(b'j', &[])
+    key(JOBS, &[])
 }
 
 pub fn job(id: SpaceId, task: u8) -> Bytes {
@@ -54,12 +55,16 @@ pub fn job(id: SpaceId, task: u8) -> Bytes {
 }
 
 pub fn token(token: &str) -> Bytes {
-    key(b't', &[&hash(token.as_bytes()), token.as_bytes()].concat()).into()
+    key(
+        TOKENS,
+        &[&hash(token.as_bytes()), token.as_bytes()].concat(),
+    )
+    .into()
 }
 
 /// The prefix of a table's items, or of an index's entries.
 pub fn space(id: SpaceId) -> Vec<u8> {
-    key(b'd', &id.to_be_bytes())
+    key(DATA, &id.to_be_bytes())
 }
 
 /// The prefix of the items with one partition key.

@@ -4,14 +4,14 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use prometheus::IntGauge;
 use quorate_kv_store_core::level;
 use quorate_kv_store_core::node::{Input, Node};
 use quorate_member_runtime::backup::Backups;
+use quorate_member_runtime::volume::FreeSpace;
 use quorate_member_runtime::{ClientListener, Kind, Member};
 use quorate_multi_raft::admin::Admin;
 use quorate_multi_raft::lifecycle::run_until;
-use quorate_multi_raft::{Fatal, GroupStatusSource, space};
+use quorate_multi_raft::{Fatal, GroupStatusSource};
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_server_base::auth::Authenticator;
@@ -50,6 +50,10 @@ const LIVENESS_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let volume = member
+        .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
+        .await?;
+    let free_space = volume.free_space();
     settings.zone_settings.resolve(&member.stop).await?;
     let password = Authenticator::password(settings.password_file.as_deref())?;
     let access_keys = settings
@@ -67,7 +71,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
 
     let (origin, opened) = (Instant::now(), settings.clone());
     let (storage, node) = spawn_blocking(move || {
-        let mut storage = Storage::open(&opened, fds)?;
+        let mut storage = Storage::open(&opened, fds, &volume)?;
         let node = storage.recover_node(&opened, driver::time(origin))?;
         anyhow::Ok((storage, node))
     })
@@ -80,7 +84,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         settings.request_timeout(),
     );
     follow_replicas(&groups, handle.clone()).await?;
-    follow_free_space(&storage, &settings, handle.clone())?;
+    tokio::spawn(follow_free_space(free_space, handle.clone()));
     let peers = member.peer_config(settings.bus_port, CONNECT_TIMEOUT);
     let driver = Driver {
         node,
@@ -179,21 +183,12 @@ async fn follow_replicas(groups: &quorate_multi_raft::Handle, node: Handle) -> R
         .map_err(|_| Fatal::Ended("the Raft driver"))
 }
 
-fn follow_free_space(
-    storage: &Storage,
-    settings: &MemberSettings,
-    node: Handle,
-) -> prometheus::Result<()> {
-    // Not registered: multi-Raft exports the same value.
-    let gauge = IntGauge::new("free_bytes", "Free disk space")?;
-    let disk = Arc::clone(&storage.data.disks.disk);
-    tokio::spawn(space::watch(
-        disk,
-        settings.free_space_reserve_bytes,
-        gauge,
-        move |is_below| node.input(Input::ReadOnly(is_below)),
-    ));
-    Ok(())
+async fn follow_free_space(mut space: watch::Receiver<FreeSpace>, node: Handle) {
+    let mut is_full = false;
+    while space.wait_for(|it| it.is_full != is_full).await.is_ok() {
+        is_full = !is_full;
+        node.input(Input::ReadOnly(is_full));
+    }
 }
 
 /// Touches `heartbeat` while both Raft's driver and the node's make progress.

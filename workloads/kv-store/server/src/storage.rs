@@ -6,6 +6,7 @@ use anyhow::Context;
 use quorate_kv_store_core::Machine;
 use quorate_kv_store_core::node::{MAX_MESSAGE_BYTES, Node, Time};
 use quorate_member_runtime::Member;
+use quorate_member_runtime::volume::Volume;
 use quorate_multi_raft::data::{self, Data};
 use quorate_multi_raft::{Handle, Options, Running, TransportLimits};
 use quorate_multi_raft_core::{Config, metadata};
@@ -67,7 +68,7 @@ pub struct Storage {
 
 impl Storage {
     /// Blocks. If either store is damaged, both stay closed and the member reports the damage.
-    pub fn open(settings: &MemberSettings, fds: FdBudget) -> anyhow::Result<Self> {
+    pub fn open(settings: &MemberSettings, fds: FdBudget, volume: &Volume) -> anyhow::Result<Self> {
         let options = RocksOptions {
             block_cache_bytes: settings.cache_bytes,
             max_open_files: fds.tables as i32,
@@ -89,6 +90,8 @@ impl Storage {
                 }
                 let opened = RocksStore::open(&dir.join(PENDING), &PENDING_OPTIONS)?;
                 let state = RocksStore::open(state, &options)?;
+                volume.add_store(opened.space());
+                volume.add_store(state.space());
                 pending = Arc::new(opened);
                 Ok(Arc::new(CachedStore::new(state, ROW_CACHE_BYTES)))
             },
@@ -143,7 +146,7 @@ impl Storage {
         let options = Options {
             resolver: Arc::clone(&member.resolver),
             tls: member.info.tls.clone(),
-            free_space_reserve_bytes: settings.free_space_reserve_bytes,
+            free_space: Some(member.volume()?.free_space()),
             transport: TransportLimits {
                 incoming_connections: fds.peers,
                 // A command may fill a little less than half a frame.

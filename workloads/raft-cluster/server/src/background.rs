@@ -147,10 +147,9 @@ impl Background {
                 let purged = header.purged_bytes;
                 let garbage = purged.saturating_sub(*reclaimed.get_or_insert(purged));
                 let is_quiet = std::mem::replace(&mut last_seen, purged) == purged;
-                let is_full = self.facts().is_some_and(|facts| facts.is_full);
                 // The files are compressed, so their size alone understates the work.
                 let size = self.space.bytes().max(header.history_bytes);
-                let is_worthwhile = is_full || (is_quiet && garbage >= size / 2);
+                let is_worthwhile = is_quiet && garbage >= size / 2;
                 if garbage >= MIN_RECLAIM_BYTES && !header.is_purging && is_worthwhile {
                     reclaimed = Some(purged);
                     let result = self.blocking(|this| Some(this.reclaim())).await;

@@ -17,7 +17,6 @@ use tokio::net::TcpListener;
 
 use crate::GROUP;
 use crate::build_variant::Build;
-use crate::headroom::WithHeadroom;
 use crate::replica::Replica;
 use crate::settings::MemberSettings;
 
@@ -89,13 +88,15 @@ pub async fn start(
             .await??;
     let info = &member.info;
     tracing::info!(version = info.version, name = info.name, cluster = info.cluster, incarnation = %data.disks.identity.id, "starting");
-    let (options, mut disks) = (
-        options(member, settings, build, fd_budget),
-        data.disks.clone(),
-    );
+    let volume = member.volume()?;
     if let Some(space) = &space {
-        disks.disk = Arc::new(WithHeadroom(disks.disk, space.clone()));
+        volume.add_store(space.clone());
     }
+    let options = Options {
+        free_space: Some(volume.free_space()),
+        ..options(member, settings, build, fd_budget)
+    };
+    let disks = data.disks.clone();
     let started = quorate_multi_raft::start(options, disks, replica, listener, &member.registry);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();
@@ -180,7 +181,6 @@ fn options(
     Options {
         resolver: Arc::clone(&member.resolver),
         tls: member.info.tls.clone(),
-        free_space_reserve_bytes: settings.free_space_reserve_bytes,
         batch_delay: settings.etcd_port.map_or(Duration::ZERO, |_| BATCH_DELAY),
         transport: TransportLimits {
             incoming_connections: fd_budget.peers,

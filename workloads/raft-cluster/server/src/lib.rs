@@ -10,7 +10,6 @@ mod etcd;
 #[cfg(test)]
 mod fake_group;
 mod group;
-mod headroom;
 mod http;
 mod keep_alive;
 mod local_group;

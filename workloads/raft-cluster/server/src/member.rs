@@ -30,6 +30,9 @@ const WRITE_DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     let member = Member::start(build.kind(), &settings.common)?;
+    member
+        .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
+        .await?;
     let replica = Replica::new(member.stop.clone());
     replica.errors.register(&member.registry)?;
     let access = Arc::new(Access::new(&settings, replica.clone())?);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use futures::future::OptionFuture;
 use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_rate_limiter_core::ring;
 use quorate_server_base::watched_file::WatchedFile;
 
@@ -23,6 +24,9 @@ use crate::{KIND, grpc, peers};
 pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
     let (stop, is_standalone) = (&member.stop, settings.mode == Mode::Standalone);
+    if let Some(dir) = settings.data_dir.as_ref().filter(|_| !is_standalone) {
+        member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?;
+    }
     let clients = ClientListeners::new(&settings)?;
     let rules = rule_store::open(settings.rules_file.as_deref())?;
     let health = member.bind_health().await?;

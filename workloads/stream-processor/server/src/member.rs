@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Kind, Member};
 use quorate_multi_raft::Fatal;
 use quorate_rocks::RocksOptions;
@@ -15,7 +16,6 @@ use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_store::StateError;
 use quorate_stream_processor_core::{Config, Input};
-use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
@@ -45,10 +45,16 @@ const MAX_TABLE_FILES: usize = 1024;
 const OUTBOUND_FDS: usize = 1024;
 /// Checkpoints arrive in key order and without repeated keys, so a larger memtable saves little.
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
+/// Checkpoints end transactions and let older files be deleted, so they continue below the volume's
+/// reserve. They stop before they would release the ballast.
+const CHECKPOINT_RESERVE_BYTES: u64 = quorate_store::ballast::RELEASE_BELOW_BYTES + (16 << 20);
 
 /// Runs the member until shutdown (`Ok`) or a fatal error.
 pub async fn run(settings: MemberSettings) -> Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    let volume = member
+        .open_volume(&settings.data_dir, DEFAULT_RESERVE_BYTES)
+        .await?;
     let password = Authenticator::password(settings.password_file.as_deref())?;
     let backups = Backups::new(&member, &settings.backup)?;
     let fds = FdLimit::raise();
@@ -75,10 +81,11 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         write_ahead_log: false,
     };
     let state = Arc::new(state::open(&settings.data_dir, &rocks).context("data-dir")?);
+    volume.add_store(state.space());
     let own_files = Directory::open(
         Arc::clone(group.disk()),
         "checkpoints",
-        FREE_SPACE_RESERVE_BYTES.default as u64,
+        CHECKPOINT_RESERVE_BYTES,
     )
     .context("data-dir")?;
     own_files.recover().context("data-dir")?;

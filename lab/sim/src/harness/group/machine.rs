@@ -56,4 +56,16 @@ impl StateMachine for RecordingMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         self.inner.required_level(command)
     }
+
+    fn needs_space(&self, command: &Bytes) -> bool {
+        self.inner.needs_space(command)
+    }
+
+    fn restore_value(&self, key: &[u8], value: Bytes, index: u64) -> Result<Bytes, StateError> {
+        self.inner.restore_value(key, value, index)
+    }
+
+    fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        self.inner.finish_restore(txn, index)
+    }
 }

@@ -210,7 +210,16 @@ impl Snapshot for BackupSource {
 
     fn export(self, sink: Sink<'_>) -> Result<()> {
         let (folder, stop) = (self.0.folder(), &self.0.stop);
-        self.0.save(&folder, stop)?;
+        if self.0.save(&folder, stop).is_err() {
+            // The volume is full or broken, so memory has the only current copy.
+            ensure!(!stop.is_cancelled(), "the member is stopping");
+            Record::Header { tier_bytes: 0 }.write(sink)?;
+            return self
+                .0
+                .data
+                .save(&mut |frames| Record::Frames(frames).write(sink))
+                .map(drop);
+        }
         folder::copy(
             &folder
                 .latest(stop)?

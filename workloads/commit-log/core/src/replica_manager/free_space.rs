@@ -1,7 +1,7 @@
 //! Keeps records from filling the volume. Retention, topic deletion and recovery must write small files before they can free any
 //! space, and so must the metadata group.
 
-use quorate_kafka::ErrorCode;
+use quorate_kafka::{Batch, ErrorCode};
 use quorate_store::Disk;
 
 use super::ReplicaManager;
@@ -9,10 +9,11 @@ use crate::cluster::{PartitionData, ReplicaAction};
 use crate::internal_topics;
 
 /// The free bytes that an append must leave. Followers get more room than producers, so that they can copy what their leader has
-/// accepted. Internal topics get the most, so that consumers can commit offsets. All are above the metadata group's own reserve.
+/// accepted. Internal topics and transaction markers get the most, so that consumers can commit
+/// offsets and transactions can end, also within the space of a released ballast.
 pub const PRODUCER_RESERVE: u64 = 128 << 20;
 const FOLLOWER_RESERVE: u64 = 112 << 20;
-pub const INTERNAL_RESERVE: u64 = 96 << 20;
+pub const INTERNAL_RESERVE: u64 = 40 << 20;
 /// The free space is measured again after this many bytes, and after each tick.
 const MEASURE_INTERVAL_BYTES: u64 = 1 << 20;
 
@@ -72,7 +73,7 @@ impl ReplicaManager {
                 self.free_space
                     .take(batches.len(), FOLLOWER_RESERVE)
                     .is_ok()
-                    || is_internal()
+                    || (is_internal() || Batch::all(batches).all(|it| it.header.is_control()))
                         && self
                             .free_space
                             .take(batches.len(), INTERNAL_RESERVE)

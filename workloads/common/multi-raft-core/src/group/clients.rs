@@ -10,7 +10,7 @@ use crate::message::PeerBody;
 use crate::pending_requests::{ForwardCopy, Kind, Origin};
 use crate::planted::planted;
 use crate::request::{Refused, Reply, Request};
-use crate::step_context::StepContext;
+use crate::step_context::{Shared, StepContext};
 
 impl Group {
     /// Handles a request. [`Request::Bootstrap`] and [`Request::Quarantine`] are handled earlier, for all groups.
@@ -182,16 +182,20 @@ impl Group {
         Ok(body)
     }
 
-    /// Refuses writes unless the leader and a quorum have free space. Every member must store what is in the log, and a
-    /// member exits when its disk is completely full.
+    /// Whether this member and a quorum are above the reserve. Every member must store the log.
+    pub(crate) fn has_space(&self, shared: &Shared) -> bool {
+        let has_room = |id| id == shared.id || !shared.health.is_peer_full(id);
+        !shared.health.is_full() && self.raft.configuration().is_quorum(has_room)
+    }
+
     fn check_free_space(&self, body: &Body, ctx: &StepContext<'_>) -> Result<(), Refused> {
-        let (me, health) = (ctx.shared.id, &ctx.shared.health);
-        let has_room = |id| id == me || !health.is_peer_full(id);
-        if !health.is_full() && self.raft.configuration().is_quorum(has_room) {
+        if self.has_space(ctx.shared) {
             return Ok(());
         }
         match (body, &ctx.shared.machine) {
             (Body::Write { command, .. }, Some(machine)) if !machine.needs_space(command) => Ok(()),
+            // A delete may need a session, and their number is limited.
+            (Body::Open { .. } | Body::Close { .. }, _) => Ok(()),
             _ => Err(Refused::ReadOnly),
         }
     }

@@ -145,6 +145,7 @@ impl Groups {
                     out.push(Effect::Changed);
                 }
             }
+            Input::ReclaimLog => self.drop_segments(1, out),
             Input::Damaged(why) => self.mark_damaged(why, now, out),
         }
     }

@@ -131,6 +131,13 @@ impl Groups {
         degradation.filter(|_| !self.groups.is_empty() && self.out_of_service().is_none())
     }
 
+    /// Whether this member, as the group's leader, would refuse commands that need space.
+    pub fn lacks_space(&self, group: GroupId) -> bool {
+        self.groups
+            .get(&group)
+            .is_some_and(|group| !group.has_space(&self.shared))
+    }
+
     /// Whether the disk is stalled while a group advances without it. Such a member cannot serve.
     pub fn is_left_behind(&self) -> bool {
         self.degradation() == Some(Degradation::Stalled)

@@ -44,11 +44,16 @@ impl Groups {
             self.with_group(group, now, out, |group, ctx| group.written(up_to, ctx));
         }
         self.bootstrapped(up_to, now, out);
-        self.drop_segments(new_segment, out);
+        let max_segments = if new_segment {
+            self.shared.config.max_segments
+        } else {
+            usize::MAX
+        };
+        self.drop_segments(max_segments, out);
     }
 
     /// Drops WAL segments that no group needs. If too many remain, compacts the groups that pin the oldest.
-    fn drop_segments(&mut self, new_segment: bool, out: &mut Vec<Effect>) {
+    pub(super) fn drop_segments(&mut self, max_segments: usize, out: &mut Vec<Effect>) {
         let (groups, config) = (&self.groups, &self.shared.config);
         let start = |group: GroupId| match groups.get(&group) {
             Some(replica) if !replica.is_uninitialized() => replica.durable_start(),
@@ -62,7 +67,7 @@ impl Groups {
         {
             out.push(Effect::DropSegments { below });
         }
-        if new_segment && self.index.len() > self.shared.config.max_segments {
+        if self.index.len() > max_segments {
             for (group, index) in self.index.holders(start) {
                 if let Some(holder) = self.groups.get_mut(&group) {
                     holder.request_compaction(index, config.metadata_group.is_some());

@@ -54,6 +54,18 @@ impl StateMachine for Adder {
         txn.put(key.as_bytes(), new.clone());
         Ok(new)
     }
+
+    fn needs_space(&self, _: &Bytes) -> bool {
+        true
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 pub fn sum(value: &[u8]) -> u64 {

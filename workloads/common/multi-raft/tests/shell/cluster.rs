@@ -56,6 +56,18 @@ impl StateMachine for Map {
         }
         Ok(if command.starts_with(b"gated") { 2 } else { 0 })
     }
+
+    fn needs_space(&self, _: &Bytes) -> bool {
+        true
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 pub struct Cluster {
@@ -84,6 +96,7 @@ pub struct Live {
     pub running: Running,
     pub registry: Registry,
     pub gauges: Arc<DiskControls>,
+    pub free_space: tokio::sync::watch::Sender<quorate_multi_raft::space::FreeSpace>,
 }
 
 impl Cluster {
@@ -270,6 +283,8 @@ impl Member {
         };
         let mut options = Options::new(cluster, config, self.at.ip());
         options.resolver = Arc::new(Resolver::new(Some(hosts)));
+        let free_space = tokio::sync::watch::Sender::default();
+        options.free_space = Some(free_space.subscribe());
         tune(&mut options);
         let store: Arc<dyn StateStore> = Arc::new(self.store.clone());
         let id = identity.id;
@@ -289,6 +304,7 @@ impl Member {
             running,
             registry,
             gauges,
+            free_space,
         });
     }
 }

@@ -13,7 +13,6 @@ pub struct DiskControls {
     pub fail_syncs: AtomicBool,
     /// Syncs do not return while this is true.
     pub hold_syncs: AtomicBool,
-    pub full: AtomicBool,
 }
 
 pub struct CountingFs {
@@ -83,11 +82,7 @@ impl FileSystem for CountingFs {
     }
 
     fn available(&self) -> io::Result<u64> {
-        if self.gauges.full.load(Ordering::Relaxed) {
-            Ok(0)
-        } else {
-            self.inner.available()
-        }
+        self.inner.available()
     }
 }
 

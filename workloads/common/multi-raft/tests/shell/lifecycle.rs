@@ -140,14 +140,14 @@ async fn a_full_disk_refuses_writes_and_nothing_else_until_space_returns() {
     cluster.form(GROUP).await;
     let live = cluster.live(0);
     live.put(GROUP, "k", "1").await;
-    live.gauges.full.store(true, Ordering::Relaxed);
+    live.free_space.send_modify(|it| it.is_full = true);
     let until = Instant::now() + crate::cluster::TIMEOUT;
     while live.try_put(GROUP, "k", "2").await != Reply::Refused(Refused::ReadOnly) {
         assert!(Instant::now() < until);
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
     assert!(live.get(GROUP, "k").await.is_some());
-    live.gauges.full.store(false, Ordering::Relaxed);
+    live.free_space.send_modify(|it| it.is_full = false);
     while live.try_put(GROUP, "k", "3").await == Reply::Refused(Refused::ReadOnly) {
         assert!(Instant::now() < until);
         tokio::time::sleep(Duration::from_millis(50)).await;

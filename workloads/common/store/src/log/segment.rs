@@ -113,7 +113,9 @@ pub(super) fn create(
     // Leave room for several checkpoints, or a large one would make every batch roll a new segment.
     let checkpoint_room = 4 * (HEADER + frame::frame_len(&records)?);
     let min_size = checkpoint_room.max(options.segment_bytes / MAX_SHRINK_FACTOR);
-    let mut allocated = checkpoint_room.max(options.segment_bytes);
+    // A segment must not take the space that the state store needs to flush.
+    let share = disk.available().map_or(u64::MAX, |free| free / 4);
+    let mut allocated = options.segment_bytes.min(share).max(min_size);
     let temporary = dir.join(UNFINISHED);
     loop {
         let header = Header {

@@ -21,6 +21,8 @@ const STALL_TIMEOUT: Duration = Duration::from_millis(400);
 const MISMATCH_TIMEOUT: Duration = Duration::from_secs(3);
 /// Under constant writes version vectors are never equal, so each partition is also compared this often.
 const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
+/// A full member takes only removals, so each exchange fetches the same missing data again.
+const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 const MAX_EXCHANGES: usize = 8;
 /// A request is repeated after this long times its number of attempts.
 const RETRY_AFTER: Duration = Duration::from_secs(1);
@@ -75,7 +77,7 @@ impl<S: Read> Node<S> {
             .iter()
             .filter(|state| state.exchange.is_some())
             .count();
-        if running >= MAX_EXCHANGES || self.is_disk_full {
+        if running >= MAX_EXCHANGES {
             return;
         }
         let is_idle = |partition: &Partition| {
@@ -115,6 +117,9 @@ impl<S: Read> Node<S> {
             self.state(partition),
             self.replica.version(partition),
         );
+        if self.is_disk_full && now < state.exchanged_at + FULL_DISK_INTERVAL {
+            return None;
+        }
         let mut missing = Vec::new();
         for recovery in [
             &state.first_copy,
@@ -279,12 +284,25 @@ impl<S: Read> Node<S> {
         };
         let rows = response.rows.ok_or(ReplicaError::Malformed)?;
         // A peer that has dropped the partition, or restarted on an older disk, no longer has what its tree described.
-        if self.is_disk_full || !rows.version.version().dominates(&exchange.version) {
+        if !rows.version.version().dominates(&exchange.version) {
             return Ok(());
         }
-        self.merge_rows(partition, &rows)?;
+        let version = if self.is_disk_full {
+            // The deletes that would make room may be queued behind data that does not fit.
+            self.replica.merge_removals(
+                partition,
+                &rows.page,
+                &rows.version.version(),
+                self.now.unix_ms,
+            )?;
+            // Rows were skipped, so the peer's version must not be adopted.
+            VersionVector::default()
+        } else {
+            self.merge_rows(partition, &rows)?;
+            exchange.version
+        };
         self.counters.anti_entropy_bytes += rows.page.rows.len() as u64;
-        self.pull(partition, exchange.peer, exchange.version, rows.remaining);
+        self.pull(partition, exchange.peer, version, rows.remaining);
         Ok(())
     }
 

@@ -47,7 +47,7 @@ impl<S: Read> Node<S> {
                 .count()
         };
         let needed = reads.max(writes);
-        if request.is_write() && self.is_disk_full {
+        if self.is_disk_full && request.command.needs_space() {
             self.respond(
                 accepted.origin,
                 Err(Error::Unavailable("the member's disk is full".into())),

@@ -9,7 +9,10 @@ use quorate_store::Read;
 use super::message::Message;
 use super::state::Node;
 use crate::causal::Partition;
-use crate::replica::{Delta, ReplicaError};
+use crate::replica::{Delta, ReplicaError, added_bytes};
+
+/// How many full batches of new data a member still takes from its peers on a full disk.
+const OVERDRAFT_BATCHES: usize = 32;
 
 impl<S: Read> Node<S> {
     /// Queues an update's deltas. Returns the ordinal of each replica in this region, with the hints that it must acknowledge.
@@ -62,8 +65,18 @@ impl<S: Read> Node<S> {
         }
     }
 
+    /// Whether a full disk takes this much from a peer. The writes that were in flight when it
+    /// filled would otherwise block the deletes that are queued behind them.
+    pub(super) fn overdraw(&mut self, bytes: usize) -> bool {
+        let fits = bytes == 0 || self.overdraft_bytes < OVERDRAFT_BATCHES * self.config.batch_bytes;
+        if fits {
+            self.overdraft_bytes += bytes;
+        }
+        fits
+    }
+
     pub(super) fn on_deltas(&mut self, from: usize, batch: &HintBatch) -> Result<(), ReplicaError> {
-        if self.is_disk_full {
+        if self.is_disk_full && !self.overdraw(batch.hints.iter().map(added_bytes).sum()) {
             return Ok(());
         }
         // A sender in this region counts the acknowledgement towards a quorum, even if its ring differs from this member's.

@@ -72,7 +72,7 @@ pub enum Input {
     Disconnected(MemberId),
     /// The spec's regions have changed.
     Topology(Topology),
-    /// The disk is below, or back above, its reserve. While it is full, client writes and peers' data are refused.
+    /// The disk is below, or back above, its reserve. While it is full, new data is refused.
     DiskFull(bool),
     /// The member is about to stop, so another replica should run Redis commands.
     Drain,

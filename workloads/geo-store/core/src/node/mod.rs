@@ -123,6 +123,7 @@ impl<S: Read> Node<S> {
             needs_repair: false,
             round_unix_ms: 0,
             is_disk_full: false,
+            overdraft_bytes: 0,
             is_draining: false,
             allows_redis_types: false,
             migration: Default::default(),
@@ -159,7 +160,12 @@ impl<S: Read> Node<S> {
                 self.set_topology(topology)
             }
             Input::Topology(topology) => self.topology = topology,
-            Input::DiskFull(is_full) => self.is_disk_full = is_full,
+            Input::DiskFull(is_full) => {
+                self.is_disk_full = is_full;
+                if !is_full {
+                    self.overdraft_bytes = 0;
+                }
+            }
             Input::Drain => {
                 self.is_draining = true;
                 self.send_reports();

@@ -86,7 +86,8 @@ impl<S: ReadStore> Node<S> {
     pub(super) fn on_read(&mut self, from: usize, read: &Read) -> Result<(), ReplicaError> {
         let partition = self.checked_partition(read.partition)?;
         let may_respond = self.serves(partition) || read.accepts_recovering;
-        if !may_respond || self.is_disk_full && read.repair.is_some() {
+        let repair_bytes = read.repair.as_ref().map_or(0, |rows| rows.page.rows.len());
+        if !may_respond || self.is_disk_full && !self.overdraw(repair_bytes) {
             return Ok(());
         }
         if let Some(rows) = &read.repair {

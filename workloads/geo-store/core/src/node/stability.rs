@@ -129,7 +129,7 @@ impl<S: Read> Node<S> {
             (!peer.replicates(partition) || is_later && is_current)
                 && own.dominates(peer.version(partition))
         };
-        !self.is_disk_full && !self.is_contacting_peers() && self.peers.iter().all(allows)
+        !self.is_contacting_peers() && self.peers.iter().all(allows)
     }
 
     /// The earliest wall clock in the last reports of the members that may write the partition. A renewal precedes the expiry

@@ -52,6 +52,8 @@ pub struct Node<S> {
     /// Whether the store has lost writes that no other replica has supplied yet.
     pub(super) needs_repair: bool,
     pub(super) is_disk_full: bool,
+    /// The new data that peers have added since the disk became full.
+    pub(super) overdraft_bytes: usize,
     pub(super) is_draining: bool,
     /// Whether all members can store the types that release 3 lacks.
     pub(super) allows_redis_types: bool,

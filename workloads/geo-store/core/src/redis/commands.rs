@@ -91,6 +91,34 @@ impl Spec {
         &self.name[..self.name_bytes]
     }
 
+    /// Whether it writes anything but removals and expiry times.
+    pub(super) fn needs_space(&self) -> bool {
+        self.writes
+            && !matches!(
+                self.name(),
+                b"del"
+                    | b"unlink"
+                    | b"getdel"
+                    | b"flushdb"
+                    | b"flushall"
+                    | b"srem"
+                    | b"hdel"
+                    | b"zrem"
+                    | b"zremrangebyrank"
+                    | b"zremrangebyscore"
+                    | b"zremrangebylex"
+                    | b"zpopmin"
+                    | b"zpopmax"
+                    | b"lpop"
+                    | b"rpop"
+                    | b"ltrim"
+                    | b"expire"
+                    | b"pexpire"
+                    | b"expireat"
+                    | b"pexpireat"
+            )
+    }
+
     /// Whether it uses exactly one key, and so never needs a second member.
     pub fn has_one_key(&self, args: Args<'_>) -> bool {
         matches!((self.run, args.len()), (Run::Key(_), _) | (Run::Keys(_), 2))

@@ -30,9 +30,7 @@ pub enum Mode {
 pub trait Keyspace {
     fn mode(&self) -> Mode;
     /// Whether the step has written as much as it may.
-    fn is_full(&self) -> bool {
-        false
-    }
+    fn is_full(&self) -> bool;
     /// Runs a command on its one key, atomically.
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result;
     /// Runs commands, and returns the last outcome of each.

@@ -162,6 +162,16 @@ impl Pipeline {
         true
     }
 
+    pub(crate) fn needs_space(&self) -> bool {
+        let mut reader = self.reader();
+        while let Some(args) = reader.read() {
+            if Spec::of(args).is_ok_and(|spec| spec.needs_space()) {
+                return true;
+            }
+        }
+        false
+    }
+
     pub(super) fn reader(&self) -> CommandReader<'_> {
         let size = self.commands.len();
         CommandReader {

@@ -142,6 +142,11 @@ impl Keyspace for RemoteKeyspace<'_> {
     fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result {
         body(self)
     }
+
+    /// Each command is a step of its own, on its key's replica.
+    fn is_full(&self) -> bool {
+        false
+    }
 }
 
 /// A key whose replica may run release 3.

@@ -25,6 +25,18 @@ pub struct Merged {
     conflict: Option<Box<Conflict>>,
 }
 
+/// The size of a delta, or 0 if it only removes entries or sets expiry times.
+pub fn added_bytes(delta: &Delta) -> usize {
+    let adds = |row: &Row| {
+        row.all_live()
+            .any(|it| it.id.kind != Kind::Expiry && !it.id.kind.is_marker())
+    };
+    match delta_header(delta).and_then(|(_, _, input)| decode_rows(input, delta)) {
+        Some(rows) if !rows.iter().any(|(_, row)| adds(row)) => 0,
+        _ => delta.len(),
+    }
+}
+
 impl<S: Read> Replica<S> {
     pub(super) fn apply_delta(&mut self, delta: &Delta, now_ms: u64) -> Result<(), ReplicaError> {
         let partition = self.partition_of(delta)?;

@@ -86,6 +86,7 @@ pub(crate) use self::validate::validate as validate_steps;
 use self::versions::Versions;
 use crate::api::{Command, DataType, Error, Outcome};
 use crate::causal::{Actor, Dependencies, Dot, Partition, VersionVector};
+pub(crate) use merge::added_bytes;
 
 /// How keys are divided. A key's bucket is the top `partition_bits + leaf_bits` (at most 16) of `quorate_ring::hash(key)`,
 /// unless a hash tag chooses its partition.

@@ -100,6 +100,29 @@ impl<S: Read> Replica<S> {
         Ok(())
     }
 
+    /// Like [`Self::merge_page`], but only for the local rows that the peer has deleted.
+    pub fn merge_removals(
+        &mut self,
+        partition: Partition,
+        page: &Page,
+        theirs: &VersionVector,
+        now_ms: u64,
+    ) -> Result<(), ReplicaError> {
+        let input = versioned(&page.rows).ok_or(ReplicaError::Malformed)?;
+        for (key, row) in self.checked_rows(partition, input, &page.rows)? {
+            if row.entries.is_empty() || row.all_live().next().is_some() {
+                continue;
+            }
+            let record = self.table.get(key)?;
+            if !record.row.is_empty()
+                && let Some(merged) = self.merge_row(partition, record, &row, Some(theirs), now_ms)
+            {
+                self.store_merged(merged, now_ms)?;
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that a peer's ranges lie in the partition, sorts them, and joins those that touch.
     fn checked_ranges(
         &self,

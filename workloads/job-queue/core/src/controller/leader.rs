@@ -118,12 +118,14 @@ impl<R> Leader<R> {
     }
 
     /// Schedules, and starts the next commit unless one is in progress. All changes until then share one batch.
-    pub fn flush(&mut self, now: Duration, seed: u64, out: &mut Effects<R>) {
+    pub fn flush(&mut self, now: Duration, seed: u64, is_disk_full: bool, out: &mut Effects<R>) {
         if self.commit.is_some() || !self.group_commit.try_begin(now) {
             return;
         }
         self.state.run_timers();
-        self.state.schedule(seed);
+        if !is_disk_full {
+            self.state.schedule(seed);
+        }
         self.sessions
             .respond(&mut self.state, now, &mut self.replies);
         self.replies.extend(

@@ -50,6 +50,8 @@ pub enum Event<R> {
     Rollout(WorkerRollout),
     /// The wall clock's reading. Leases do not depend on it.
     WallClock(Millis),
+    /// Whether the group is below its free-space reserve. No job is then accepted or started.
+    DiskFull(bool),
     /// Responds to [`Output::Load`]. `None` if the store cannot be read now.
     Loaded(Option<(Version, Rows)>),
 }

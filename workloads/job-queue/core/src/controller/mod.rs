@@ -52,6 +52,7 @@ pub struct JobController<R> {
     level: u32,
     token_key: [u8; 32],
     is_raft_leader: bool,
+    is_disk_full: bool,
     role: Role<R>,
     tick_at: Duration,
 }
@@ -73,6 +74,7 @@ impl<R> JobController<R> {
             level: COMMAND_LEVEL,
             token_key: [0; 32],
             is_raft_leader: false,
+            is_disk_full: false,
             role: Role::Follower,
             tick_at: now,
         }
@@ -117,6 +119,15 @@ impl<R> JobController<R> {
 
     fn on_event(&mut self, event: Event<R>, now: Duration, out: &mut Effects<R>) {
         match (event, &mut self.role) {
+            (Event::DiskFull(is_full), _) => self.is_disk_full = is_full,
+            (Event::Call(reply_to, Call::Api(_, request)), Role::Leader(_))
+                if self.is_disk_full && request.needs_space() =>
+            {
+                out.push(Effect::Output(Output::Reply(
+                    reply_to,
+                    Err(Error::DiskFull),
+                )));
+            }
             (Event::Call(reply_to, call), Role::Leader(leader)) => {
                 leader.on_call(reply_to, call, now, out)
             }
@@ -211,7 +222,7 @@ impl<R> Controller for JobController<R> {
             self.on_tick(now, out);
         }
         if let Role::Leader(leader) = &mut self.role {
-            leader.flush(now, self.rng.u64(..), out);
+            leader.flush(now, self.rng.u64(..), self.is_disk_full, out);
         }
     }
 

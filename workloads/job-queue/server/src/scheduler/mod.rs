@@ -30,6 +30,7 @@ use quorate_job_queue_core::state::Rows;
 use quorate_job_queue_kubernetes::{self as kubernetes, Scheduler};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
+use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupAccess;
 use quorate_rocks::RocksOptions;
@@ -59,6 +60,8 @@ const ROCKS_OPTIONS: RocksOptions = RocksOptions {
 
 /// Runs until shutdown (`Ok`) or a fatal error.
 pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Result<()> {
+    let data_dir = settings.data_dir.clone().unwrap_or_default();
+    member.open_volume(&data_dir, DEFAULT_RESERVE_BYTES).await?;
     let client = member.bind_public("client", settings.client_port).await?;
     let peer = member.bind("peer", settings.raft.peer_port).await?;
     let admin = member.bind("admin", settings.raft.admin_port).await?;
@@ -72,13 +75,8 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         .await
         .map_err(anyhow::Error::msg)
         .context("policy-file")?;
-    let mut group = MetadataGroup::<JobMachine>::start_with(
-        &member,
-        settings.data_dir.clone().unwrap_or_default(),
-        peer,
-        ROCKS_OPTIONS,
-    )
-    .await?;
+    let mut group =
+        MetadataGroup::<JobMachine>::start_with(&member, data_dir, peer, ROCKS_OPTIONS).await?;
     let (handle, events) = Handle::new(group.handle(), policy.clone(), member.stop.clone());
     let tokens = tokens::authenticator(&settings.token_dir);
 
@@ -103,6 +101,10 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         policy_file,
         tokens.clone(),
         member.heartbeat.clone(),
+    ));
+    tokio::spawn(reload::follow_free_space(
+        handle.clone(),
+        group.runtime().status(),
     ));
     tokio::spawn(webhooks::run(handle.clone(), settings.secrets_dir.clone()));
     if settings.kubernetes {

@@ -30,6 +30,12 @@ pub(super) fn problem(error: Error) -> ApiError {
             detail,
         )
         .retry_after(Duration::from_secs(1)),
+        Error::DiskFull => ApiError::new(
+            StatusCode::INSUFFICIENT_STORAGE,
+            "disk-full",
+            "Disk full",
+            detail,
+        ),
         Error::NotLeader => quorate_multi_raft::problems::no_leader(None),
         Error::OutcomeUnknown => {
             let detail = format!(

@@ -4,11 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_job_queue_core::controller::Event;
+use quorate_multi_raft::GroupsStatus;
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::watched_file::WatchedFile;
 use quorate_wire::job_queue::Policy;
+use tokio::sync::watch;
 
 use super::handle::Handle;
 
@@ -56,5 +58,20 @@ pub(super) async fn run(
     tokio::select! {
         () = policies => {}
         () = periodic => {}
+    }
+}
+
+pub(super) async fn follow_free_space(
+    handle: Arc<Handle>,
+    mut status: watch::Receiver<Arc<GroupsStatus>>,
+) {
+    let mut is_full = false;
+    while status
+        .wait_for(|it| it.lacks_space != is_full)
+        .await
+        .is_ok()
+    {
+        is_full = !is_full;
+        _ = handle.events.send(Event::DiskFull(is_full)).await;
     }
 }

@@ -86,8 +86,13 @@ impl Eventual {
     }
 
     /// Whether this member has room for a write to the key.
-    pub(super) fn check_capacity(&self, key: &[u8], ctx: &Context) -> Result<(), Error> {
-        if ctx.is_read_only {
+    pub(super) fn check_capacity(
+        &self,
+        key: &[u8],
+        is_put: bool,
+        ctx: &Context,
+    ) -> Result<(), Error> {
+        if is_put && ctx.is_read_only {
             return Err(Error::ReadOnly);
         }
         if self.pending.index_bytes() >= self.config.max_index_bytes
@@ -116,7 +121,8 @@ impl Eventual {
         // block the hints behind it.
         for Hint { write, request } in batch.hints.into_iter().flat_map(Hint::decode) {
             let key = &write.entry.key;
-            if !keys::is_mixed(key) || self.check_capacity(key, ctx).is_err() {
+            let is_put = write.entry.record.value.is_some();
+            if !keys::is_mixed(key) || self.check_capacity(key, is_put, ctx).is_err() {
                 continue;
             }
             let range = ranges.find(Position::At(key), ctx)?;

@@ -54,7 +54,6 @@ impl Eventual {
             ctx.sync(id);
         }
         let is_cleanup_due = self.pending.has_folded()
-            && !ctx.is_read_only
             && ctx.now >= self.syncs.state_sync_started + self.config.cleanup_interval;
         if self.syncs.state_sync.is_none() && (is_cleanup_due || !self.syncs.barriers.is_empty()) {
             let id = self.next_id();

@@ -52,7 +52,7 @@ impl Eventual {
                 .max(self.pending.get(&key).map(|entry| entry.stamp))
                 .unwrap_or_default();
             if let Some(range) = ranges.find(Position::At(&key), ctx)? {
-                if let Err(error) = self.check_capacity(&key, ctx) {
+                if let Err(error) = self.check_capacity(&key, value.is_some(), ctx) {
                     ctx.reply(token, Err(error));
                     continue;
                 }

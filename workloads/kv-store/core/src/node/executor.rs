@@ -306,7 +306,7 @@ impl Executor {
         reply: Reply,
         ctx: &mut Context,
     ) -> Result<(), StateError> {
-        let (group, tokens) = self
+        let (group, mut tokens) = self
             .submitted
             .remove(&token)
             .expect("a request has one reply");
@@ -326,7 +326,15 @@ impl Executor {
                 return self.unblock(group, ctx);
             }
             Reply::Refused(Refused::Busy(_)) => Failure::Busy,
-            Reply::Refused(Refused::ReadOnly) => Failure::ReadOnly,
+            Reply::Refused(Refused::ReadOnly) => {
+                // A delete must not fail because it shared a command with another client's put.
+                let needs_space = |token: &Token| self.jobs[token].message.request.needs_space();
+                if tokens.iter().any(needs_space) {
+                    let others = tokens.extract_if(.., |token| !needs_space(token)).collect();
+                    self.propose(group, others, ctx);
+                }
+                Failure::ReadOnly
+            }
             Reply::Refused(_) => Failure::NotLeader,
             _ => Failure::Unknown,
         };

@@ -180,6 +180,19 @@ impl StateMachine for MetadataMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         Command::from_bytes(command.clone()).map(|_| FIRST_LEVEL)
     }
+
+    /// The metadata is small, and adding members depends on it.
+    fn needs_space(&self, _: &Bytes) -> bool {
+        false
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 impl Machine for MetadataMachine {

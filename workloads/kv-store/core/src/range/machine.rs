@@ -48,6 +48,19 @@ impl StateMachine for RangeMachine {
     fn required_level(&self, command: &Bytes) -> Result<u32> {
         decode_command(command.clone()).map(|_| FIRST_LEVEL)
     }
+
+    fn needs_space(&self, command: &Bytes) -> bool {
+        decode_command(command.clone()).is_ok_and(|it| it.requests.iter().any(Request::needs_space))
+    }
+
+    /// [`crate::backup::Restore`] has assigned the new versions.
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<()> {
+        Ok(())
+    }
 }
 
 fn decode_command(bytes: Bytes) -> Result<Command> {

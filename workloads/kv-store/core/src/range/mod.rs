@@ -16,6 +16,7 @@ mod read;
 mod request;
 mod request_id;
 mod response;
+mod space;
 mod split_merge;
 mod state;
 #[cfg(test)]

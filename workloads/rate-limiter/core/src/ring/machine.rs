@@ -78,6 +78,19 @@ impl StateMachine for Machine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         Ok(decode(command)?.level())
     }
+
+    /// The metadata is small, and a restarted member cannot join the ring without it.
+    fn needs_space(&self, _: &Bytes) -> bool {
+        false
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 impl metadata::Machine for Machine {

@@ -116,6 +116,19 @@ impl StateMachine for Machine {
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
         decode(command).map(|(_, change)| change.level())
     }
+
+    /// Only a completed checkpoint ends transactions, and lets older files be deleted.
+    fn needs_space(&self, _: &Bytes) -> bool {
+        false
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 impl metadata::Machine for Machine {

@@ -44,14 +44,19 @@ impl Directory {
         ))
     }
 
-    pub fn put(&self, name: &str, content: &[u8]) -> io::Result<()> {
-        let (path, temporary) = self.paths(name)?;
+    pub fn check_space(&self) -> io::Result<()> {
         if self.disk.available()? < self.reserve_bytes {
             return Err(io::Error::new(
                 ErrorKind::StorageFull,
                 "the volume is almost full; enlarge it",
             ));
         }
+        Ok(())
+    }
+
+    pub fn put(&self, name: &str, content: &[u8]) -> io::Result<()> {
+        let (path, temporary) = self.paths(name)?;
+        self.check_space()?;
         // A retry fails here while an earlier call that timed out is still writing.
         let mut file = match self.disk.create(&temporary) {
             Err(error) if error.kind() == ErrorKind::NotFound => {

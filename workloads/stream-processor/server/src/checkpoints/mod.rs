@@ -84,6 +84,10 @@ impl Checkpoints {
 
 impl CheckpointStore for Checkpoints {
     fn put(&self, holder: &str, name: &str, content: Bytes) -> io::Result<()> {
+        if self.shared.is_some() {
+            // A completed checkpoint is applied to the local store, wherever its files are.
+            self.own.check_space()?;
+        }
         match &self.shared {
             None if holder == self.name => self.own.put(name, &content),
             None => self

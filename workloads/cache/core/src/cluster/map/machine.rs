@@ -49,6 +49,19 @@ impl StateMachine for MapStateMachine {
         let commands = decode_batch(command.clone())?;
         Ok(commands.iter().map(Command::level).max().unwrap_or(0))
     }
+
+    /// The map is small, and failovers depend on it.
+    fn needs_space(&self, _: &Bytes) -> bool {
+        false
+    }
+
+    fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
+        Ok(value)
+    }
+
+    fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        Ok(())
+    }
 }
 
 impl Machine for MapStateMachine {

@@ -71,15 +71,29 @@ fn an_unconfirmed_write_times_out_and_an_unconfirmed_read_is_unavailable() {
 }
 
 #[test]
-fn a_full_disk_serves_reads_and_takes_no_data_until_it_has_room() {
+fn a_full_disk_takes_deletes_and_little_data_until_it_has_room() {
     let mut cluster = Cluster::start();
     cluster.step(2, Input::DiskFull(true));
     assert_unavailable(cluster.send(2, request(set("v"))), "disk is full", 0);
+    cluster.write(0, WriteLevel::All, set("v"));
+    cluster.write(2, WriteLevel::All, Operation::Delete);
+    assert!(!cluster.has_key(0));
+
+    // The delete is queued behind more data than the member takes.
+    let large: &str = "v".repeat(100 << 10).leak();
+    for _ in 0..25 {
+        cluster.write(0, WriteLevel::Quorum, set(large));
+    }
+    cluster.write(0, WriteLevel::Quorum, Operation::Delete);
+    assert!(cluster.has_key(2));
+    cluster.wait(35_000);
+    assert!(!cluster.has_key(2));
+
     cluster.write(0, WriteLevel::Quorum, set("v"));
     cluster.read(0, ReadLevel::Quorum, Describe);
-    for is_full in [true, false] {
+    for (is_full, wait_ms) in [(true, 35_000), (false, 2000)] {
         cluster.step(2, Input::DiskFull(is_full));
-        cluster.wait(2000);
+        cluster.wait(wait_ms);
         assert_eq!(cluster.has_key(2), !is_full);
     }
 }

@@ -129,12 +129,13 @@ fn bad_input_and_full_members_are_refused() {
         Err(Error::Busy(_))
     ));
     cluster.members[1].ctx.is_read_only = true;
-    assert_eq!(cluster.write(1, delete("k", 1)), Err(Error::ReadOnly));
+    assert_eq!(cluster.write(1, put("k", "v", 1)), Err(Error::ReadOnly));
     assert!(matches!(
-        cluster.write(0, delete("k", 3)),
+        cluster.write(0, put("k", "v", 3)),
         Err(Error::Unknown(_))
     ));
-    cluster.write(0, delete("k", 2)).unwrap();
+    cluster.write(0, put("k", "v", 2)).unwrap();
+    cluster.write(1, delete("k", 3)).unwrap();
 }
 
 #[test]

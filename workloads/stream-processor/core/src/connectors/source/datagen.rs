@@ -144,4 +144,14 @@ impl Reader for DatagenReader {
             .filter(|_| self.is_active())
             .map(|due| (due / NANOS_PER_MILLI) as i64 + 1)
     }
+
+    fn is_start_durable(&self) -> bool {
+        true
+    }
+
+    fn wants_checkpoint(&self) -> bool {
+        false
+    }
+
+    fn checkpoint_completed(&mut self, _: u64) {}
 }

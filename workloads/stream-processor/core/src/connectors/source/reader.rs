@@ -48,13 +48,9 @@ pub(super) trait Reader: Send {
     /// Forgets the watermarks that are later than `after`. The next records set new ones.
     fn lower_watermarks(&mut self, after: i64);
     /// Whether a failure could no longer make it start at later offsets.
-    fn is_start_durable(&self) -> bool {
-        true
-    }
+    fn is_start_durable(&self) -> bool;
     /// Whether only a checkpoint is missing for that.
-    fn wants_checkpoint(&self) -> bool {
-        false
-    }
+    fn wants_checkpoint(&self) -> bool;
     /// Reads from one partition. Returns false if none has anything.
     fn read(&mut self, source: &Source, registry: &mut Registry, batch: &mut ReadBatch) -> bool;
     /// `None` for a generator, which has no backlog to merge.
@@ -68,6 +64,6 @@ pub(super) trait Reader: Send {
     fn deadline(&self) -> Option<i64> {
         None
     }
-    fn checkpoint_completed(&mut self, _epoch: u64) {}
+    fn checkpoint_completed(&mut self, epoch: u64);
     fn report(&self, _status: &mut ConnectorStatus) {}
 }
