@@ -79,6 +79,13 @@ fn static_files(root: &Path) -> Result<Vec<File>> {
     for path in COPIED {
         files.extend(read_tree(root, &root.join(path))?);
     }
+    for (path, text) in crate::generate::rule_tests(root)? {
+        files.push(File {
+            path,
+            mode: 0o644,
+            content: text.into(),
+        });
+    }
     let dashboards = root.join(DASHBOARDS);
     for file in read_tree(&dashboards, &dashboards)? {
         let path = Path::new("slo").join(file.path.with_extension("dashboard.json"));

@@ -16,7 +16,7 @@ use clap::Args;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use quorate_devtools::slo_of;
 use quorate_manager::monitoring;
-use quorate_plan::slo::overviews;
+use quorate_plan::slo::{Dashboard, Slo, overviews};
 use serde_json::Value;
 use similar::TextDiff;
 
@@ -89,29 +89,16 @@ impl Gen {
 
 /// The expected contents of all generated files.
 fn generated(root: &Path) -> Result<Files> {
-    let (mut files, mut definitions, mut slos) = (Files::new(), Vec::new(), Vec::new());
+    let mut files = Files::new();
     for kind in quorate_plan::kinds() {
         let crd = kind.crd();
         let name = crd.metadata.name.clone().context("the CRD has no name")?;
         files.insert(format!("crds/{name}.yaml").into(), yaml(&crd)?);
-        definitions.push(crd);
-        let name = kind.kind_names().app;
-        let example = root.join(format!("examples/{name}.yaml"));
-        let example = fs::read_to_string(&example)
-            .with_context(|| format!("cannot read {}", example.display()))?;
-        let slo = slo_of(*kind, &example)?;
-        slos.push((name, slo.dashboard(GENERATED_HEADER), slo));
     }
-    slos.push((
-        "operator",
-        monitoring::dashboard(GENERATED_HEADER),
-        monitoring::slo(),
-    ));
     let mut dashboards = Vec::from(overviews(GENERATED_HEADER));
-    for (name, dashboard, slo) in slos {
-        for (file, text) in slo::files(&slo, name, GENERATED_HEADER)? {
-            files.insert(Path::new("slo").join(file), text);
-        }
+    for (name, dashboard, slo) in slos(root)? {
+        let [(file, rules), _] = slo::files(&slo, name, GENERATED_HEADER)?;
+        files.insert(Path::new("slo").join(file), rules);
         dashboards.push((name, dashboard));
     }
     for (name, dashboard) in dashboards {
@@ -122,9 +109,34 @@ fn generated(root: &Path) -> Result<Files> {
     let operator = quorate_manager::manifests::manifests(crate::image::NAME, kinds)?;
     files.insert(OPERATOR.into(), documents(&operator)?);
     files.extend(charts::operator(&operator, kinds, GENERATED_HEADER)?);
-    files.extend(charts::definitions(&definitions, GENERATED_HEADER)?);
+    files.extend(charts::definitions(GENERATED_HEADER)?);
     files.extend(charts::net::files(GENERATED_HEADER)?);
     Ok(files)
+}
+
+/// The promtool tests of the rules in `slo/`. Only the tarball holds them, because they are long.
+pub fn rule_tests(root: &Path) -> Result<Files> {
+    let mut files = Files::new();
+    for (name, _, slo) in slos(root)? {
+        let [_, (file, tests)] = slo::files(&slo, name, GENERATED_HEADER)?;
+        files.insert(Path::new("slo").join(file), tests);
+    }
+    Ok(files)
+}
+
+/// The name, dashboard and SLO of the operator and of each kind's example.
+fn slos(root: &Path) -> Result<Vec<(&'static str, Dashboard, Slo)>> {
+    let dashboard = monitoring::dashboard(GENERATED_HEADER);
+    let mut slos = vec![("operator", dashboard, monitoring::slo())];
+    for kind in quorate_plan::kinds() {
+        let name = kind.kind_names().app;
+        let example = root.join(format!("examples/{name}.yaml"));
+        let example = fs::read_to_string(&example)
+            .with_context(|| format!("cannot read {}", example.display()))?;
+        let slo = slo_of(*kind, &example)?;
+        slos.push((name, slo.dashboard(GENERATED_HEADER), slo));
+    }
+    Ok(slos)
 }
 
 fn documents(objects: &[Value]) -> Result<String> {
@@ -156,6 +168,9 @@ fn existing(root: &Path) -> Result<Files> {
         for entry in entries {
             let entry = entry?;
             let path = folder.join(entry.file_name());
+            if entry.file_type()?.is_symlink() {
+                continue;
+            }
             if entry.file_type()?.is_dir() {
                 folders.push(path);
                 continue;
@@ -229,9 +244,9 @@ mod tests {
             let from = crate::root().unwrap().join(&example);
             fs::copy(from, folder.path().join(example)).unwrap();
         }
-        let per_kind_files = 6 * quorate_plan::kinds().len();
+        let per_kind_files = 4 * quorate_plan::kinds().len();
         let files = generated(folder.path()).unwrap();
-        let shared_files = 22;
+        let shared_files = 21;
         assert_eq!(
             files.len(),
             per_kind_files + shared_files,

@@ -8,7 +8,6 @@ mod settings;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
 use quorate_manager::manifests::{NAME, NAMESPACE, application_rules};
 use quorate_manager::monitoring;
 use quorate_plan::slo::{REVISION, RUNBOOKS};
@@ -119,23 +118,11 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
     Ok(under(OPERATOR, files))
 }
 
-/// The CRD chart. The CRDs are templates, because Helm never upgrades a chart's `crds` folder.
-pub fn definitions(definitions: &[CustomResourceDefinition], notice: &str) -> Result<Files> {
+/// The manifest of the CRD chart. Its one template reads `crds/` through a symbolic link.
+pub fn definitions(notice: &str) -> Result<Files> {
     let about = "Quorate's CRDs. They are upgraded with this chart and kept when it is uninstalled";
-    let mut files = under(
-        DEFINITIONS,
-        [("Chart.yaml", chart("quorate-crds", about, notice)?)],
-    );
-    for definition in definitions {
-        let mut definition = serde_json::to_value(definition)?;
-        // Deleting a CRD would delete its resources and everything that they own.
-        definition["metadata"]["annotations"]["helm.sh/resource-policy"] = json!("keep");
-        let name = definition["metadata"]["name"].as_str();
-        let name = name.context("the CRD has no name")?;
-        let path = format!("{DEFINITIONS}/templates/{name}.yaml");
-        files.insert(path.into(), template(&document(&definition)?, notice));
-    }
-    Ok(files)
+    let manifest = chart("quorate-crds", about, notice)?;
+    Ok(under(DEFINITIONS, [("Chart.yaml", manifest)]))
 }
 
 /// The path of a dashboard. It must be inside the chart to become a ConfigMap.
