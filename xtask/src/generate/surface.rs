@@ -52,8 +52,9 @@ pub fn text(
     let binaries = Profile::Dev.build(workspace)?;
     entries.extend(commands::entries(workspace, &binaries)?);
     entries.extend(served::entries(&binaries)?);
-    check_categories(&entries)?;
     let root = workspace.workspace_root.as_std_path();
+    entries.extend(alerts::of_runbooks(root)?);
+    check_categories(&entries)?;
     let releases = Release::all(root)?;
     let commits: Vec<&str> = releases.iter().map(|release| &*release.commit).collect();
     record::update(root, &commits, &entries, notice)
@@ -86,7 +87,6 @@ fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
     let operator = sources.with_dependencies(Path::new("operator/manager"));
     let operator = Index::new(&operator);
     entries.extend(reasons::entries(&operator));
-    entries.extend(alerts::of_sources(&operator));
 
     let wire = sources.with_dependencies(Path::new("libs/wire"));
     entries.extend(status::entries(&wire)?);

@@ -1,11 +1,10 @@
 //! Backward compatibility check: lists the Prometheus alerts and recording rules, whose names later releases must keep.
 
-use serde_json::Value;
-use syn::LitStr;
-use syn::visit::Visit;
+use std::path::Path;
 
-use super::index::{Index, macro_arguments};
-use super::sources::is_pascal_case;
+use anyhow::Result;
+use quorate_plan::slo::RUNBOOKS;
+use serde_json::Value;
 
 /// The alerts, their labels and the recording rules in a Prometheus rule file.
 pub fn of_rules(component: &str, file: &Value) -> Vec<String> {
@@ -27,35 +26,22 @@ pub fn of_rules(component: &str, file: &Value) -> Vec<String> {
     entries
 }
 
-/// Every alert name in the operator's code. The rule files lack alerts that the examples do not enable, such as those for TLS.
-pub fn of_sources(index: &Index<'_>) -> Vec<String> {
-    struct Names(Vec<String>);
-    impl Visit<'_> for Names {
-        fn visit_macro(&mut self, node: &syn::Macro) {
-            macro_arguments(node)
-                .iter()
-                .for_each(|e| self.visit_expr(e));
-        }
-
-        fn visit_lit_str(&mut self, literal: &LitStr) {
-            let name = literal.value();
-            if name.strip_prefix("Quorate").is_some_and(is_pascal_case) {
-                self.0.push(format!("alert {name}"));
-            }
+/// Every alert's name. The rule files lack the alerts that no example enables, but a test keeps
+/// the runbooks and the alerts one to one.
+pub fn of_runbooks(root: &Path) -> Result<Vec<String>> {
+    let mut entries = Vec::new();
+    for entry in root.join(RUNBOOKS).read_dir()? {
+        if let Some(name) = entry?.file_name().to_string_lossy().strip_suffix(".md") {
+            entries.push(format!("alert {name}"));
         }
     }
-    let mut names = Names(Vec::new());
-    for item in index.modules.iter().flat_map(|module| &module.items) {
-        names.visit_item(item);
-    }
-    names.0
+    Ok(entries)
 }
 
 #[cfg(test)]
 mod tests {
     use serde_json::json;
 
-    use super::super::sources::Module;
     use super::*;
 
     #[test]
@@ -69,12 +55,5 @@ mod tests {
         ];
         let file = json!({ "groups": [{ "rules": rules }] });
         assert_eq!(of_rules("c", &file), expected);
-    }
-
-    #[test]
-    fn alert_names_are_found_in_code() {
-        let module =
-            Module::of(r#"fn f() { g(vec!["QuorateDown"], "Quorate", "Quorate is down"); }"#);
-        assert_eq!(of_sources(&Index::new(&[&module])), ["alert QuorateDown"]);
     }
 }
