@@ -33,7 +33,7 @@ kinds = [kind for kind in FORWARDS if kind in requested]
 
 custom_build(
     'quorate.local/quorate',
-    'cargo xtask image --profile fast --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
+    'cargo xtask image --profile dev --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
     deps=['Cargo.lock', 'Cargo.toml', 'cli', 'console', 'lab', 'libs', 'net', 'operator', 'workloads', 'xtask'],
     # The image is loaded directly into the nodes, never into Docker.
     skips_local_docker=True,

@@ -1,5 +1,5 @@
 //! Kubernetes benchmark: write unavailability over many failovers, and throughput compared with `quorate up`. CI does not run it.
-//! Run it as root, after `.ci/e2e` has built: `cargo test --profile dev --locked --workspace --test kubernetes -- --ignored
+//! Run it as root, after `.ci/e2e` has built: `cargo test --locked --workspace --test kubernetes -- --ignored
 //! --nocapture ten_runs`.
 
 use std::time::Duration;

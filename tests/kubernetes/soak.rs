@@ -1,4 +1,4 @@
-//! The long-running Kubernetes tests (`make soak`). Run one as root, after `.ci/e2e` has built, with `cargo test --profile dev
+//! The long-running Kubernetes tests (`make soak`). Run one as root, after `.ci/e2e` has built, with `cargo test
 //! --locked --workspace --test kubernetes -- --ignored --nocapture NAME`. The benchmarks are in `failover_bench` and `many`.
 
 use anyhow::Result;

@@ -1,7 +1,7 @@
 //! Installs Quorate in both ways that the README gives, and uses it without the checkout.
 //!
-//! Both tests build in the release profile. They inherit `CARGO_TARGET_DIR` and `ROCKSDB_LIB_DIR`, and so share the build of
-//! the dependencies.
+//! Both tests build in the release profile. They share a target folder, and so the build of the
+//! dependencies. Only `make dist` compiles RocksDB: `cargo install` inherits the cached archive.
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
@@ -96,6 +96,8 @@ fn readme_command(prefix: &str) -> Result<String> {
 fn shell(folder: &Path, script: &str) -> Command {
     let mut bash = Command::new("bash");
     bash.args(["-c", script, "bash"]).current_dir(folder);
+    let target = Path::new(env!("CARGO_TARGET_TMPDIR")).parent().unwrap();
+    bash.env("CARGO_TARGET_DIR", target);
     // `cargo test` sets these for this package. Some build scripts watch them, and would rebuild their dependents.
     for (name, _) in std::env::vars() {
         if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {

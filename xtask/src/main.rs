@@ -67,11 +67,11 @@ enum Task {
     Bench(quorate_bench::Bench),
     /// Makes one image of every binary that users get, without Docker, and loads it into the running cluster.
     #[command(
-        after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile fast\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
+        after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile dev\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
     )]
     Image(image::BuildImage),
     /// Builds the release tarball: binaries, examples, packaged charts and documentation.
-    #[command(after_help = "Examples:\n  cargo xtask dist\n  cargo xtask dist --profile fast")]
+    #[command(after_help = "Examples:\n  cargo xtask dist\n  cargo xtask dist --profile dev")]
     Dist(dist::Dist),
     /// Records the stored-data fixture of a newly released commit. Needs kcat, Java and Maven.
     #[command(after_help = "Example:\n  cargo xtask release HEAD")]

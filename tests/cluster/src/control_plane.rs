@@ -46,7 +46,7 @@ pub struct Options {
     )]
     #[serde(default)]
     pub network: Network,
-    /// The quorate-net that --network installs, in place of a build in the fast profile.
+    /// The quorate-net that --network installs, in place of a build in the dev profile.
     #[arg(long, value_name = "PROGRAM", env = "QUORATE_TEST_NET_BINARY")]
     pub net_binary: Option<PathBuf>,
     /// A CNI plugin in place of `bridge`: it gets the pods' range from the same IPAM and no other option.

@@ -75,7 +75,7 @@ impl Bench {
 
 /// The metrics of a real resource's members after some requests.
 fn real_metrics(kind: &dyn AnyKind, example: &Path) -> Result<Vec<String>> {
-    // Prometheus is measured, not the members, so the fast profile is enough.
+    // Prometheus is measured, not the members, so the dev profile is enough.
     let built = Profile::Dev.build(&workspace()?)?;
     let folder = tempfile::Builder::new()
         .prefix("bench-")

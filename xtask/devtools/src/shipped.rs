@@ -1,6 +1,7 @@
 //! The binaries that users get, and how they are built for the tarball, the image and the benchmarks.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::{Metadata, Package};
@@ -48,9 +49,27 @@ impl Profile {
         workspace.target_directory.join(name).into()
     }
 
+    /// A cargo command with the profile's environment. A release build compiles a fully optimised
+    /// RocksDB, in place of the archive that `.cargo/local.toml` names.
+    pub fn cargo(self, root: &Path) -> Command {
+        let mut cargo = tool::cargo(root);
+        if self == Self::Release {
+            // The oldest processors with a CRC32C instruction. RocksDB checksums every block.
+            let baseline = match std::env::consts::ARCH {
+                "x86_64" => "-march=x86-64-v2",
+                "aarch64" => "-march=armv8-a+crc+crypto",
+                _ => "",
+            };
+            let given = std::env::var("CXXFLAGS").unwrap_or_default();
+            cargo.env("CXXFLAGS", format!("{baseline} {given}").trim());
+            cargo.env("ROCKSDB_COMPILE", "1");
+        }
+        cargo
+    }
+
     /// Builds the shipped binaries and returns their folder.
     pub fn build(self, workspace: &Metadata) -> Result<PathBuf> {
-        let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
+        let mut cargo = self.cargo(workspace.workspace_root.as_std_path());
         cargo.args(["build", "--locked", "--profile", self.name()]);
         // The package selection decides the features of dependencies, and so which builds can be reused.
         match self {

@@ -32,7 +32,7 @@ pub fn path() -> String {
     format!("{given}:/usr/sbin:/sbin:/usr/bin:/bin")
 }
 
-/// A cargo command. Builds in the fast profile pass `--workspace`: another selection changes the features of dependencies
+/// A cargo command. Builds in the dev profile pass `--workspace`: another selection changes the features of dependencies
 /// and rebuilds them.
 pub fn cargo(root: &Path) -> Command {
     let mut cargo = Command::new(env!("CARGO"));

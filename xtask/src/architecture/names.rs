@@ -6,14 +6,17 @@ use anyhow::{Context, Result};
 use quorate_plan::{AnyKind, Names};
 
 /// The folders with shared code, excluding each kind's own subfolders.
-const SHARED: [&str; 7] = [
+const SHARED: [&str; 10] = [
     "libs",
     "operator",
     "workloads/common",
     "cli/src",
     "console/src",
     "lab",
-    "xtask/src",
+    "clients",
+    "tests/cluster",
+    "tests/testkit",
+    "xtask",
 ];
 
 /// The files that register the kinds, and may name them.

@@ -97,14 +97,7 @@ fn build(root: &Path) -> Result<PathBuf> {
         .chain(["quorate-sim".into()]);
     output(
         tool::cargo(root)
-            .args([
-                "build",
-                "--profile",
-                "fast",
-                "--locked",
-                "--package",
-                "quorate-sim",
-            ])
+            .args(["build", "--locked", "--package", "quorate-sim"])
             .env("CARGO_TARGET_DIR", &target)
             .env(
                 "RUSTC_WORKSPACE_WRAPPER",
@@ -112,7 +105,7 @@ fn build(root: &Path) -> Result<PathBuf> {
             )
             .env("QUORATE_COVERED", Vec::from_iter(packages).join(" ")),
     )?;
-    Ok(target.join("fast/quorate-sim"))
+    Ok(target.join("debug/quorate-sim"))
 }
 
 /// Finds a tool of rustc's LLVM version. Other versions cannot read its profiles.

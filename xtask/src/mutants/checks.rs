@@ -147,7 +147,6 @@ fn build(tree: &Path) -> Result<Vec<Value>> {
         .env("CARGO_TARGET_DIR", tree.with_file_name("built"))
         .args([
             "build",
-            "--profile=fast",
             "--locked",
             "--message-format=json-render-diagnostics",
             "--tests",

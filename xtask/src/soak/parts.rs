@@ -19,8 +19,8 @@ pub struct Part {
 impl Part {
     /// How long it may run on two cores. A part that exceeds this hangs or should be split.
     pub fn timeout(&self) -> Duration {
-        // A first release build takes about an hour, and cannot be split.
-        Duration::from_mins(if self.name == INSTALL { 120 } else { 40 })
+        // A first release build takes over an hour, and cannot be split.
+        Duration::from_mins(if self.name == INSTALL { 180 } else { 40 })
     }
 }
 
@@ -43,27 +43,9 @@ impl Step {
     }
 }
 
-const UNITS: &[&str] = &[
-    "test",
-    "--locked",
-    "--workspace",
-    "--lib",
-    "--tests",
-];
-const PROCESSES: &[&str] = &[
-    "test",
-    "--locked",
-    "--workspace",
-    "--test",
-    "processes",
-];
-const KUBERNETES: &[&str] = &[
-    "test",
-    "--locked",
-    "--workspace",
-    "--test",
-    "kubernetes",
-];
+const UNITS: &[&str] = &["test", "--locked", "--workspace", "--lib", "--tests"];
+const PROCESSES: &[&str] = &["test", "--locked", "--workspace", "--test", "processes"];
+const KUBERNETES: &[&str] = &["test", "--locked", "--workspace", "--test", "kubernetes"];
 const KUBERNETES_ON_QUORATE: &[&str] = &[
     "test",
     "--locked",
@@ -72,15 +54,7 @@ const KUBERNETES_ON_QUORATE: &[&str] = &[
     "kubernetes",
     "--config=env.QUORATE_TEST_ON_QUORATE='true'",
 ];
-const BINARIES: Step = Cargo(
-    &[
-        "build",
-        "--locked",
-        "--workspace",
-        "--bins",
-    ],
-    &[],
-);
+const BINARIES: Step = Cargo(&["build", "--locked", "--workspace", "--bins"], &[]);
 const VARIANTS: Step = Cargo(&["xtask", "variants"], &[]);
 
 /// All parts, the fastest to fail first. A name after `--` is a test's name, or a prefix or suffix of several.

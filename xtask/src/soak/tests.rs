@@ -25,6 +25,7 @@ fn every_test_filter_names_a_test_or_a_module() {
     let root = crate::root().unwrap();
     let folders = [
         "cli",
+        "clients",
         "lab",
         "libs",
         "operator",

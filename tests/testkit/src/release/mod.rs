@@ -94,6 +94,8 @@ impl Release {
             return Ok(build);
         }
         // Optimising takes most of the build time, and the upgrade tests send only a light load.
+        // Cargo passes the RocksDB archive of `.cargo/local.toml` on in our environment.
+        // Releases up to 0.4.0 have a profile named `fast`.
         let script = r#"
             rm -rf "$2" && mkdir -p "$2/source" "$2/new"
             git archive "$1" | tar -x -C "$2/source"

@@ -9,8 +9,7 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use clap::{Args, ValueEnum};
-use quorate_devtools::shipped::build_release;
-use quorate_devtools::tool;
+use quorate_devtools::shipped::{Profile, build_release};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::output::Output;
@@ -76,7 +75,11 @@ impl Bench {
             if self.binaries.is_none() {
                 let build = "build --quiet --release --locked --workspace --example empty-ext-proc";
                 ensure!(
-                    tool::cargo(root).args(build.split(' ')).status()?.success(),
+                    Profile::Release
+                        .cargo(root)
+                        .args(build.split(' '))
+                        .status()?
+                        .success(),
                     "cannot build empty-ext-proc"
                 );
             }
