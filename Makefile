@@ -12,8 +12,9 @@ help: ## Show this list
 up: ## Build and run examples/raft-cluster.yaml on this machine, with its console; the other kinds build meanwhile
 	@.ci/up
 
-dist: ## Build the release tarball: optimised binaries, examples and charts
-	@$(prepare) && cargo xtask dist --profile $(DIST_PROFILE)
+dist: ## Build a release in target/dist: tarball, images, charts, install.yaml, SBOM and checksums
+	@$(prepare) && quorate_packages busybox-static && \
+	  cargo xtask dist --profile $(DIST_PROFILE) $(if $(REGISTRY),--registry $(REGISTRY))
 
 test: ## Run every check and test
 	@.ci/test

@@ -23,6 +23,9 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
         .find_map(|line| line.split_once(".tar.gz ("));
     let (stem, _) = tarball.context("`make dist` printed no path")?;
 
+    let dist = Path::new(stem).parent().context("no folder")?;
+    run(&mut shell(dist, "sha256sum --check SHA256SUMS"))?;
+
     let folder = tempfile::tempdir()?;
     run(shell(folder.path(), r#"tar -xzf "$1.tar.gz""#).arg(stem))?;
     let top = Path::new(stem)

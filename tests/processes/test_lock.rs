@@ -12,7 +12,11 @@ pub fn lock_machine() -> MutexGuard<'static, ()> {
         .unwrap_or_else(|poisoned| poisoned.into_inner())
 }
 
-/// The path of the `quorate` binary under test.
+/// The `quorate` binary under test, with the other shipped binaries beside it: cargo's, or that in
+/// the absolute folder `QUORATE_TEST_BINARIES`, such as the `bin/` of a tarball.
 pub fn quorate() -> PathBuf {
-    PathBuf::from(env!("CARGO_BIN_EXE_quorate"))
+    match std::env::var_os("QUORATE_TEST_BINARIES") {
+        Some(folder) => PathBuf::from(folder).join("quorate"),
+        None => PathBuf::from(env!("CARGO_BIN_EXE_quorate")),
+    }
 }

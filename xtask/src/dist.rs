@@ -1,4 +1,6 @@
-//! `cargo xtask dist`: the release tarball, with the binaries, examples, packaged Helm charts and documentation.
+//! `cargo xtask dist`: the artifacts of a release (docs/start/install.md lists them).
+
+mod sbom;
 
 use std::path::{Path, PathBuf};
 
@@ -6,14 +8,15 @@ use anyhow::{Context, Result};
 use cargo_metadata::Metadata;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use quorate_cluster::archive::{File, append};
+use quorate_cluster::archive::{File, append, sha256};
+use quorate_cluster::pod_network;
 use quorate_cluster::program::stripped;
 use serde::Deserialize;
 
 use crate::say::say;
 use crate::shipped::{self, Profile};
 
-/// Files and folders of the repository that the tarball holds unchanged.
+/// Files and folders of the repository that the tarball holds.
 const COPIED: &[&str] = &[
     "CHANGELOG.md",
     "CONTRIBUTING.md",
@@ -26,8 +29,12 @@ const COPIED: &[&str] = &[
     "crds",
     "docs",
     "examples",
+    "kind-config.yaml",
     "slo",
 ];
+
+/// The CRDs and the operator, for `kubectl apply`.
+const INSTALL: &str = "install.yaml";
 
 /// The Grafana dashboards. The tarball also holds each as `slo/NAME.dashboard.json`.
 pub const DASHBOARDS: &str = "charts/quorate/dashboards";
@@ -38,14 +45,34 @@ pub struct Dist {
     /// The cargo profile of the binaries.
     #[arg(long, value_enum, default_value_t = Profile::Release)]
     profile: Profile,
+    /// The prefix of the images' names, in their archives, the charts and the manifests.
+    #[arg(long, default_value = "quorate.local")]
+    registry: String,
+    /// Use the existing binaries without building.
+    #[arg(long)]
+    no_build: bool,
 }
 
 impl Dist {
-    /// Builds the binaries, writes the tarball, and prints its path and size.
+    /// Builds the binaries, writes the artifacts, and prints the path and size of each.
     pub fn run(&self, workspace: &Metadata) -> Result<()> {
-        // First, so that a broken chart fails before the long build.
-        let mut files = static_files(workspace.workspace_root.as_std_path())?;
-        let built = self.profile.build(workspace)?;
+        use std::env::consts::{ARCH, OS};
+        let version = &shipped::package(workspace)?.version;
+        let suffix = match self.profile {
+            Profile::Release => "",
+            Profile::Dev => "-dev",
+        };
+        let build = format!("{version}-{ARCH}-{OS}{suffix}");
+        let images = ImageNames::new(&self.registry, &format!("{version}{suffix}"));
+
+        // First, so that a broken chart or a missing package fails before the long build.
+        let mut files = static_files(workspace.workspace_root.as_std_path(), &images)?;
+        let sbom = sbom::document()?;
+        if !self.no_build {
+            self.profile.build(workspace)?;
+            pod_network::build(self.profile)?;
+        }
+        let built = self.profile.folder(workspace);
         for name in shipped::binaries(workspace)? {
             files.push(File {
                 path: Path::new("bin").join(&name),
@@ -53,31 +80,93 @@ impl Dist {
                 content: stripped(&built.join(name))?,
             });
         }
-        let name = self.name(workspace)?;
-        let tarball = tar_gz(&name, &files)?;
-        let folder = workspace.target_directory.join("dist");
-        std::fs::create_dir_all(&folder).with_context(|| format!("cannot create {folder}"))?;
-        let path = folder.join(format!("{name}.tar.gz"));
-        std::fs::write(&path, &tarball).with_context(|| format!("cannot write {path}"))?;
-        say(format!("{path} ({:.1} MB)", tarball.len() as f64 / 1e6))
+
+        let mut output = Output::create(workspace.target_directory.join("dist").into())?;
+        let top = format!("quorate-{build}");
+        output.write(&format!("{top}.tar.gz"), &tar_gz(&top, &files)?)?;
+        for file in files {
+            let name = file.path.file_name().context("no name")?.to_string_lossy();
+            if name == INSTALL || name.ends_with(".tgz") {
+                output.write(&name, &file.content)?;
+            }
+        }
+        let image = crate::image::of_built(images.main, self.profile, workspace)?;
+        output.write(&format!("{top}.oci.tar"), &image.archive()?.0)?;
+        let image = pod_network::image(&images.net, &built.join(pod_network::NAME))?;
+        output.write(&format!("quorate-net-{build}.oci.tar"), &image.archive()?.0)?;
+        output.write(&format!("{top}.cdx.json"), &sbom)?;
+        output.finish()
+    }
+}
+
+/// The folder of artifacts, with their checksums in the format of `sha256sum`.
+struct Output {
+    folder: PathBuf,
+    checksums: String,
+}
+
+impl Output {
+    fn create(folder: PathBuf) -> Result<Self> {
+        std::fs::create_dir_all(&folder)
+            .with_context(|| format!("cannot create {}", folder.display()))?;
+        Ok(Self {
+            folder,
+            checksums: String::new(),
+        })
     }
 
-    /// The name of the tarball and of its top folder, such as `quorate-0.1.0-x86_64-linux`.
-    fn name(&self, workspace: &Metadata) -> Result<String> {
-        use std::env::consts::{ARCH, OS};
-        let version = &shipped::package(workspace)?.version;
-        Ok(match self.profile {
-            Profile::Release => format!("quorate-{version}-{ARCH}-{OS}"),
-            other => format!("quorate-{version}-{ARCH}-{OS}-{}", other.name()),
-        })
+    fn write(&mut self, name: &str, content: &[u8]) -> Result<()> {
+        let path = self.folder.join(name);
+        std::fs::write(&path, content)
+            .with_context(|| format!("cannot write {}", path.display()))?;
+        self.checksums += &format!("{}  {name}\n", sha256(content));
+        say(format!(
+            "{} ({:.1} MB)",
+            path.display(),
+            content.len() as f64 / 1e6
+        ))
+    }
+
+    fn finish(mut self) -> Result<()> {
+        let checksums = std::mem::take(&mut self.checksums);
+        self.write("SHA256SUMS", checksums.as_bytes())
+    }
+}
+
+/// The names of a release's images. The repository's files name development images instead.
+struct ImageNames {
+    main: String,
+    net: String,
+}
+
+impl ImageNames {
+    fn new(registry: &str, tag: &str) -> Self {
+        Self {
+            main: format!("{registry}/quorate:{tag}"),
+            net: format!("{registry}/{}:{tag}", pod_network::NAME),
+        }
+    }
+
+    fn substitute(&self, file: &mut File) {
+        if let Ok(text) = str::from_utf8(&file.content) {
+            let text = text.replace(shipped::IMAGE, &self.main);
+            file.content = text.replace(pod_network::IMAGE, &self.net).into();
+        }
     }
 }
 
 /// Everything in the tarball except the binaries.
-fn static_files(root: &Path) -> Result<Vec<File>> {
-    let mut files = Vec::new();
+fn static_files(root: &Path, images: &ImageNames) -> Result<Vec<File>> {
+    let mut files = vec![install_manifest(root)?];
     for path in COPIED {
         files.extend(read_tree(root, &root.join(path))?);
+    }
+    // Where the manual names the development image, it is about a build from source.
+    for file in files
+        .iter_mut()
+        .filter(|file| !file.path.starts_with("docs"))
+    {
+        images.substitute(file);
     }
     for (path, text) in crate::generate::rule_tests(root)? {
         files.push(File {
@@ -92,13 +181,28 @@ fn static_files(root: &Path) -> Result<Vec<File>> {
         files.push(File { path, ..file });
     }
     for chart in entries(&root.join("charts"))? {
-        files.push(package_chart(&chart)?);
+        files.push(package_chart(&chart, images)?);
     }
     Ok(files)
 }
 
+fn install_manifest(root: &Path) -> Result<File> {
+    let mut content = Vec::new();
+    for definition in read_tree(root, &root.join("crds"))? {
+        content.extend(b"---\n");
+        content.extend(definition.content);
+    }
+    // Each of its documents starts with a separator.
+    content.extend(std::fs::read(root.join(crate::generate::OPERATOR))?);
+    Ok(File {
+        path: INSTALL.into(),
+        mode: 0o644,
+        content,
+    })
+}
+
 /// Packages a chart as `helm package` does: `NAME-VERSION.tgz`, with the chart's files under `NAME/`.
-fn package_chart(folder: &Path) -> Result<File> {
+fn package_chart(folder: &Path, images: &ImageNames) -> Result<File> {
     #[derive(Deserialize)]
     struct Chart {
         name: String,
@@ -108,10 +212,12 @@ fn package_chart(folder: &Path) -> Result<File> {
     let unreadable = || format!("cannot read {}", manifest.display());
     let text = std::fs::read_to_string(&manifest).with_context(unreadable)?;
     let Chart { name, version } = serde_saphyr::from_str(&text).with_context(unreadable)?;
+    let mut files = read_tree(folder, folder)?;
+    files.iter_mut().for_each(|file| images.substitute(file));
     Ok(File {
         path: format!("charts/{name}-{version}.tgz").into(),
         mode: 0o644,
-        content: tar_gz(&name, &read_tree(folder, folder)?)?,
+        content: tar_gz(&name, &files)?,
     })
 }
 
@@ -157,13 +263,50 @@ mod tests {
     use super::*;
     use crate::tool;
 
+    fn unchanged() -> ImageNames {
+        ImageNames::new("quorate.local", "dev")
+    }
+
+    #[test]
+    fn the_manifest_has_every_crd_and_everything_names_the_images_of_the_release() {
+        let images = ImageNames::new("registry.example/team", "1.2.3");
+        let files = static_files(&crate::root().unwrap(), &images).unwrap();
+        let text = |path: &str| {
+            let file = files.iter().find(|file| file.path == Path::new(path));
+            let content = &file.unwrap().content[..];
+            if path.ends_with(".tgz") {
+                std::io::read_to_string(flate2::read::GzDecoder::new(content)).unwrap()
+            } else {
+                std::io::read_to_string(content).unwrap()
+            }
+        };
+        let is_crd = |it: &&str| it.contains("\nkind: CustomResourceDefinition\n");
+        let crds = text(INSTALL).split("\n---\n").filter(is_crd).count();
+        assert_eq!(crds, quorate_plan::kinds().len());
+
+        let version = env!("CARGO_PKG_VERSION");
+        for (path, image) in [
+            (INSTALL.to_owned(), &images.main),
+            ("charts/quorate/values.yaml".to_owned(), &images.main),
+            (format!("charts/quorate-{version}.tgz"), &images.main),
+            (format!("charts/quorate-net-{version}.tgz"), &images.net),
+        ] {
+            let text = text(&path);
+            assert!(
+                text.contains(image) && !text.contains("quorate.local"),
+                "{path}"
+            );
+        }
+    }
+
     #[test]
     fn tar_unpacks_the_examples_and_charts_that_equal_their_sources() {
         let (root, temp) = (crate::root().unwrap(), tempfile::tempdir().unwrap());
-        let tarball = tar_gz("top", &static_files(&root).unwrap()).unwrap();
+        let tarball = tar_gz("top", &static_files(&root, &unchanged()).unwrap()).unwrap();
         std::fs::write(temp.path().join("top.tar.gz"), tarball).unwrap();
         let script = r#"set -e; cd "$1"; tar -xzf top.tar.gz; cd top
             cmp LICENSE "$2/LICENSE"
+            test -s slo/operator.test.yaml
             diff -r examples "$2/examples"
             diff -r --exclude='*.tgz' charts "$2/charts"
             for file in charts/quorate/dashboards/*; do
@@ -179,18 +322,11 @@ mod tests {
     #[test]
     fn the_tarball_has_no_dead_link() {
         let temp = tempfile::tempdir().unwrap();
-        for file in static_files(&crate::root().unwrap()).unwrap() {
+        for file in static_files(&crate::root().unwrap(), &unchanged()).unwrap() {
             let path = temp.path().join(file.path);
             std::fs::create_dir_all(path.parent().unwrap()).unwrap();
             std::fs::write(path, file.content).unwrap();
         }
         crate::links::assert_no_dead_links(temp.path());
-    }
-
-    #[test]
-    fn a_chart_is_named_as_helm_names_it() {
-        let chart = package_chart(&crate::root().unwrap().join("charts/quorate-crds")).unwrap();
-        let expected = format!("charts/quorate-crds-{}.tgz", env!("CARGO_PKG_VERSION"));
-        assert_eq!(chart.path, Path::new(&expected));
     }
 }

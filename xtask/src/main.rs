@@ -70,7 +70,7 @@ enum Task {
         after_help = "Examples:\n  cargo xtask image\n  cargo xtask image --profile dev\n  cargo xtask image --no-load --output quorate.tar\n  cargo xtask image --tag quorate.local/quorate:broken --bin quorate-operator=/tmp/broken"
     )]
     Image(image::BuildImage),
-    /// Builds the release tarball: binaries, examples, packaged charts and documentation.
+    /// Builds a release: the tarball, images, charts, install.yaml, an SBOM and checksums.
     #[command(after_help = "Examples:\n  cargo xtask dist\n  cargo xtask dist --profile dev")]
     Dist(dist::Dist),
     /// Records the stored-data fixture of a newly released commit. Needs kcat, Java and Maven.

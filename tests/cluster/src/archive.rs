@@ -1,5 +1,5 @@
-//! Writes a container image in the format of `docker save`: a tar of layers, a config and a manifest. The same files give the
-//! same bytes.
+//! Writes a container image as an OCI archive. Like that of `docker save`, it also has Docker's
+//! older manifest. The same files give the same bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -14,6 +14,8 @@ pub const PROGRAMS: &str = "/usr/local/bin";
 
 /// The `PATH` of every image.
 pub const PATH: &str = "/usr/local/bin:/usr/bin:/bin";
+
+const MANIFEST: &str = "manifest.v1+json";
 
 /// A container image.
 #[derive(Debug, Default)]
@@ -47,16 +49,13 @@ impl Image {
     /// The archive, and the digest that Docker and Kubernetes know the image by.
     pub fn archive(&self) -> Result<(Vec<u8>, String)> {
         let mut image = tar::Builder::new(Vec::new());
-        let (mut digests, mut names) = (Vec::new(), Vec::new());
+        let mut layers = Vec::new();
         let mut links = self.links.clone();
         for layer in &self.layers {
             let layer = tar_of(layer, &std::mem::take(&mut links))?;
-            let digest = hex(&layer);
-            let name = format!("{digest}.tar");
-            append(&mut image, &name, 0o644, &layer)?;
-            digests.push(format!("sha256:{digest}"));
-            names.push(name);
+            layers.push(append_blob(&mut image, "layer.v1.tar", &layer)?);
         }
+        let digests = Vec::from_iter(layers.iter().map(|layer| &layer.digest));
         let mut env = vec![format!("PATH={PATH}")];
         env.extend(self.env.iter().cloned());
         let user = if self.runs_as_root { 0 } else { USER };
@@ -71,14 +70,74 @@ impl Image {
             "rootfs": {"type": "layers", "diff_ids": digests},
         })
         .to_string();
-        let digest = hex(config.as_bytes());
-        let config_name = format!("{digest}.json");
-        append(&mut image, &config_name, 0o644, config.as_bytes())?;
-        let manifest = json!([{"Config": config_name, "RepoTags": [self.name], "Layers": names}]);
-        let manifest = manifest.to_string();
-        append(&mut image, "manifest.json", 0o644, manifest.as_bytes())?;
-        Ok((image.into_inner()?, format!("sha256:{digest}")))
+        let config = append_blob(&mut image, "config.v1+json", config.as_bytes())?;
+        let manifest = json!({
+            "schemaVersion": 2, "mediaType": media_type(MANIFEST),
+            "config": config, "layers": layers,
+        });
+        let mut manifest = json!(append_blob(
+            &mut image,
+            MANIFEST,
+            manifest.to_string().as_bytes()
+        )?);
+        let name = qualified(&self.name);
+        manifest["annotations"] =
+            json!({ "io.containerd.image.name": name, "org.opencontainers.image.ref.name": name });
+        let paths = Vec::from_iter(layers.iter().map(Descriptor::path));
+        let docker = json!([{ "Config": config.path(), "RepoTags": [self.name], "Layers": paths }]);
+        for (path, content) in [
+            ("oci-layout", json!({ "imageLayoutVersion": "1.0.0" })),
+            (
+                "index.json",
+                json!({ "schemaVersion": 2, "manifests": [manifest] }),
+            ),
+            ("manifest.json", docker),
+        ] {
+            append(&mut image, path, 0o644, content.to_string().as_bytes())?;
+        }
+        Ok((image.into_inner()?, config.digest))
     }
+}
+
+/// An OCI content descriptor.
+#[derive(serde::Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Descriptor {
+    media_type: String,
+    digest: String,
+    size: usize,
+}
+
+impl Descriptor {
+    fn path(&self) -> String {
+        format!("blobs/{}", self.digest.replace(':', "/"))
+    }
+}
+
+fn media_type(suffix: &str) -> String {
+    format!("application/vnd.oci.image.{suffix}")
+}
+
+fn append_blob(image: &mut tar::Builder<Vec<u8>>, suffix: &str, data: &[u8]) -> Result<Descriptor> {
+    let descriptor = Descriptor {
+        media_type: media_type(suffix),
+        digest: format!("sha256:{}", sha256(data)),
+        size: data.len(),
+    };
+    append(image, descriptor.path(), 0o644, data)?;
+    Ok(descriptor)
+}
+
+/// The name with the default registry and tag. The kubelet asks for that, and containerd does not
+/// add them to a name in an OCI index.
+fn qualified(name: &str) -> String {
+    let registry = match name.split_once('/') {
+        Some((host, _)) if host.contains(['.', ':']) || host == "localhost" => "",
+        Some(_) => "docker.io/",
+        None => "docker.io/library/",
+    };
+    let has_tag = name.rfind(':') > name.rfind('/');
+    format!("{registry}{name}{}", if has_tag { "" } else { ":latest" })
 }
 
 fn tar_of(files: &[File], links: &BTreeMap<PathBuf, PathBuf>) -> Result<Vec<u8>> {
@@ -138,7 +197,8 @@ fn header(mode: u32) -> tar::Header {
     header
 }
 
-fn hex(data: &[u8]) -> String {
+/// The digest in hexadecimal.
+pub fn sha256(data: &[u8]) -> String {
     Sha256::digest(data)
         .iter()
         .map(|byte| format!("{byte:02x}"))
@@ -197,14 +257,31 @@ mod tests {
             |name: &str| -> serde_json::Value { serde_json::from_slice(&entries[name].1).unwrap() };
         let manifest = &json("manifest.json")[0];
         let config = manifest["Config"].as_str().unwrap();
-        assert_eq!(format!("sha256:{}", hex(&entries[config].1)), digest);
+        assert_eq!(format!("sha256:{}", sha256(&entries[config].1)), digest);
         let layer = manifest["Layers"][0].as_str().unwrap();
         let config = json(config);
-        let found = format!("sha256:{}", hex(&entries[layer].1));
+        let found = format!("sha256:{}", sha256(&entries[layer].1));
         assert_eq!(config["rootfs"]["diff_ids"][0], found);
         assert_eq!(config["config"]["User"], "65532:65532");
         let env = serde_json::json!(["PATH=/usr/local/bin:/usr/bin:/bin", "A=1"]);
         assert_eq!(config["config"]["Env"], env);
+
+        let blob = |descriptor: &serde_json::Value| {
+            let digest = descriptor["digest"].as_str().unwrap();
+            let path = digest.replace("sha256:", "blobs/sha256/");
+            assert_eq!(descriptor["size"], entries[&path].1.len());
+            path
+        };
+        let oci = json(&blob(&json("index.json")["manifests"][0]));
+        assert_eq!(json(&blob(&oci["config"])), config);
+        assert_eq!(blob(&oci["layers"][0]), layer);
+    }
+
+    #[test]
+    fn a_short_name_gets_the_default_registry_and_tag() {
+        assert_eq!(qualified("a:1"), "docker.io/library/a:1");
+        assert_eq!(qualified("a/b:1"), "docker.io/a/b:1");
+        assert_eq!(qualified("a:5000/b"), "a:5000/b:latest");
     }
 
     #[test]

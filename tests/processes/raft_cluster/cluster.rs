@@ -49,7 +49,7 @@ impl Default for Spec {
 
 /// A member binary that `cargo xtask variants` built.
 pub fn variant(name: &str) -> PathBuf {
-    let path = quorate()
+    let path = PathBuf::from(env!("CARGO_BIN_EXE_quorate"))
         .with_file_name("variants")
         .join(name)
         .join("quorate-raft-cluster");

@@ -22,9 +22,10 @@ pub const LAB: &str = "quorate-lab";
 pub const IMAGE: &str = "quorate.local/quorate:dev";
 
 /// A cargo profile of the workspace.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, clap::ValueEnum)]
 pub enum Profile {
     /// Fully optimised: what users get.
+    #[default]
     Release,
     /// Quicker to build, with an unoptimised operator and CLI: for development and tests.
     #[value(alias = "fast")]

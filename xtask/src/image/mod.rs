@@ -24,7 +24,7 @@ use crate::shipped::{self, Profile};
 pub const NAME: &str = shipped::IMAGE;
 
 /// Options of `cargo xtask image`.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Default, clap::Args)]
 pub struct BuildImage {
     /// The image's name.
     #[arg(long, value_name = "NAME", default_value = NAME, default_value_if("net", "true", pod_network::IMAGE))]
@@ -66,6 +66,16 @@ fn replacement(text: &str) -> Result<(String, PathBuf), String> {
         .split_once('=')
         .ok_or("write BINARY=PATH, as quorate-operator=/tmp/broken")?;
     Ok((name.to_owned(), path.into()))
+}
+
+/// The image of the binaries that the profile has built.
+pub fn of_built(tag: String, profile: Profile, workspace: &Metadata) -> Result<Image> {
+    let options = BuildImage {
+        tag,
+        profile,
+        ..BuildImage::default()
+    };
+    options.image(workspace)
 }
 
 impl BuildImage {
