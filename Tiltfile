@@ -3,6 +3,7 @@
 #   tilt up                          a RaftCluster
 #   tilt up -- cache commit-log      these kinds
 #   tilt up -- --monitoring cache    also Prometheus and Grafana
+#   tilt up -- --docker              compile in Docker, as macOS must
 
 load('tilt/monitoring.star', 'monitoring', 'with_prometheus')
 
@@ -20,10 +21,12 @@ FORWARDS = {
     'job-queue': [],
     'kv-store': [port_forward(8083, 7070, name='client'), port_forward(8000, 8000, name='dynamodb')],
     'stream-processor': [port_forward(8084, 7070, name='client')],
+    'web-app': [port_forward(8085, 8080, name='http')],
 }
 
 config.define_string_list('kinds', args=True, usage=', '.join(FORWARDS))
 config.define_bool('monitoring', usage='also run Prometheus and Grafana')
+config.define_bool('docker', usage='compile in Docker, not with the cargo of this machine')
 options = config.parse()
 requested = options.get('kinds') or ['raft-cluster']
 for kind in requested:
@@ -31,15 +34,22 @@ for kind in requested:
         fail('unknown kind %s; the kinds are %s' % (kind, ', '.join(FORWARDS)))
 kinds = [kind for kind in FORWARDS if kind in requested]
 
-custom_build(
-    'quorate.local/quorate',
-    'cargo xtask image --profile dev --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
-    deps=['Cargo.lock', 'Cargo.toml', 'cli', 'console', 'lab', 'libs', 'net', 'operator', 'workloads', 'xtask'],
-    # The image is loaded directly into the nodes, never into Docker.
-    skips_local_docker=True,
-    # The image is also the operator's default for members, so it upgrades them one at a time.
-    match_in_env_vars=True,
-)
+IMAGE = 'quorate.local/quorate'
+# `match_in_env_vars` makes the image the operator's default for members, which it then upgrades.
+if options.get('docker'):
+    docker_build(IMAGE, '.', build_args={'PROFILE': 'dev'}, match_in_env_vars=True)
+else:
+    custom_build(
+        IMAGE,
+        'cargo xtask image --profile dev --no-load --tag "$EXPECTED_REF" --output /tmp/quorate.tar && kind load image-archive /tmp/quorate.tar --name quorate',
+        deps=[
+            'Cargo.lock', 'Cargo.toml', 'cli', 'clients', 'console', 'lab', 'libs', 'net',
+            'operator', 'tests', 'workloads', 'xtask',
+        ],
+        # The image is loaded directly into the nodes, never into Docker.
+        skips_local_docker=True,
+        match_in_env_vars=True,
+    )
 
 operator = read_yaml_stream('examples/operator.yaml')
 # `tilt down` removes the monitoring without the flag too.

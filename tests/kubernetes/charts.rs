@@ -11,6 +11,8 @@ use crate::install::{SYSTEM, path};
 /// Objects by their kind and name.
 type Objects = BTreeMap<String, Value>;
 
+const AUTHOR_ROLE: &str = "ClusterRole quorate-web-app-author";
+
 pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     let [operator, definitions] = ["charts/quorate", "charts/quorate-crds"].map(path);
     let lint = ["lint", "--strict", &operator, &definitions];
@@ -19,7 +21,13 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
     let mut expected = objects(&std::fs::read_to_string(path("examples/operator.yaml"))?)?;
     let made_by_helm = expected.remove(&format!("Namespace {SYSTEM}"));
     ensure!(made_by_helm.is_some());
-    ensure_same(&rendered(cluster, &operator, "")?, &expected)?;
+    let mut actual = rendered(
+        cluster,
+        &operator,
+        "webApps.enabled=true,webApps.authorRole=true",
+    )?;
+    ensure!(actual.remove(AUTHOR_ROLE).is_some());
+    ensure_same(&actual, &expected)?;
 
     let mut expected = Objects::new();
     for file in std::fs::read_dir(path("crds"))? {
@@ -36,6 +44,10 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
 
     let more = "namespace=team,podMonitor.enabled=true,dashboards=true,nodeSelector.disk=fast";
     let more = rendered(cluster, &operator, more)?;
+    // The rights for WebApps are granted only on request.
+    ensure!(!more.keys().any(|name| name.starts_with(AUTHOR_ROLE)));
+    let role = more["ClusterRole quorate-operator-in-team"].to_string();
+    ensure!(!role.contains("deployments"), "{role}");
     let bound = &more["RoleBinding quorate-operator-in-team"];
     ensure!(bound["metadata"]["namespace"] == "team", "{bound}");
     ensure!(
@@ -83,7 +95,7 @@ pub fn check_charts_match_manifests(cluster: &Cluster) -> Result<()> {
 }
 
 fn listed_namespaces_get_only_roles(cluster: &Cluster, chart: &str) -> Result<()> {
-    let values = "namespaces={red,blue},podMonitor.enabled=true";
+    let values = "namespaces={red,blue},podMonitor.enabled=true,webApps.enabled=true";
     let text = run(cluster.helm(&template(chart, values)))?;
     ensure!(!text.contains("ClusterRole"), "{text}");
     let all: Vec<Value> = serde_saphyr::from_multiple(&text)?;

@@ -48,7 +48,10 @@ pub fn manifests(image: &str, kinds: Registry) -> serde_json::Result<Vec<Value>>
             metadata: namespaced(NAME),
             ..ServiceAccount::default()
         })?,
-        to_value(cluster_role(NAME, rules(kinds)))?,
+        to_value(cluster_role(
+            NAME,
+            [rules(kinds), application_rules()].concat(),
+        ))?,
         to_value(ClusterRoleBinding {
             metadata: cluster_scoped(NAME),
             role_ref: role_ref("ClusterRole", NAME),
@@ -299,7 +302,7 @@ fn container(image: &str) -> Container {
             plain("QUORATE_RUNBOOK_URL", ""),
             plain("QUORATE_CLUSTER_DOMAIN", CLUSTER_DOMAIN),
             plain("QUORATE_ARGO_INSTANCE_ID", ""),
-            plain("QUORATE_APPLICATIONS", "false"),
+            plain("QUORATE_APPLICATIONS", "true"),
             plain(
                 "QUORATE_LEASE_DURATION_SECONDS",
                 &LEASE_DURATION_SECONDS.to_string(),

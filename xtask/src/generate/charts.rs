@@ -53,9 +53,10 @@ pub fn operator(objects: &[Value], kinds: Registry, notice: &str) -> Result<File
         .iter_mut()
         .find(|it| it["kind"] == "ClusterRole" && it["metadata"]["name"] == NAME);
     let role_rules = role.and_then(|role| role["rules"].as_array_mut());
-    role_rules
-        .context("the operator has no ClusterRole")?
-        .push(json!(APPLICATION_RULES));
+    let role_rules = role_rules.context("the operator has no ClusterRole")?;
+    // The example always runs applications. The chart does so only on request.
+    role_rules.retain(|rule| application_rules().iter().all(|it| json!(it) != *rule));
+    role_rules.push(json!(APPLICATION_RULES));
     let roles = roles_per_namespace(&objects)?;
     objects.iter_mut().for_each(add_scope_to_names);
     let mut all = format!("{DEFAULTS}{CHECKS}");

@@ -10,9 +10,10 @@ fn read(path: &str) -> String {
 
 #[test]
 fn the_dockerfile_matches_the_toolchain_and_xtask_image() {
-    let dockerfile = read("Dockerfile");
+    let dockerfile = read("Dockerfile").replace("$PROFILE", "release");
     for start in [
         format!("FROM rust:{}", env!("CARGO_PKG_RUST_VERSION")),
+        "ARG PROFILE=release\n".to_owned(),
         format!("USER {USER}:{USER}\n"),
         format!("ENV PATH={PATH}\n"),
     ] {

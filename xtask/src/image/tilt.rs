@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use quorate_plan::stateful_kinds;
+use quorate_plan::{kinds, stateful_kinds};
 use serde_json::{Value, json};
 
 use crate::{Task, Xtask, root, workspace};
@@ -126,10 +126,7 @@ fn tilt_gives_kind_our_image_whenever_a_source_changes() {
 #[test]
 fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
     quorate_requirements::require!(TILT);
-    let mut arguments: Vec<_> = stateful_kinds()
-        .iter()
-        .map(|kind| kind.kind_names().app)
-        .collect();
+    let mut arguments: Vec<_> = kinds().iter().map(|kind| kind.kind_names().app).collect();
     arguments.push("--monitoring");
     let manifests = evaluate(&arguments).unwrap();
     for name in [OPERATOR, "prometheus", "grafana"] {
@@ -140,7 +137,7 @@ fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
             pod["containers"][0]["ports"][0]["containerPort"]
         );
     }
-    for kind in stateful_kinds() {
+    for kind in kinds() {
         let names = kind.kind_names();
         let manifest = &manifests[names.app];
         let resource = objects(manifest, &kind.names().kind).remove(0);
@@ -152,7 +149,8 @@ fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
             discovery["extraSelectors"],
             json!([{ "matchLabels": labels }])
         );
-        for forward in forwards(manifest) {
+        // An application chooses its own port.
+        for forward in forwards(manifest).filter(|_| kind.has_members()) {
             let mut ports = names.ports.iter();
             assert!(
                 ports.any(|port| forward["containerPort"] == port.number),
@@ -164,6 +162,17 @@ fn tilt_runs_every_kind_at_once_and_forwards_ports_that_exist() {
     for forward in manifests.values().flat_map(forwards) {
         assert!(taken.insert(forward["localPort"].as_u64()), "{forward}");
     }
+}
+
+#[test]
+fn tilt_can_compile_in_docker() {
+    quorate_requirements::require!(TILT);
+    let manifests = evaluate(&["--docker"]).unwrap();
+    let image = &manifests[OPERATOR]["ImageTargets"][0];
+    assert_eq!(image["matchInEnvVars"], true);
+    let build = &image["BuildDetails"];
+    assert_eq!(build["dockerfileContents"], read("Dockerfile"));
+    assert_eq!(build["args"], json!(["PROFILE=dev"]));
 }
 
 #[test]

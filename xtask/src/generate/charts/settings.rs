@@ -264,12 +264,12 @@ pub fn settings() -> Vec<Setting> {
         ),
         setting(
             "webApps",
-            "Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts.",
+            "Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts. `authorRole` adds what an author needs to Kubernetes' roles `edit` and `admin`.",
             &[],
             json!({
                 "type": "object", "additionalProperties": false,
-                "properties": { "enabled": { "type": "boolean" } },
-                "default": { "enabled": false },
+                "properties": { "enabled": { "type": "boolean" }, "authorRole": { "type": "boolean" } },
+                "default": { "enabled": false, "authorRole": false },
             }),
         ),
         setting(
