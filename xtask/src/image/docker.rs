@@ -26,6 +26,19 @@ fn the_dockerfile_matches_the_toolchain_and_xtask_image() {
     <crate::Xtask as clap::Parser>::try_parse_from(line).unwrap();
 }
 
+#[test]
+fn the_workflows_build_in_the_image_of_the_dockerfile() {
+    let dockerfile = read("Dockerfile");
+    for workflow in ["checks", "nightly", "release"] {
+        let text = read(&format!(".github/workflows/{workflow}.yml"));
+        let images = Vec::from_iter(text.split_whitespace().filter(|it| it.starts_with("rust:")));
+        assert!(!images.is_empty(), "{workflow}");
+        for image in images {
+            assert!(dockerfile.contains(&format!("FROM {image} ")), "{workflow}");
+        }
+    }
+}
+
 /// kind publishes images of only some patch releases.
 #[test]
 fn kind_runs_a_pinned_image_of_the_minor_version_of_xtask_cluster() {
