@@ -132,6 +132,18 @@ impl<'a> Resource<'a> {
         Ok(json!({ "auth": auth }))
     }
 
+    /// The patch of the spec that turns on TLS and a password, as far as the kind has them.
+    pub fn secure_spec(&self) -> Result<Value> {
+        let mut patch = match self.kind.auth {
+            Some(_) => self.set_password("first-password")?,
+            None => json!({}),
+        };
+        if self.kind.data.is_some() {
+            patch["tls"] = json!({ "issuer": "Operator" });
+        }
+        Ok(patch)
+    }
+
     /// A client with what the published binding holds now.
     pub fn client(&self) -> Result<Client<'a>> {
         if self.kind.data.is_none() {

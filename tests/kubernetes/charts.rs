@@ -112,7 +112,15 @@ fn listed_namespaces_get_only_roles(cluster: &Cluster, chart: &str) -> Result<()
     for namespace in ["red", "blue"].map(Some) {
         for name in ["quorate-operator", "quorate-view", "quorate-edit"] {
             let rules = &manifests[&format!("ClusterRole {name}")]["rules"];
-            ensure!(find("Role", name, namespace)?["rules"] == *rules, "{name}");
+            let rules = rules.as_array().into_iter().flatten();
+            let namespaced: Value = rules
+                .filter(|it| it["resources"][0] != "nodes")
+                .cloned()
+                .collect();
+            ensure!(
+                find("Role", name, namespace)?["rules"] == namespaced,
+                "{name}"
+            );
         }
         let binding = find("RoleBinding", "quorate-operator", namespace)?;
         ensure!(binding["subjects"][0]["namespace"] == SYSTEM, "{binding}");

@@ -3,7 +3,7 @@
 use anyhow::Result;
 
 use crate::cluster::{Cluster, RunningCluster, lock_machine};
-use crate::contract::table::{Cell, run_all, selected};
+use crate::contract::table::{Cell, run_all, sample, selected};
 use crate::contract::{Host, HostType};
 use crate::install::{install_crds, install_operator_chart};
 
@@ -24,6 +24,10 @@ fn the_contract_holds() -> Result<()> {
     install_crds(&cluster)?;
     install_operator_chart(&cluster)?;
     run_all(&cells, |cell| run(&cluster, cell))
+}
+
+pub fn check_sample(cluster: &Cluster) -> Result<()> {
+    run_all(&sample(HostType::Kubernetes), |cell| run(cluster, cell))
 }
 
 fn run(cluster: &Cluster, cell: Cell) -> Result<()> {

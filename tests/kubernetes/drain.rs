@@ -5,12 +5,14 @@ use std::path::PathBuf;
 use std::process::Child;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::signal;
+use quorate_plan::stateful_kinds;
+use quorate_testkit::{condition, signal};
 use rustix::process::Signal;
+use serde_json::Value;
 use tempfile::TempDir;
 
 use crate::audit::evictions;
-use crate::cluster::wait;
+use crate::cluster::{Cluster, wait};
 use crate::node_faults::{FaultTarget, FaultTargets, in_windows, leader_node};
 use crate::pods::{Member, process};
 
@@ -59,6 +61,9 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
             it.check_evicted()?;
         }
         cluster.kubectl(&["uncordon", &node])?;
+        // Until its pods are back, a resource reports no placement.
+        targets.iter().try_for_each(|target| target.wait_ready())?;
+        wait_until_spread(cluster)?;
         for target in targets {
             target.wait_ready()?;
         }
@@ -68,6 +73,26 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
         Ok(())
     })?;
     Ok(())
+}
+
+/// The drain has left majorities on the other nodes, and the operator moves one member of each.
+fn wait_until_spread(cluster: &Cluster) -> Result<()> {
+    let plurals = stateful_kinds().iter().map(|it| it.names().plural.as_str());
+    let plurals = Vec::from_iter(plurals).join(",");
+    wait("the members are spread again", || {
+        let list = cluster.kubectl(&["get", &plurals, "-A", "-ojson"])?;
+        let list: Value = serde_json::from_str(&list)?;
+        for resource in list["items"].as_array().context("no items")? {
+            let colocated = condition(resource, "Colocated");
+            let is_final = colocated.is_none_or(|it| it.2.contains("would affect clients"));
+            ensure!(
+                is_final && resource["status"]["moves"].is_null(),
+                "{}: {colocated:?}",
+                resource["kind"]
+            );
+        }
+        Ok(Some(()))
+    })
 }
 
 /// A paused member, and its peer on the drained node.

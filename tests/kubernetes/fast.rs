@@ -11,6 +11,7 @@ use crate::client_listener;
 use crate::cluster::{RunningCluster, external_loader, lock_machine, skipped};
 use crate::command_table;
 use crate::commit_log;
+use crate::contract_table;
 use crate::experiments::check_missing_chaos_mesh;
 use crate::geo_store;
 use crate::gitops;
@@ -128,6 +129,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         (
             "a WebApp uses a Cache",
             Box::new(|| web_app::check(&cluster)),
+        ),
+        (
+            "a sample of the contract holds",
+            Box::new(|| contract_table::check_sample(&cluster)),
         ),
     ];
     if !skipped("passwords and traces") {

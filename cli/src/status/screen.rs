@@ -130,10 +130,19 @@ fn members(members: &[MemberRow]) -> String {
         shown.truncate(MAX_ROWS);
     }
     let header = [
-        "MEMBER", "READY", "STATE", "ROLE", "LAG", "RESTARTS", "VERSION", "DETAILS",
+        "MEMBER", "READY", "STATE", "ROLE", "LAG", "RESTARTS", "VERSION", "NODE", "ZONE", "DETAILS",
     ];
     let mut table = vec![header.map(str::to_owned).to_vec()];
     table.extend(shown.iter().copied().map(cells));
+    // Under `quorate up`, members have neither a node nor a zone.
+    for column in (0..header.len()).rev() {
+        let is_empty = table[1..].iter().all(|row| row[column].is_empty());
+        if is_empty && ["NODE", "ZONE"].contains(&header[column]) {
+            for row in &mut table {
+                row.remove(column);
+            }
+        }
+    }
     let mut screen = lines(&table);
     if members.len() > MAX_ROWS {
         screen += &format!("and {} more; -o json lists all\n", members.len() - MAX_ROWS);
@@ -170,6 +179,8 @@ fn cells(member: &MemberRow) -> Vec<String> {
         cell(&member.lag),
         cell(&member.restarts),
         cell(&member.version),
+        cell(&member.node),
+        cell(&member.zone),
         details,
     ]
 }

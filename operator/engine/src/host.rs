@@ -43,7 +43,10 @@ pub enum HostError {
     #[error("{0} changed since it was observed; trying again")]
     Conflict(String),
     /// An object with that name exists and has another owner.
-    #[error("{0} exists and is not owned by this resource; delete or rename it")]
+    #[error(
+        "{0} exists and is not owned by this resource; delete or rename it. To adopt what \
+         --cascade=orphan has left, annotate this resource with quorate.dev/adopt-claims=true"
+    )]
     NotOwned(String),
     /// The API server denied the request, with its message. Only the user can fix that.
     #[error("{0}")]

@@ -168,7 +168,7 @@ impl Applier {
     }
 
     /// Sends a JSON merge patch as the operator's field manager.
-    async fn merge(&self, patch: &Value) -> Result<Value, HostError> {
+    pub async fn merge(&self, patch: &Value) -> Result<Value, HostError> {
         let params = PatchParams {
             field_manager: Some(OBJECTS_MANAGER.to_owned()),
             ..PatchParams::default()

@@ -19,7 +19,7 @@ type Key = (&'static str, String);
 
 /// The annotation with the last applied JSON. It lets a restarted operator tell an external change from a change of the desired
 /// state.
-const APPLIED: &str = "quorate.dev/applied";
+pub(crate) const APPLIED: &str = "quorate.dev/applied";
 
 /// The largest object that [`APPLIED`] holds in full. All annotations of an object share 256 KiB.
 const MAX_RECORD_BYTES: usize = 32 << 10;

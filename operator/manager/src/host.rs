@@ -1,6 +1,6 @@
 //! Connects the operator's reconcile loop to a Kubernetes API server: observes one resource and executes actions.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -19,7 +19,8 @@ use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, DependencyKey, Env, Event, ManagedCertificate, Object,
     Observed, StoredObjects, TokenSecret, analysis_run, certificate_names, co_owner_reference,
-    component, health_addresses, is_analysed, is_member_service, is_pod_of, owner_reference,
+    component, health_addresses, is_analysed, is_member_service, is_pod_of, label_uid,
+    owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -34,6 +35,8 @@ use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
 use crate::members::{StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
+use crate::nodes::NodeCache;
+use crate::orphans::Adopter;
 use crate::packed::Owner;
 use crate::pod_failures::PodCreateFailures;
 use crate::tokens::TokenSecrets;
@@ -47,6 +50,7 @@ const ANNOTATION_PREFIX: &str = "quorate.dev/";
 pub(crate) struct SharedContext {
     pub client: Client,
     pub caches: Caches,
+    pub nodes: NodeCache,
     /// The cached resources of each kind, by its plural.
     pub resources: BTreeMap<String, (Store<DynamicObject>, ApiResource)>,
     pub member_metrics: quorate_client::Client,
@@ -84,6 +88,10 @@ pub(crate) struct KubeHost {
     tokens: TokenSecrets,
     certificates: Certificates,
     dependencies: DependencyPoller,
+    /// Present if the resource has adopted orphans.
+    adopter: Option<Adopter>,
+    /// The Secrets that are known not to be orphans.
+    checked_secrets: BTreeSet<String>,
 }
 
 /// How often the TLS Secret is read while no pod waits for it.
@@ -177,6 +185,8 @@ impl KubeHost {
             tokens: TokenSecrets::default(),
             certificates: Certificates::default(),
             dependencies: DependencyPoller::default(),
+            adopter: None,
+            checked_secrets: BTreeSet::new(),
         }
     }
 
@@ -218,6 +228,7 @@ impl KubeHost {
             resource: key.clone(),
         };
         self.shared.caches.hash_versions(&owner, &mut hasher);
+        self.shared.nodes.version().hash(&mut hasher);
         Cached {
             versions: hasher.finish(),
             budget: self.shared.budgets.of(&kind.names().kind, key),
@@ -264,6 +275,25 @@ impl KubeHost {
     {
         let namespace = &self.seen()?.key.namespace;
         Ok(Api::namespaced(self.shared.client.clone(), namespace))
+    }
+
+    /// Adopts an orphaned Secret before its first use, or the `certificate` that issues it.
+    async fn adopt_secret(
+        &mut self,
+        name: &str,
+        certificate: Option<Value>,
+    ) -> Result<(), HostError> {
+        if let Some(adopter) = &self.adopter
+            && !self.checked_secrets.contains(name)
+        {
+            match &certificate {
+                Some(certificate) => adopter.adopt_certificate(certificate, name).await?,
+                None => adopter.adopt_secret(name).await?,
+            }
+            self.dependencies.forget_secret(name);
+            self.checked_secrets.insert(name.to_owned());
+        }
+        Ok(())
     }
 
     async fn annotate_claim(
@@ -489,6 +519,14 @@ impl Host for KubeHost {
             app: kind.kind_names().app.to_owned(),
             resource: key.clone(),
         };
+        let adopter = Adopter::of(&self.shared.client, &owner, &resource);
+        if !adopter.as_ref().is_some_and(Adopter::has_adopted) {
+            self.checked_secrets.clear();
+        }
+        if let Some(adopter) = &adopter {
+            adopter.adopt_cached(caches, &self.resource).await?;
+        }
+        self.adopter = adopter.filter(Adopter::has_adopted);
         let stateful_sets = named(
             caches
                 .stateful_sets
@@ -496,7 +534,10 @@ impl Host for KubeHost {
                 .filter(|set| is_owned_by(&set.metadata, &uid)),
         );
         let pods = caches.pods.of(&owner);
-        let pods = named(pods.filter(|pod| is_pod_of(pod, &uid, &stateful_sets)));
+        let pods = named(pods.filter(|pod| {
+            is_pod_of(pod, &uid, &stateful_sets)
+                || is_pod_of(pod, label_uid(&resource), &stateful_sets)
+        }));
         let claims = named(caches.claims.of(&owner));
         let stored = StoredObjects {
             stateful_sets: &stateful_sets,
@@ -554,6 +595,7 @@ impl Host for KubeHost {
             denials,
             certificate_problem: secret,
             budget: cached.budget,
+            nodes: self.shared.nodes.nodes(),
             members,
             metrics: shown,
             argo: self.argo(key, &resource),
@@ -568,6 +610,8 @@ impl Host for KubeHost {
         &mut self,
         certificate: &ManagedCertificate,
     ) -> Result<Option<IssuedSecret>, HostError> {
+        self.adopt_secret(&certificate.name, certificate.cert_manager_certificate())
+            .await?;
         let namespace = self.seen()?.key.namespace.clone();
         let issued = self
             .certificates
@@ -581,6 +625,9 @@ impl Host for KubeHost {
     }
 
     async fn read(&mut self, key: &DependencyKey) -> Result<Option<Value>, HostError> {
+        if key.plural == "secrets" {
+            self.adopt_secret(&key.name, None).await?;
+        }
         let namespace = self.seen()?.key.namespace.clone();
         self.dependencies
             .read(&self.shared.source(&namespace), key)
@@ -595,6 +642,7 @@ impl Host for KubeHost {
     }
 
     async fn ensure_token(&mut self, secret: &TokenSecret) -> Result<(), HostError> {
+        self.adopt_secret(secret.name(), None).await?;
         let api = self.api()?;
         self.tokens.ensure(&api, secret).await
     }

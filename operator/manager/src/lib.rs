@@ -25,15 +25,17 @@ pub mod manifests;
 mod members;
 mod metrics;
 pub mod monitoring;
+mod nodes;
 mod operator;
+mod orphans;
 mod packed;
 mod platform;
+mod pod_annotations;
 mod pod_failures;
 mod requests;
 mod settings;
 mod timeout;
 mod tokens;
-mod zones;
 
 pub use health::surface;
 pub use operator::{run, run_with};

@@ -135,6 +135,8 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         rule("quorate.dev", &statuses, &["patch"]),
         // The admission plugin OwnerReferencesPermissionEnforcement, which OpenShift enables, requires it for blockOwnerDeletion.
         rule("quorate.dev", &finalizers, &["update"]),
+        // They show whether a member could move away from another.
+        rule("", &["nodes"], &["list", "watch"]),
         // They hold the zone of each pod's node.
         rule("discovery.k8s.io", &["endpointslices"], &["list", "watch"]),
         rule("", &["configmaps", "serviceaccounts", "services"], owned),

@@ -37,10 +37,11 @@ use crate::host::{KubeHost, SharedContext};
 use crate::integrations::Integrations;
 use crate::lease::LeaseTiming;
 use crate::metrics::Metrics;
+use crate::nodes::NodeCache;
 use crate::requests::RequestMetrics;
 use crate::settings::Settings;
 use crate::timeout::{REQUEST_TIMEOUT, Timeout};
-use crate::{listen, members, platform, zones};
+use crate::{listen, members, platform, pod_annotations};
 
 /// Changes within this time trigger one reconcile.
 const DEBOUNCE: Duration = Duration::from_millis(50);
@@ -327,7 +328,9 @@ impl Controllers<'_> {
         }
         tokio::select! {
             _ = future::join_all(controllers) => Ok(()),
-            () = zones::annotate_pods(&self.client, namespace, &shared.caches) => bail!("the watch of EndpointSlices ended"),
+            () = pod_annotations::annotate_pods(&self.client, namespace, &shared.caches) => bail!("the watch of EndpointSlices ended"),
+            // An operator for some namespaces has no cluster-wide rights.
+            () = shared.nodes.watch(&self.client), if namespace.is_none() => bail!("the watch of nodes ended"),
             () = dispatch_changes(touched, queues) => bail!("the watches ended"),
         }
     }
@@ -342,6 +345,7 @@ impl Controllers<'_> {
             client: self.client.clone(),
             caches,
             resources: BTreeMap::new(),
+            nodes: NodeCache::default(),
             member_metrics: quorate_client::Client::plain(members::TIMEOUT)?,
             metrics: self.metrics.clone(),
             env: settings.env(self.platform),

@@ -30,7 +30,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::binding::{self, Binding, BindingSpec, Login};
-use crate::common::claim_owner::adopted_cluster_id;
+use crate::common::claim_owner::restore_adoption;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
 use crate::history;
@@ -661,10 +661,7 @@ where
     }
 
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
-        let uid = resource["metadata"]["uid"].as_str().unwrap_or_default();
-        if let Some(id) = adopted_cluster_id(objects.claims.values(), uid) {
-            resource["status"]["adoptedClusterId"] = id.into();
-        }
+        restore_adoption(resource, objects.stateful_sets, objects.claims);
         K::migrate(resource, objects);
     }
 
@@ -682,10 +679,11 @@ where
         observed: &Observed,
         now: Timestamp,
     ) -> Option<Box<dyn AnyStatus>> {
+        let uid = crate::label_uid(resource);
         let resource = read::<K>(resource)?;
         let meta = resource.meta();
         let mut status = resource.status().cloned().unwrap_or_default();
-        if let Some((name, uid)) = meta.name.as_deref().zip(meta.uid.as_deref()) {
+        if let Some(name) = meta.name.as_deref() {
             let sets =
                 set_names(name, K::names_of(&resource), &K::pool_names(&resource)).into_iter();
             let adopted = KindStatus::common(&mut status).adopted_cluster_id.clone();

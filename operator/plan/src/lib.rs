@@ -16,6 +16,7 @@ mod history;
 mod kind;
 mod kstatus;
 mod maintenance;
+mod node;
 mod object;
 mod objects;
 mod observed;
@@ -41,9 +42,9 @@ pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
 pub use common::owner::{
     APP, CONFIG_HASH, INSTANCE, OWNER_UID, Owner, co_owner_reference, component, is_pod_of,
-    owner_reference,
+    label_uid, owner_reference,
 };
-pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, ZONE_VOLUME, restricted_security_context};
+pub use common::pods::{USER, ZONE, ZONE_ANNOTATION, restricted_security_context};
 pub use common::rules::Rules;
 pub use common::short_name::ShortName;
 pub use decision::*;
@@ -55,6 +56,7 @@ pub use group::{
 };
 pub use kind::*;
 pub use maintenance::Maintenance;
+pub use node::{NO_ZONE, NodeInfo, Nodes};
 pub use object::Object;
 pub use objects::*;
 pub use observed::*;

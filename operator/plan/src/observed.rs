@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use quorate_wire::{CertificateProblem, MemberStatus};
 
-use crate::{Argo, Dependencies, Object, ObjectType};
+use crate::{Argo, Dependencies, Nodes, Object, ObjectType};
 
 /// The objects that belong to one resource, and its members' status.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -22,6 +22,7 @@ pub struct Observed {
     pub claims: BTreeMap<String, PersistentVolumeClaim>,
     /// Everything else that the resource owns.
     pub objects: Vec<Object>,
+    pub nodes: Nodes,
     /// By StatefulSet name: why its controller could not create a pod (a quota, an admission plugin).
     pub denials: BTreeMap<String, String>,
     /// What is wrong with the Secret that holds the members' certificates.

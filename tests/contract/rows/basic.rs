@@ -19,14 +19,7 @@ fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     check_operations(sole)?;
 
     let replicated = Resource::new(host, kind, "replicated");
-    let mut security = match kind.auth {
-        Some(_) => replicated.set_password("first-password")?,
-        None => json!({}),
-    };
-    if kind.data.is_some() {
-        security["tls"] = json!({ "issuer": "Operator" });
-    }
-    replicated.create(Size::Replicated, &security)?;
+    replicated.create(Size::Replicated, &replicated.secure_spec()?)?;
     check_operations(replicated)?;
     if kind.data.is_some() {
         let client = replicated.client()?.with("password", "wrong");

@@ -13,6 +13,8 @@ mod slow;
 // mod 7-8
 
 mod basic;
+mod drain;
+mod orphan;
 
 use super::Row;
 
@@ -31,5 +33,7 @@ pub static ROWS: &[Row] = &[
     //
     // 7-8
     //
-    // 9-10
+    drain::ROW,
+    drain::BOUND_VOLUMES,
+    orphan::ROW,
 ];

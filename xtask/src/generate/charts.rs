@@ -194,6 +194,10 @@ fn roles_per_namespace(objects: &[Value]) -> Result<String> {
             _ => continue,
         }
         object["metadata"]["namespace"] = json!(PLACEHOLDER);
+        // A Role cannot grant nodes, and a namespace's administrator may not create one that tries.
+        if let Some(rules) = object.get_mut("rules").and_then(Value::as_array_mut) {
+            rules.retain(|rule| rule["resources"] != json!(["nodes"]));
+        }
         // Kubernetes aggregates only ClusterRoles.
         if let Some(labels) = object["metadata"]["labels"].as_object_mut() {
             labels.retain(|label, _| !label.contains("/aggregate-to-"));

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use quorate_plan::{NO_ZONE, ZONE, ZONE_ANNOTATION};
 use quorate_resource_client::{Member, container_status, containers, main_container};
 use quorate_wire::{GroupStatus, MemberState, MemberStatus};
 use serde::Serialize;
@@ -58,6 +59,7 @@ pub struct MemberRow {
     pub version: Option<String>,
     /// The node of its pod.
     pub node: Option<String>,
+    pub zone: Option<String>,
     /// Kind-specific values, most important first.
     #[serde(serialize_with = "as_map")]
     pub details: Vec<(String, String)>,
@@ -134,6 +136,9 @@ impl MemberRow {
         self.ready = condition("Ready")["status"] == "True";
         self.restarts = container["restartCount"].as_u64();
         self.node = pod["spec"]["nodeName"].as_str().map(str::to_owned);
+        let label = pod["metadata"]["labels"][ZONE].as_str();
+        let zone = label.or(pod["metadata"]["annotations"][ZONE_ANNOTATION].as_str());
+        self.zone = zone.filter(|it| *it != NO_ZONE).map(str::to_owned);
         self.pod = Some(pod);
     }
 

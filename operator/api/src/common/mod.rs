@@ -34,7 +34,7 @@ pub use rollout::{
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
 pub use status::{
-    BindingReference, ConditionType, Endpoints, GroupBootstrap, MemberSummary, Status,
+    BindingReference, ConditionType, Endpoints, GroupBootstrap, MemberMove, MemberSummary, Status,
     UNOBSERVED_GENERATION, condition, remove_condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};

@@ -25,6 +25,8 @@ pub enum ConditionType {
     Stalled,
     /// The operator retries a denied write, which kstatus reads as `InProgress`. Absent unless true.
     Reconciling,
+    /// A majority of a quorum shares a node or a zone. Absent unless true.
+    Colocated,
     /// Every copy of some data was lost with its volume. Absent unless true.
     DataReset,
     /// A symptom, such as a missed poll, is too recent to count as a failure. Absent unless true.
@@ -102,6 +104,14 @@ pub struct Status {
     /// none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub adopted_cluster_id: Option<String>,
+    /// The UID of the earlier resource whose running pods it adopted. Its pods and claims keep that
+    /// UID in their labels.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub adopted_uid: Option<String>,
+    /// The restarts, planned or made, that should end the condition `Colocated`. Each member gets
+    /// at most one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub moves: Vec<MemberMove>,
     /// The identity of the data, for members that store it without a Raft group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataStatus>,
@@ -143,6 +153,18 @@ pub struct Status {
     /// Whether any member has a listener that should use TLS but has no certificates.
     #[serde(default)]
     pub insecure: bool,
+}
+
+/// A restart that lets the scheduler place a member again.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberMove {
+    /// The pod name.
+    pub pod: String,
+    /// The UID of the pod to delete.
+    pub uid: String,
+    /// The earliest time of the deletion.
+    pub not_before: Time,
 }
 
 /// The Secret of a Provisioned Service, as servicebinding.io defines it.

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::apps::v1::ControllerRevision;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use quorate_plan::{ErrorBudget, Object, Refusal, is_pod_of};
+use quorate_plan::{ErrorBudget, Object, Refusal, is_pod_of, label_uid};
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -51,7 +51,9 @@ impl LiveState {
             }
         }
         let sets = &observed.stateful_sets;
-        observed.pods.retain(|_, pod| is_pod_of(pod, uid, sets));
+        observed.pods.retain(|_, pod| {
+            is_pod_of(pod, uid, sets) || is_pod_of(pod, label_uid(&resource), sets)
+        });
         observed.budget = error_budget(&resource["status"]);
         revisions.sort_by_key(|revision| revision.revision);
         for (name, set) in sets {

@@ -3,11 +3,16 @@
 //! Members write the cluster ID to their disks and refuse a disk or a peer with another one. It is the UID of the resource that
 //! created the data, and only a rebuild changes it: a resource that adopts claims takes over their cluster ID.
 
+use std::collections::BTreeMap;
+
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
+use serde_json::Value;
 
-use super::owner::OWNER_UID;
+use super::owner::{OWNER_UID, label_uid};
 
-/// Annotation of a resource: `true` lets it adopt the claims that an earlier resource of the same name left.
+/// Annotation of a resource: `true` lets it adopt the claims and the orphaned objects that an
+/// earlier resource of the same name left.
 pub const ADOPT_CLAIMS: &str = "quorate.dev/adopt-claims";
 
 /// Annotation of a claim: the UID of the resource that adopted it last. It overrides the label [`OWNER_UID`].
@@ -42,4 +47,29 @@ pub(crate) fn adopted_cluster_id<'a>(
         .into_iter()
         .filter(|claim| owner_of(claim) == Some(uid))
         .find_map(|claim| annotation(claim, CLUSTER_ID))
+}
+
+/// Derives `status.adoptedUid` and `status.adoptedClusterId` from the resource's objects, so that a
+/// lost status loses neither.
+pub(crate) fn restore_adoption(
+    resource: &mut Value,
+    sets: &BTreeMap<String, StatefulSet>,
+    claims: &BTreeMap<String, PersistentVolumeClaim>,
+) {
+    // Unlike a pod template, a claim template cannot be edited.
+    let templates = sets
+        .values()
+        .filter_map(|set| set.spec.as_ref()?.volume_claim_templates.as_ref());
+    if let Some(uid) = templates.flatten().find_map(owner_of)
+        && uid != label_uid(resource)
+    {
+        resource["status"]["adoptedUid"] = uid.into();
+    }
+    let status = &resource["status"];
+    let id = adopted_cluster_id(claims.values(), label_uid(resource))
+        .or(status["adoptedClusterId"].as_str())
+        .or(status["adoptedUid"].as_str());
+    if let Some(id) = id.map(Value::from) {
+        resource["status"]["adoptedClusterId"] = id;
+    }
 }

@@ -45,6 +45,7 @@ pub struct Owner {
     namespace: String,
     uid: String,
     adopted_cluster_id: Option<String>,
+    adopted_uid: Option<String>,
 }
 
 impl Owner {
@@ -71,6 +72,7 @@ impl Owner {
             namespace: meta.namespace.clone().unwrap_or_else(|| "default".into()),
             uid,
             adopted_cluster_id: None,
+            adopted_uid: None,
         }
     }
 
@@ -114,6 +116,12 @@ impl Owner {
         &self.uid
     }
 
+    /// The UID that marks its pods and claims. It is an earlier resource's if that one's running
+    /// pods were adopted.
+    pub(crate) fn label_uid(&self) -> &str {
+        self.adopted_uid.as_deref().unwrap_or(&self.uid)
+    }
+
     /// The ID by which members recognize their disks and their peers.
     pub fn cluster_id(&self) -> &str {
         self.adopted_cluster_id().unwrap_or(&self.uid)
@@ -124,10 +132,11 @@ impl Owner {
         self.adopted_cluster_id.as_deref()
     }
 
-    /// Takes the adopted cluster ID from the resource's status.
+    /// Takes the adopted cluster ID and UID from the resource's status.
     pub(crate) fn read_status(&mut self, status: &Status) {
         self.adopted_cluster_id
             .clone_from(&status.adopted_cluster_id);
+        self.adopted_uid.clone_from(&status.adopted_uid);
     }
 
     /// The selector of a pool's pods. It must never change, because a StatefulSet's selector is immutable.
@@ -188,6 +197,14 @@ pub(crate) fn spec_version(meta: &ObjectMeta, status: Option<&Status>) -> u64 {
     let created = meta.creation_timestamp.as_ref().filter(|_| has_adopted);
     let offset = created.map_or(0, |time| time.0.as_millisecond());
     u64::try_from(offset.saturating_add(meta.generation.unwrap_or(0))).unwrap_or(0)
+}
+
+/// The value of [`OWNER_UID`] for a resource of any kind.
+pub fn label_uid(resource: &Value) -> &str {
+    let adopted = resource["status"]["adoptedUid"].as_str();
+    adopted
+        .or(resource["metadata"]["uid"].as_str())
+        .unwrap_or_default()
 }
 
 /// The controller owner reference to a resource of any kind.

@@ -19,7 +19,7 @@ pub(crate) fn claim_template(
     live_size: Option<&str>,
 ) -> PersistentVolumeClaim {
     let mut labels = owner.labels(component);
-    labels.insert(OWNER_UID.into(), owner.uid().into());
+    labels.insert(OWNER_UID.into(), owner.label_uid().into());
     let size = live_size.map_or_else(|| storage.size.clone(), |size| Quantity(size.into()));
     PersistentVolumeClaim {
         metadata: ObjectMeta {

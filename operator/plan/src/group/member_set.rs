@@ -99,6 +99,10 @@ impl<'a> MemberSet<'a> for Group<'a> {
         reason.map(String::as_str)
     }
 
+    fn is_in_quorum(&self, member: &Member<'a>) -> bool {
+        !self.is_outside(member)
+    }
+
     fn leader(&self) -> Option<i32> {
         self.leader_view.as_ref().map(|lead| lead.ordinal)
     }

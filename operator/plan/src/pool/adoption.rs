@@ -24,7 +24,7 @@ pub(super) fn adopt(view: &View<'_>) -> Option<Step> {
         .filter(|claim| cluster_of(view, claim) == Some(cluster_id))
         .collect();
     let annotations = [
-        (ADOPTED_BY, view.pool.owner.uid()),
+        (ADOPTED_BY, view.pool.owner.label_uid()),
         (CLUSTER_ID, cluster_id),
     ]
     .map(|(key, value)| (key.to_owned(), value.to_owned()));

@@ -50,7 +50,7 @@ impl<'a> Backups<'a> {
         let members = |pool: &Pool| {
             ObservedMembers::of(
                 pool.set.clone(),
-                pool.owner.uid(),
+                pool.owner.label_uid(),
                 pool.owner.cluster_id(),
                 observed,
                 now,

@@ -12,6 +12,7 @@ use quorate_wire::{
 
 use super::availability::{Unconfirmed, unresponsive_members};
 use super::canary;
+use super::colocation;
 use super::member_set::MemberSet;
 use super::observed_members::Member;
 use super::predicates::error_budget_allows;
@@ -81,6 +82,7 @@ pub fn update_status_with_warning(
         generation,
         status,
     );
+    colocation::report(member_sets, generation, status);
     let ready = condition(&status.conditions, ConditionType::Ready);
     if let Some(first) = member_sets.first()
         && ready.is_some_and(|ready| ready.status == "True")

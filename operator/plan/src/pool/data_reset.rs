@@ -101,7 +101,7 @@ impl ResetDetector<'_> {
         let owner = &pool.owner;
         ObservedMembers::of(
             pool.set.clone(),
-            owner.uid(),
+            owner.label_uid(),
             owner.cluster_id(),
             self.observed,
             self.now,

@@ -3,6 +3,7 @@
 
 use super::adoption;
 use super::canary;
+use super::colocation;
 use super::member_set::MemberSet;
 use super::predicates::may_reconcile;
 use super::rollout;
@@ -65,7 +66,11 @@ pub fn run_phases(
         );
         return only(step, true);
     }
-    only(phases(), true)
+    let step = phases();
+    if step.busy.is_some() {
+        return only(step, true);
+    }
+    only(step.and(colocation::spread(member_sets)), true)
 }
 
 /// Gives a repair or a join priority over upgrades: while it is busy, unused restart permissions are revoked.

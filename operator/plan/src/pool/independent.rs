@@ -25,6 +25,7 @@ pub struct Independent<'a> {
     view: View<'a>,
     drain: Option<MemberRequest>,
     precondition: Result<(), RefusalMessage>,
+    has_quorums: bool,
 }
 
 impl<'a> Independent<'a> {
@@ -35,6 +36,7 @@ impl<'a> Independent<'a> {
             view,
             drain,
             precondition: Ok(()),
+            has_quorums: false,
         }
     }
 
@@ -43,6 +45,15 @@ impl<'a> Independent<'a> {
     pub fn with_precondition(self, precondition: Result<(), RefusalMessage>) -> Self {
         Self {
             precondition,
+            ..self
+        }
+    }
+
+    /// States whether the members replicate by quorums that tolerate the loss of one.
+    #[must_use]
+    pub fn with_quorums(self, has_quorums: bool) -> Self {
+        Self {
+            has_quorums,
             ..self
         }
     }
@@ -280,6 +291,10 @@ impl<'a> MemberSet<'a> for Independent<'a> {
     /// Such members report it themselves, as a restart blocker.
     fn sole_copy(&self, _: &Member<'a>) -> Option<&str> {
         None
+    }
+
+    fn is_in_quorum(&self, _: &Member<'a>) -> bool {
+        self.has_quorums
     }
 
     fn may_orphan_pods(&self) -> Result<(), RefusalMessage> {

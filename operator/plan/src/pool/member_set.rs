@@ -68,6 +68,9 @@ pub trait MemberSet<'a> {
     /// Why this member holds the only reachable copy of some data, if it does. It counts like a restart blocker with `blocks_rollback`.
     fn sole_copy(&self, member: &Member<'a>) -> Option<&str>;
 
+    /// Whether it is one of the members of which clients need a majority.
+    fn is_in_quorum(&self, member: &Member<'a>) -> bool;
+
     /// The ordinal of the pool's leader, if it has one.
     fn leader(&self) -> Option<i32> {
         None

@@ -14,6 +14,7 @@ pub(crate) mod build;
 mod canary;
 mod canary_traffic;
 pub(crate) mod claims;
+mod colocation;
 mod conditions;
 pub(crate) mod data_reset;
 mod decision;

@@ -34,7 +34,7 @@ pub(crate) fn prune(pools: &[Pool], observed: &Observed) -> Step {
             name: name.clone(),
             uid: claim.metadata.uid.clone()?,
         };
-        (owner_of(claim) == Some(owner.uid())).then(|| deletion("claim", name, action))
+        (owner_of(claim) == Some(owner.label_uid())).then(|| deletion("claim", name, action))
     });
     let is_removed = |object: &Object| {
         removed_set(object.metadata()).is_some_and(|set| {

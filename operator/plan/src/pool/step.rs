@@ -31,6 +31,7 @@ reasons! {
     ROLLED_BACK = "RolledBack",
     SCALING = "Scaling",
     GROWING = "Growing",
+    SPREADING = "Spreading",
     WAITING = "Waiting",
     PAUSED = "Paused",
     DELETING = "Deleting",

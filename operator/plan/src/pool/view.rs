@@ -19,7 +19,7 @@ use crate::common::advice;
 use crate::common::pods::has_anti_affinity;
 use crate::planted::planted;
 use crate::{
-    Argo, Env, ErrorBudget, Observed, Platform, PoolStage, TEMPLATE_DIGEST, Template,
+    Argo, Env, ErrorBudget, Nodes, Observed, Platform, PoolStage, TEMPLATE_DIGEST, Template,
     template_digest,
 };
 
@@ -46,6 +46,7 @@ pub struct View<'a> {
     pub metrics: &'a BTreeMap<String, String>,
     /// Whether Argo Rollouts is available.
     pub argo: &'a Argo,
+    pub nodes: &'a Nodes,
     /// The live StatefulSet.
     pub set: Option<&'a StatefulSet>,
     pub observed_members: ObservedMembers<'a>,
@@ -79,7 +80,7 @@ impl<'a> View<'a> {
         now: Timestamp,
     ) -> Self {
         let set = observed.stateful_sets.get(&pool.set);
-        let uid = pool.common.owner.uid();
+        let uid = pool.common.owner.label_uid();
         let mut view = View {
             pool,
             env,
@@ -99,6 +100,7 @@ impl<'a> View<'a> {
             budget: observed.budget,
             metrics: &observed.metrics,
             argo: &observed.argo,
+            nodes: &observed.nodes,
             set,
             observed_members: ObservedMembers::of(
                 pool.set.clone(),

@@ -42,8 +42,10 @@ where
         earlier_members += view.replicas().unwrap_or(0);
         views.push(view);
     }
-    let pools = views.iter().map(|view| {
-        Independent::new(view.clone(), None).with_precondition(may_restart(view, &views))
+    let pools = views.iter().zip(&valid.regions).map(|(view, region)| {
+        Independent::new(view.clone(), None)
+            .with_precondition(may_restart(view, &views))
+            .with_quorums(region.spec.replication_factor >= 3)
     });
     let pools: Vec<_> = pools.collect();
     let member_sets: Vec<_> = pools

@@ -35,8 +35,8 @@ pub(super) fn names_of(resource: &RaftCluster) -> KindNames {
 /// Sets `status.legacyNames` if the resource has a StatefulSet or claims without the tag. The objects decide, so a lost
 /// status loses nothing.
 pub(super) fn detect(resource: &mut Value, objects: StoredObjects<'_>) {
-    let text = |field: &str| resource["metadata"][field].as_str().unwrap_or_default();
-    let (name, uid) = (text("name"), text("uid"));
+    let name = resource["metadata"]["name"].as_str().unwrap_or_default();
+    let uid = crate::label_uid(resource);
     let untagged = set_name(name, LEGACY_NAMES, POOL);
     let has_untagged = objects.stateful_sets.contains_key(&untagged)
         || claims_of(objects, &untagged, uid).next().is_some();
@@ -57,6 +57,11 @@ pub(super) fn remove_duplicates(resource: &RaftCluster, observed: &Observed) -> 
     let Some((name, uid)) = name_and_uid(&resource.metadata) else {
         return Step::default();
     };
+    let adopted = resource
+        .status
+        .as_ref()
+        .and_then(|it| it.common.adopted_uid.clone());
+    let uid = adopted.unwrap_or(uid);
     if !is_legacy(resource) || has_tagged_group(objects, &name, &uid) {
         return Step::default();
     }

@@ -22,7 +22,7 @@ pub(super) fn template(app: &ValidWebApp, connections: &[Connection<'_>]) -> Val
     metadata.labels.extend(app.owner.labels(APP));
     metadata
         .labels
-        .insert(OWNER_UID.into(), app.owner.uid().into());
+        .insert(OWNER_UID.into(), app.owner.label_uid().into());
     let mut defaults = vec![("kubectl.kubernetes.io/default-container", APP.to_owned())];
     if let Some(monitoring) = app.monitoring() {
         defaults.extend([

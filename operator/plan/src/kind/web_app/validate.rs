@@ -46,8 +46,12 @@ impl ValidWebApp {
         let mut errors = ValidationErrors::from(RULES.validate(&resource));
         let spec = resource.spec;
         check_known_fields("spec", &raw["spec"], &json!(spec), &mut errors);
+        let mut owner = Owner::checked::<WebApp>(NAMES, &resource.metadata, &mut errors);
+        if let Some(status) = &resource.status {
+            owner.read_status(&status.common);
+        }
         let app = Self {
-            owner: Owner::checked::<WebApp>(NAMES, &resource.metadata, &mut errors),
+            owner,
             pods: pods::checked(&spec.pods, &mut errors),
             resources: pods::checked_resources("spec.resources", &spec.resources, &mut errors),
             tracing: spec

@@ -87,7 +87,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     let owner = &pool.owner;
     let selector = pool.selector();
     let mut labels = owner.labels(&pool.name.name);
-    labels.insert(OWNER_UID.into(), owner.uid().into());
+    labels.insert(OWNER_UID.into(), owner.label_uid().into());
     if let Some(version) = &release.version {
         labels.insert("app.kubernetes.io/version".into(), version.clone());
     }

@@ -7,6 +7,7 @@ mod availability;
 mod bootstrap;
 mod budgets;
 mod canary;
+mod colocation;
 mod conditions;
 mod scenario;
 mod spread;
