@@ -95,6 +95,8 @@ pub struct MemberProblem {
 /// The [`MemberProblem::code`] of a member that refuses client writes since its disk has less free space than the
 /// reserve.
 pub const DISK_FULL: &str = "DiskFull";
+/// Why a member refuses `/status` while it has no room to open its data.
+pub const WAITING_FOR_SPACE: &str = "its disk is full, and it starts once 24 MiB are free; enlarge the volume or remove other files from it";
 
 /// The [`MemberProblem::code`] of a member whose disk has completed no pending write for seconds. The member is not ready if the
 /// others can continue without it.

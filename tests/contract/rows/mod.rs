@@ -3,7 +3,7 @@
 mod lost_volume;
 mod restore;
 
-// mod 3
+mod full_disk;
 
 mod outage;
 mod slow;
@@ -23,7 +23,8 @@ pub static ROWS: &[Row] = &[
     lost_volume::ROW,
     restore::ROW,
     //
-    // 3
+    full_disk::RESERVE,
+    full_disk::NO_SPACE,
     //
     outage::ROW,
     slow::CPU,

@@ -59,30 +59,11 @@ fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Resul
 
 #[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
-fn a_cache_serves_on_full_disks_and_starts_empty_after_power_loss() -> Result<()> {
+fn a_cache_starts_empty_after_power_loss() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), CAPACITY_BYTES)?;
     let cache = Cache::of(&spec("Replica"), folder)?;
-    let load = cache.load()?;
-    load.measure_fault("no space on any disk", Expect::Service, || {
-        disk.set_capacity(0);
-        load.wait_served_during_fault()
-    })?;
-    let killed = [primary(&cache, 0)?];
-    load.measure_fault("primary killed, then space again", Expect::Outage, || {
-        signal(killed[0].pid, Signal::KILL)?;
-        // On a full disk the new process exits at once, so a poll would rarely see it run.
-        cache.up.wait("a restart", DEADLINE, || {
-            let pod = cache.up.get("pod", &killed[0].name)?;
-            Ok(pod["status"]["containerStatuses"][0]["restartCount"].as_u64() > Some(0))
-        })?;
-        disk.set_capacity(CAPACITY_BYTES);
-        wait_failover(&cache, 0, &killed[0].name)?;
-        cache.up.wait_ready(KIND, "demo", DEADLINE)
-    })?;
-    cache.verify(load)?;
-
     let load = cache.load()?;
     for crash in [Crash::Lose, Crash::Tear(7)] {
         cache.up.wait("a write", DEADLINE, || {

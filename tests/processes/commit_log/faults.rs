@@ -64,37 +64,6 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it takes two minutes: make soak PART=processes"]
-fn retention_frees_a_volume_that_producers_have_filled() -> Result<()> {
-    let _lock = lock_machine();
-    let folder = tempfile::tempdir()?;
-    let _disk = CrashFs::mount(&folder.path().join("state/volumes"), 160 << 20)?;
-    let file = folder.path().join("resource.yaml");
-    std::fs::write(
-        &file,
-        "{apiVersion: quorate.dev/v1alpha1, kind: CommitLog, metadata: {name: demo}, spec: {brokers: 1, topics: {retentionMs: 60000}}}",
-    )?;
-    let log = Log::start(&file.to_string_lossy(), folder)?;
-    let kcat = format!("kcat -b {} -t t -p 0", log.addresses()?);
-    let write = |records: u32, batch: u32| {
-        log.run_shell(&[&format!("seq -f %0100g {records} | {kcat} -P -X retries=0 -X batch.num.messages={batch} 2>/dev/null")])
-    };
-    ensure!(
-        write(400_000, 1000).is_err() && write(2000, 1).is_err(),
-        "the volume is not full"
-    );
-    ensure!(
-        log.run_shell(&[&format!("{kcat} -C -c 1 -q")])?
-            .trim()
-            .parse()
-            == Ok(1)
-    );
-    log.up.wait("producers can write again", 3 * DEADLINE, || {
-        Ok(write(10_000, 1000).is_ok())
-    })
-}
-
-#[test]
 #[ignore = "it takes a minute: make soak PART=processes"]
 fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
     let _lock = lock_machine();

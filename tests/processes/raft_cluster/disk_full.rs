@@ -1,20 +1,17 @@
-//! Tests a RaftCluster on disks that are completely full, or have less space than a whole log segment.
+//! Tests a RaftCluster on disks that have less space than a whole log segment.
 
 use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::{condition, signal};
-use rustix::process::Signal;
-use serde_json::Value;
 
 use super::cluster::{Cluster, DEADLINE, KIND, Spec};
 
 const CAPACITY_BYTES: u64 = 4 << 30;
 /// The normal size of a log segment: the default of `quorate_multi_raft_core::Config`.
 const SEGMENT_BYTES: u64 = 64 << 20;
-/// Above the reserve, so that writes are accepted, but too little for a segment on each of the three members.
-const SHORT_BYTES: u64 = 112 << 20;
+/// Above the reserve, so that writes are accepted, but less than four segments.
+const SHORT_BYTES: u64 = 192 << 20;
 
 /// The status and body of a curl request.
 fn curl(arguments: &[&str]) -> Result<(String, String)> {
@@ -27,83 +24,6 @@ fn curl(arguments: &[&str]) -> Result<(String, String)> {
     let text = String::from_utf8(output.stdout)?;
     let (body, status) = text.rsplit_once('\n').context("no status")?;
     Ok((status.to_owned(), body.to_owned()))
-}
-
-#[test]
-fn a_full_disk_refuses_writes_serves_reads_and_loses_nothing() -> Result<()> {
-    quorate_requirements::require!(FUSE);
-    let spec = Spec::default();
-    let (mut cluster, disk) = Cluster::start_on_disk("full", &spec, &[], CAPACITY_BYTES)?;
-    let result = cluster.outage("no space on any disk, the leader killed", |cluster| {
-        let endpoints = cluster.up.endpoints(KIND, &cluster.name)?;
-        let url = |endpoint: &String| format!("{endpoint}/kv/full");
-        let first = url(endpoints.first().context("no endpoint")?);
-        // During an election a member may refuse a request that it serves a moment later.
-        let written = || {
-            let put = curl(&["-X", "PUT", "--data", "before", &first])?;
-            ensure!(put.0.starts_with('2'), "{put:?}");
-            Ok(true)
-        };
-        cluster.up.wait("a write", DEADLINE, written)?;
-        let read = |cluster: &Cluster, url: &str| {
-            cluster.up.wait("a read", DEADLINE, || {
-                let read = curl(&[url])?;
-                ensure!(read == ("200".into(), "before".into()), "{url}: {read:?}");
-                Ok(true)
-            })
-        };
-        disk.set_capacity(0);
-        for endpoint in &endpoints {
-            let put = ["-X", "PUT", "--data", "", &format!("{endpoint}/kv/probe")];
-            cluster.up.wait("writes are refused", DEADLINE, || {
-                let (status, body) = curl(&put)?;
-                ensure!(
-                    status == "503" && body.contains("/disk-full"),
-                    "{status} {body}"
-                );
-                Ok(true)
-            })?;
-            read(cluster, &url(endpoint))?;
-        }
-        let is_disk_full = |resource: &Value| {
-            condition(resource, "Degraded")
-                .is_some_and(|(status, reason, _)| (status, reason) == ("True", "DiskFull"))
-        };
-        cluster
-            .up
-            .wait("the status reports the fault", DEADLINE, || {
-                Ok(is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
-            })?;
-
-        // A member that dies now restarts on a full disk. The other two elect a leader and serve reads.
-        let old = cluster.leader()?;
-        let restarts = cluster.restarts(&old.name)?;
-        signal(old.pid, Signal::KILL)?;
-        cluster.up.wait("a new leader is elected", DEADLINE, || {
-            Ok(cluster.leader()?.name != old.name)
-        })?;
-        cluster.up.wait("it tries more than once", DEADLINE, || {
-            Ok(cluster.restarts(&old.name)? >= restarts + 2)
-        })?;
-        for member in cluster
-            .members()?
-            .into_values()
-            .filter(|m| m.name != old.name)
-        {
-            read(cluster, &format!("http://{}:7070/kv/full", member.address))?;
-        }
-
-        disk.set_capacity(CAPACITY_BYTES);
-        cluster.up.wait_restarted(&[old], DEADLINE)?;
-        cluster.wait_ready(DEADLINE)?;
-        cluster
-            .up
-            .wait("the DiskFull condition clears", DEADLINE, || {
-                Ok(!is_disk_full(&cluster.up.get(KIND, &cluster.name)?))
-            })?;
-        read(cluster, &first)
-    });
-    cluster.finish_after(result)
 }
 
 /// Sizes of the segments of all members' logs.

@@ -37,6 +37,10 @@ pub const MICROMAMBA: Requirement = Requirement {
     what: "micromamba",
     check: "command -v micromamba",
 };
+pub const MOUNTS: Requirement = Requirement {
+    what: "tmpfs mounts, as root",
+    check: "unshare --mount mount -t tmpfs -o size=1m tmpfs /tmp",
+};
 pub const NAMESPACES: Requirement = Requirement {
     what: "network namespaces, as root, and the packages iproute2 and nftables",
     check: "PATH=$PATH:/usr/sbin unshare --net sh -c 'ip link && nft list ruleset'",

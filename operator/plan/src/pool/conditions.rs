@@ -7,7 +7,7 @@ use quorate_api::{
 };
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
-    RESTORE_FAILED,
+    RESTORE_FAILED, WAITING_FOR_SPACE,
 };
 
 use super::availability::{Unconfirmed, unresponsive_members};
@@ -383,8 +383,19 @@ fn expired(view: &View<'_>) -> Option<ReasonMessage> {
 /// A stalled or full disk, or a kind-specific problem that affects readiness.
 fn bad_disk(view: &View<'_>) -> Option<ReasonMessage> {
     problem(view, DISK_STALLED, Reason::DISK_STALLED)
+        .or_else(|| waiting_for_space(view))
         .or_else(|| problem(view, DISK_FULL, Reason::DISK_FULL))
         .or_else(|| kind_problem(view, true))
+}
+
+fn waiting_for_space(view: &View<'_>) -> Option<ReasonMessage> {
+    let mut members = view.members.values();
+    let member = members.find(|it| {
+        it.status_error
+            .is_some_and(|why| why.contains(WAITING_FOR_SPACE))
+    })?;
+    let name = view.pod_name(member.ordinal);
+    Some((Reason::DISK_FULL, format!("{name}: {WAITING_FOR_SPACE}")))
 }
 
 /// The first kind-specific problem of this severity.

@@ -8,14 +8,15 @@ use anyhow::{Context, Result, ensure};
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use quorate_server_base::http::problem::ApiError;
 use quorate_store::FileSystem;
+use quorate_wire::WAITING_FOR_SPACE;
 
 use super::{POLL_INTERVAL, Volume};
 use crate::Member;
 
 /// Room for the table that RocksDB makes of a write-ahead log, and for a Raft log segment.
 const MIN_START_BYTES: u64 = 24 << 20;
-const WAITING: &str = "the disk is full: the member starts once 24 MiB are free; enlarge its volume or remove other files from it";
 
 impl Member {
     /// Opens the data directory, once it has room for recovery. Call it before binding any port.
@@ -28,11 +29,18 @@ impl Member {
                 .is_ok_and(|free| free < MIN_START_BYTES)
         };
         if reserve_bytes > 0 && is_short() {
-            tracing::error!("{WAITING}");
+            tracing::error!("{WAITING_FOR_SPACE}");
             // The operator would take a status without groups for that of an empty disk.
             let routes = Router::new()
                 .route("/livez", get(|| async { "ok\n" }))
-                .fallback(|| async { (StatusCode::SERVICE_UNAVAILABLE, WAITING) });
+                .fallback(|| async {
+                    ApiError::new(
+                        StatusCode::SERVICE_UNAVAILABLE,
+                        "disk-full",
+                        "Disk full",
+                        WAITING_FOR_SPACE,
+                    )
+                });
             let done = self.stop.child_token();
             let health =
                 self.http
@@ -42,7 +50,7 @@ impl Member {
             }
             done.cancel();
             health.await?;
-            ensure!(!self.stop.is_cancelled(), "{WAITING}");
+            ensure!(!self.stop.is_cancelled(), "{WAITING_FOR_SPACE}");
             self.heartbeat.touch();
         }
         Ok(Arc::clone(self.volume.get_or_init(|| volume)))

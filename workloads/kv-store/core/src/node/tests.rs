@@ -1,7 +1,7 @@
 //! The router and the executor of a member that leads every range, with a fake Raft.
 
 use quorate_multi_raft_core::conformance::apply_command;
-use quorate_multi_raft_core::{self as raft, ReplicaStatus};
+use quorate_multi_raft_core::{self as raft, ReplicaStatus, StateMachine};
 use quorate_raft::MemberAddress;
 use quorate_store::MapStore;
 
@@ -24,6 +24,7 @@ struct Leader {
     executor: Executor,
     /// Replaces Raft's replies. A command is applied before an `Unknown`.
     fault: Option<Reply>,
+    is_disk_full: bool,
     commands: usize,
     results: BTreeMap<Token, Result<Outcome, Error>>,
 }
@@ -48,6 +49,7 @@ impl Leader {
             executor: Executor::new(&config),
             ctx,
             fault: None,
+            is_disk_full: false,
             commands: 0,
             results: BTreeMap::new(),
         }
@@ -74,6 +76,12 @@ impl Leader {
                 Some(Action::CallResult(caller, result)) => {
                     let result = result.map(|response| response.outcome.unwrap());
                     assert_eq!(self.results.insert(caller.token, result), None);
+                }
+                Some(Action::Raft(_, token, _, raft::Request::Write(write)))
+                    if self.is_disk_full && RangeMachine.needs_space(&write.command) =>
+                {
+                    let refused = Reply::Refused(raft::Refused::ReadOnly);
+                    self.executor.on_raft_reply(token, refused, ctx).unwrap();
                 }
                 Some(Action::Raft(_, token, group, request)) => {
                     let mut reply = Reply::Ready;
@@ -360,4 +368,24 @@ fn a_frame_for_a_former_identity_only_introduces_its_sender() {
         );
         assert!(ctx.is_alive(ME));
     }
+}
+
+#[test]
+fn a_full_disk_refuses_only_the_puts_of_a_command() {
+    let mut leader = Leader::new(config());
+    let Op::Prepare(open) = prepare(1) else {
+        unreachable!()
+    };
+    leader.call([(1, create("b")), (2, prepare(1))]);
+    leader.is_disk_full = true;
+    let delete = Op::Write(batch([crate::api::Operation::delete(key("b"))]));
+    let abort = Op::Decide(Decide {
+        transaction: open.transaction,
+        commit: None,
+    });
+    leader.call([(3, create("c")), (4, delete), (5, abort)]);
+    leader.wait(100);
+    assert_eq!(leader.results[&3], Err(Error::ReadOnly));
+    assert!(matches!(leader.results[&4], Ok(Outcome::Committed(_))));
+    assert!(matches!(leader.results[&5], Ok(Outcome::Decided(_))));
 }

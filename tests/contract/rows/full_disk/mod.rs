@@ -1,0 +1,165 @@
+//! Every member's disk reaches its reserve, or has no byte left.
+
+mod volumes;
+mod work;
+
+use anyhow::{Context, Result, ensure};
+use quorate_requirements::require;
+use serde_json::json;
+
+use self::volumes::{MIB, Volumes, while_killed};
+use self::work::{BULK_BYTES, Work};
+use super::restore::{back_up, backup_command, volume};
+use crate::contract::{Host, HostType, Kind, Resource, Row, Size, wait};
+
+pub const RESERVE: Row = Row {
+    name: "disk-reserve",
+    hosts: &[HostType::Processes],
+    sample: &["KvStore"],
+    exempt: &[("WebApp", "it has no volume")],
+    run: reserve,
+};
+
+pub const NO_SPACE: Row = Row {
+    name: "disk-full",
+    sample: &["RateLimiter"],
+    run: no_space,
+    ..RESERVE
+};
+
+fn reserve(host: &mut Host, kind: &'static Kind) -> Result<()> {
+    require!(MOUNTS);
+    let demo = Resource::new(host, kind, "demo");
+    let volumes = create(demo, Size::Replicated)?;
+    let work = Work::start(demo)?;
+    let before = restarts(demo)?;
+    let reserve_mib = if kind.name == "CommitLog" { 128 } else { 64 };
+    volumes.fill((reserve_mib - 4) * MIB)?;
+    check_full(demo, &work)?;
+    if work.has_bulk() {
+        work.delete_bulk()?;
+    } else {
+        volumes.remove_filler()?;
+    }
+    check_recovered(demo)?;
+    ensure!(restarts(demo)? == before, "a member has exited");
+    Ok(())
+}
+
+fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
+    require!(MOUNTS);
+    let demo = Resource::new(host, kind, "demo");
+    let volumes = create(demo, Size::Replicated)?;
+    let work = Work::start(demo)?;
+    let before = restarts(demo)?;
+    // The first member starts on a full disk, and the others' disks fill under them.
+    while_killed(demo, 1, || volumes.fill(0))?;
+    check_full(demo, &work)?;
+    if work.has_bulk() {
+        let full = volumes.free()?;
+        work.delete_bulk()?;
+        wait("every member has freed space", || {
+            let now = volumes.free()?;
+            let is_freed = now
+                .iter()
+                .zip(&full)
+                .all(|(now, full)| *now > full + BULK_BYTES / 2);
+            ensure!(is_freed, "from {full:?} to {now:?}");
+            Ok(())
+        })?;
+    }
+    // A write may have failed before the ballast was released.
+    let after = restarts(demo)?;
+    ensure!(
+        after
+            .iter()
+            .zip(&before)
+            .all(|(after, before)| *after <= before + 1),
+        "{before:?} restarts, then {after:?}"
+    );
+
+    while_killed(demo, 1, || volumes.exhaust_first())?;
+    let first = demo.members()?.remove(0).name;
+    wait("the member waits for space", || {
+        let (_, message) = demo.expect("Degraded", "True")?;
+        ensure!(
+            message.contains(&first) && message.contains("starts once"),
+            "{message}"
+        );
+        Ok(())
+    })?;
+    volumes.remove_filler()?;
+    check_recovered(demo)?;
+    ensure!(restarts(demo)?[0] == after[0] + 1, "{first} did not wait");
+    if kind.name == "Cache" {
+        check_snapshots(Resource::new(host, kind, "sole"))?;
+    }
+    Ok(())
+}
+
+/// Only a standalone Cache has its data on disk, and takes backups.
+fn check_snapshots(sole: Resource<'_>) -> Result<()> {
+    let volumes = create(sole, Size::Sole)?;
+    sole.client()?.write("kept")?;
+    volumes.exhaust_first()?;
+    let backup = back_up(sole)?;
+    sole.wait_reason("Degraded", "True", "SnapshotFailed")?;
+    let copy = Resource::new(sole.host, sole.kind, "copy");
+    copy.create(Size::Sole, &super::restore::source(&backup))?;
+    ensure!(copy.client()?.has("kept")?, "the backup lacks a key");
+    Ok(())
+}
+
+fn create(resource: Resource<'_>, size: Size) -> Result<Volumes> {
+    let spec = match (resource.kind.name, size) {
+        ("RateLimiter", _) | ("Cache", Size::Replicated) => json!({}),
+        _ => json!({ "backup": { "volume": volume() } }),
+    };
+    resource.create(size, &spec)?;
+    let volumes = Volumes::mount(resource)?;
+    wait_healthy(resource)?;
+    Ok(volumes)
+}
+
+fn check_full(demo: Resource<'_>, work: &Work<'_>) -> Result<()> {
+    demo.wait_reason("Degraded", "True", "DiskFull")?;
+    wait("every member serves", || {
+        for member in demo.members()? {
+            ensure!(member.is_ready, "{} is not ready", member.name);
+        }
+        Ok(())
+    })?;
+    work.check_on_full_disks()?;
+    if demo.get()?["spec"]["backup"].is_object() {
+        back_up(demo)?;
+        backup_command(demo, "verify")?;
+    }
+    demo.wait_reason("Degraded", "True", "DiskFull").map(drop)
+}
+
+fn check_recovered(demo: Resource<'_>) -> Result<()> {
+    wait_healthy(demo)?;
+    let client = demo.client()?;
+    wait("writes resume", || client.write("after"))?;
+    ensure!(client.has("kept")? && client.has("after")?, "a key is lost");
+    Ok(())
+}
+
+fn wait_healthy(resource: Resource<'_>) -> Result<()> {
+    resource.wait_settled()?;
+    wait("it is healthy", || resource.expect("Degraded", "False")).map(drop)
+}
+
+fn restarts(resource: Resource<'_>) -> Result<Vec<u64>> {
+    let count = |name: &str| {
+        let pod = resource.host.get("pod", name)?;
+        pod["status"]["containerStatuses"][0]["restartCount"]
+            .as_u64()
+            .context("no restartCount")
+    };
+    resource
+        .members()?
+        .iter()
+        .map(|it| count(&it.name))
+        .collect()
+}
