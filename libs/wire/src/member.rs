@@ -53,6 +53,9 @@ pub struct MemberStatus {
     /// The latest backup operation. Absent if the member has no backup settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupProgress>,
+    /// The revision of the loaded [`Overlap`](crate::Overlap). Absent before release 0.5.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap_revision: Option<i64>,
     /// Kind-specific values to show to users, most important first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub summary: Vec<SummaryPair>,

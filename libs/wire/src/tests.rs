@@ -25,6 +25,7 @@ fn status() -> MemberStatus {
             message: "words".into(),
         }],
         leadership_deficit: None,
+        overlap_revision: None,
         backup: None,
         restart_blockers: vec![RestartBlocker {
             code: "Leader".into(),

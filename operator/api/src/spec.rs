@@ -74,6 +74,11 @@ macro_rules! custom_resource {
             #[schemars(length(max = 32), inner(length(max = 270)))]
             #[x_kube(validation = $crate::rules::ORIGINS)]
             pub allowed_origins: Vec<String>,
+            /// The longest time for which a replaced password, anonymous access or plaintext access stays valid while bound
+            /// clients move over. With 0 it ends at once. Defaults to 3600.
+            #[serde(default, skip_serializing_if = "Option::is_none")]
+            #[schemars(range(min = 0, max = 2_592_000))]
+            pub client_overlap_seconds: Option<i32>,
             /// The client Service.
             #[serde(default)]
             pub service: $crate::Service,
@@ -96,7 +101,7 @@ macro_rules! custom_resource {
             /// Canary steps and rollback policy. If absent, members are updated one at a time.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub rollout: Option<$crate::RolloutSpec>,
-            /// If true, the operator makes no changes but still updates the status.
+            /// If true, the operator makes no changes but still updates the status, and passes a changed password on to clients.
             #[serde(default)]
             pub paused: bool,
             /// Pod scheduling and lifecycle settings.
@@ -117,6 +122,8 @@ macro_rules! custom_resource {
                     tls: self.tls.as_ref(),
                     allowed_hosts: self.allowed_hosts.as_deref(),
                     allowed_origins: &self.allowed_origins,
+                    client_overlap_seconds: self.client_overlap_seconds
+                        .map_or($crate::DEFAULT_CLIENT_OVERLAP_SECONDS, |it| it.max(0).unsigned_abs()),
                     service: &self.service,
                     network_policy: self.network_policy.as_ref(),
                     monitoring: &self.monitoring,
@@ -149,6 +156,7 @@ pub struct CommonFields<'a> {
     pub tls: Option<&'a Tls>,
     pub allowed_hosts: Option<&'a [String]>,
     pub allowed_origins: &'a [String],
+    pub client_overlap_seconds: u32,
     pub service: &'a Service,
     pub network_policy: Option<&'a NetworkPolicy>,
     pub monitoring: &'a Monitoring,

@@ -1,29 +1,45 @@
 //! Reads the dependencies of a resource, and keeps its Service Binding Secrets current.
 
 use k8s_openapi::api::core::v1::Secret;
-use quorate_plan::{Action, AnyDesired, Dependencies, DependencyKey, Observed, SecretChanges};
+use quorate_api::Status;
+use quorate_plan::{
+    Action, AnyDesired, AnyKind, Dependencies, DependencyKey, DependencyReader, Observed,
+    OverlapReport, SecretChanges, running,
+};
 use serde_json::{Value, json};
 
-use crate::{Host, HostError};
+use crate::{Host, HostError, Snapshot};
 
-/// Fills in `observed.dependencies`, and returns the Secrets that follow from them.
-pub(crate) async fn read<H: Host>(
+/// Fills in `observed.dependencies` until `derive` asks for no more, and returns its result.
+async fn read<H: Host, T>(
     host: &mut H,
-    desired: &dyn AnyDesired,
     observed: &mut Observed,
-) -> Result<SecretChanges, HostError> {
+    derive: impl Fn(&Observed, &mut DependencyReader<'_>) -> T,
+) -> Result<T, HostError> {
     loop {
         let mut reader = observed.dependencies.reader();
-        let changes = desired.binding_secrets(observed, &mut reader);
+        let derived = derive(observed, &mut reader);
         let unread = reader.unread;
         if unread.is_empty() {
-            return Ok(changes);
+            return Ok(derived);
         }
         for key in unread {
             let object = host.read(&key).await?;
             observed.dependencies.0.insert(key, object);
         }
     }
+}
+
+/// Reads the dependencies, and returns the binding Secrets that follow from them.
+pub(crate) async fn changes<H: Host>(
+    host: &mut H,
+    desired: &dyn AnyDesired,
+    observed: &mut Observed,
+) -> Result<SecretChanges, HostError> {
+    read(host, observed, |observed, reader| {
+        desired.binding_secrets(observed, reader)
+    })
+    .await
 }
 
 /// Makes the changes, and records them in `dependencies`.
@@ -79,12 +95,80 @@ pub(crate) async fn write<H: Host>(
     Ok(())
 }
 
-/// Publishes the binding of a resource with members.
+/// Takes the next step of a change of credentials.
+pub(crate) async fn advance_overlap<H: Host>(
+    host: &mut H,
+    desired: &dyn AnyDesired,
+    observed: &mut Observed,
+) -> Result<Option<OverlapReport>, HostError> {
+    let now = host.now();
+    let step = read(host, observed, |observed, reader| {
+        desired.overlap(observed, reader, now)
+    });
+    let Some(step) = step.await? else {
+        return Ok(None);
+    };
+    if let Some(event) = &step.event {
+        // Events are best effort.
+        let _ = host.emit(event).await;
+    }
+    write(host, desired, step.changes, &mut observed.dependencies).await?;
+    Ok(Some(step.report))
+}
+
+/// Publishes the binding of a resource with members. `dependencies` are those of its overlap.
 pub(crate) async fn publish<H: Host>(
     host: &mut H,
     desired: &dyn AnyDesired,
+    mut dependencies: Dependencies,
 ) -> Result<(), HostError> {
-    let mut observed = Observed::default();
-    let changes = read(host, desired, &mut observed).await?;
+    // This reconcile may have generated a token since.
+    dependencies.0.retain(|_, object| object.is_some());
+    let mut observed = Observed {
+        dependencies,
+        ..Observed::default()
+    };
+    let changes = changes(host, desired, &mut observed).await?;
     write(host, desired, changes, &mut observed.dependencies).await
+}
+
+/// Keeps the bindings of an invalid or paused resource current, by the spec that it runs. Returns
+/// whether an overlap is in progress.
+pub(crate) async fn maintain<H: Host>(
+    host: &mut H,
+    kind: &dyn AnyKind,
+    seen: &Snapshot,
+    status: &mut Status,
+) -> Result<bool, HostError> {
+    let resource = &seen.resource;
+    let has_run = ["appliedSpec", "stableSpec"]
+        .iter()
+        .any(|it| resource["status"][it].is_string());
+    if !has_run
+        || !resource["metadata"]["deletionTimestamp"].is_null()
+        || !kind.has_members() && resource["spec"]["paused"] == true
+    {
+        return Ok(false);
+    }
+    let Ok(desired) = kind.validate(&running(resource), &host.env()) else {
+        return Ok(false);
+    };
+    let mut observed = seen.observed.clone();
+    if let Some(report) = advance_overlap(host, &*desired, &mut observed).await? {
+        let is_in_progress = report.is_in_progress();
+        report.write_to(status, host.now());
+        publish(host, &*desired, observed.dependencies).await?;
+        return Ok(is_in_progress);
+    }
+    // An application reads its bindings only at its start, so its pods must roll.
+    let changes = changes(host, &*desired, &mut observed).await?;
+    write(host, &*desired, changes, &mut observed.dependencies).await?;
+    let mut decision = desired.decide(&observed, host.now());
+    status.uses = std::mem::take(&mut decision.status.common().uses);
+    if let Some(stage) = &decision.stage {
+        for object in desired.build_observed(stage, &observed) {
+            host.apply(object).await?;
+        }
+    }
+    Ok(false)
 }

@@ -18,7 +18,7 @@ use crate::{Expectations, Host, HostError, Key, Snapshot, bindings};
 pub enum ReconcileOutcome {
     /// The resource does not exist.
     Gone,
-    /// The resource is invalid. Its status says why, and only backups and certificate renewal continue.
+    /// The resource is invalid. Its status says why, and only bindings, backups and certificate renewal continue.
     Rejected(String),
     /// Everything that was decided was done.
     Done {
@@ -39,6 +39,7 @@ pub enum ReconcileOutcome {
 ///
 /// 1. Observe the resource, its objects and its members, and compare them with the expectations.
 /// 2. Validate the spec (pure). For an application, read its dependencies and write its bindings.
+///    For members, take the next step of a change of credentials.
 /// 3. Decide the stage, the actions and the status (pure).
 /// 4. Emit events before acting, so that they are not lost if the process dies after an action.
 /// 5. Build the stage's objects (pure, infallible) and apply them in order.
@@ -66,9 +67,23 @@ pub async fn reconcile<H: Host>(
     };
     let mut bound = Ok(());
     if !kind.has_members() {
-        let changes = bindings::read(host, &*desired, &mut seen.observed).await?;
+        let changes = bindings::changes(host, &*desired, &mut seen.observed).await?;
         bound = bindings::write(host, &*desired, changes, &mut seen.observed.dependencies).await;
     }
+    let is_paused = seen.resource["spec"]["paused"] == true;
+    let paused = is_paused.then(|| seen.clone());
+    let mut overlap = Ok(None);
+    if !is_paused && desired.metadata().deletion_timestamp.is_none() {
+        overlap = bindings::advance_overlap(host, &*desired, &mut seen.observed).await;
+    }
+    // Members that restart without the overlap would lock the bound clients out.
+    if let Err(failure) = &overlap
+        && desired.turns_on_authentication(&seen.observed)
+    {
+        emit_new_events(host, expectations, failure.event().as_slice()).await;
+        return Err(failure.clone());
+    }
+    let dependencies = seen.observed.dependencies.clone();
     let now = host.now();
     let mut decision = desired.decide(&seen.observed, now);
     let schedule =
@@ -88,9 +103,19 @@ pub async fn reconcile<H: Host>(
         ongoing.extend(decision.events.iter().cloned().chain(refused));
     }
     let rules = apply_rules(host, expectations, &*desired, &decision).await;
-    let mut published = Ok(());
-    if kind.has_members() && decision.stage.is_some() {
-        published = bindings::publish(host, &*desired).await;
+    let status = decision.status.common();
+    let is_overlapping = match (&paused, overlap) {
+        (Some(seen), _) => bindings::maintain(host, kind, seen, status).await,
+        (None, Ok(Some(report))) => {
+            let is_in_progress = report.is_in_progress();
+            report.write_to(status, now);
+            Ok(is_in_progress)
+        }
+        (None, other) => other.map(|_| false),
+    };
+    let mut published = is_overlapping.clone().map(drop);
+    if kind.has_members() && decision.stage.is_some() && published.is_ok() {
+        published = bindings::publish(host, &*desired, dependencies).await;
     }
     for failure in [&rules, &published]
         .into_iter()
@@ -120,7 +145,7 @@ pub async fn reconcile<H: Host>(
     )
     .await?;
     done?;
-    if schedule.is_settled && rules.is_ok() && published.is_ok() {
+    if schedule.is_settled && rules.is_ok() && published.is_ok() && is_overlapping == Ok(false) {
         expectations.settle(is_current, now);
     }
     Ok(ReconcileOutcome::Done {
@@ -336,8 +361,6 @@ async fn reject<H: Host>(
     let mut events = vec![event];
     events.extend_from_slice(&maintenance.events);
     events.extend(done.as_ref().err().and_then(HostError::event));
-    emit_new_events(host, expectations, &events).await;
-    expectations.set_ongoing_events(events);
     let mut status = match rejected {
         Rejected::Invalid(errors) => kind.invalid_status(resource, &errors, observed, now),
         Rejected::Schema(_) => None,
@@ -345,6 +368,13 @@ async fn reject<H: Host>(
     if let Some(status) = &mut status {
         maintenance.report_reset(status.common());
     }
+    let is_overlapping = match &mut status {
+        Some(status) => bindings::maintain(host, kind, seen, status.common()).await,
+        None => Ok(false),
+    };
+    events.extend(is_overlapping.as_ref().err().and_then(HostError::event));
+    emit_new_events(host, expectations, &events).await;
+    expectations.set_ongoing_events(events);
     let mut status = status.map_or_else(|| resource["status"].clone(), |status| status.json());
     if let Some(backup) = &maintenance.backup {
         status["backup"] = serde_json::json!(backup);
@@ -352,8 +382,8 @@ async fn reject<H: Host>(
     let is_current =
         write_status_if_due(host, expectations, resource, status, kind.volatile()).await?;
     done?;
-    // A backup becomes due without any change in the observation.
-    if maintenance.backup.is_none() {
+    // A backup and the end of an overlap become due without any change in the observation.
+    if !is_overlapping? && maintenance.backup.is_none() {
         expectations.settle(is_current, host.now());
     }
     Ok(ReconcileOutcome::Rejected(text))

@@ -10,8 +10,8 @@ use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
 use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, DependencyKey, Env, Event, INSTANCE, ManagedCertificate, Object,
-    Observed, Reference, StoredObjects, TokenSecret, admin_address, certificate_names,
+    APP, Action, AnyKind, BoundClient, DependencyKey, Env, Event, INSTANCE, ManagedCertificate,
+    Object, Observed, Reference, StoredObjects, TokenSecret, admin_address, certificate_names,
     co_owner_reference, is_analysed, is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
@@ -244,6 +244,20 @@ impl Host for LocalHost {
         kind.migrate(&mut resource, stored);
         if let Some((reference, other)) = self.referenced(kind, &resource) {
             (reference.resolve)(&mut resource, other.as_ref());
+        }
+        for client in BoundClient::kinds() {
+            let found =
+                self.node
+                    .store
+                    .select(&client.names().plural, Some(&key.namespace), |it| {
+                        let name = it["metadata"]["name"].as_str()?;
+                        Some(BoundClient::find(
+                            (client, name),
+                            &it["status"],
+                            (kind, &key.name),
+                        ))
+                    });
+            observed.clients.extend(found.into_iter().flatten());
         }
         let owner_kind = &kind.names().kind;
         let objectives = &self.node.objectives;

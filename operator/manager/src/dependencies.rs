@@ -62,6 +62,7 @@ struct Entry {
     read_at: Instant,
     /// Whether the current reconcile has asked for it.
     is_used: bool,
+    is_outdated: bool,
 }
 
 /// The dependencies of one resource, as they were last read.
@@ -136,12 +137,25 @@ impl DependencyPoller {
     }
 
     fn record(&mut self, key: DependencyKey, object: Option<Value>) {
+        // A binding must not combine a resource's new status with its old overlap Secret.
+        if let Some(overlap) = object.as_ref().map(|it| &it["status"]["overlap"])
+            && let Some(secret) = overlap["secretName"].as_str()
+            && let Some(Entry {
+                object: Some(before),
+                ..
+            }) = self.entries.get(&key)
+            && before["status"]["overlap"] != *overlap
+            && let Some(entry) = self.entries.get_mut(&DependencyKey::secret(secret))
+        {
+            entry.is_outdated = true;
+        }
         self.entries.insert(
             key,
             Entry {
                 object,
                 read_at: Instant::now(),
                 is_used: true,
+                is_outdated: false,
             },
         );
     }
@@ -156,6 +170,6 @@ impl DependencyPoller {
             Some(_) if self.published.as_ref() == Some(key) => PUBLISHED_POLL_INTERVAL,
             Some(_) => POLL_INTERVAL,
         };
-        entry.read_at.elapsed() >= interval
+        entry.is_outdated || entry.read_at.elapsed() >= interval
     }
 }

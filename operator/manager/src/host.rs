@@ -229,6 +229,8 @@ impl KubeHost {
         };
         self.shared.caches.hash_versions(&owner, &mut hasher);
         self.shared.nodes.version().hash(&mut hasher);
+        let source = self.shared.source(&key.namespace);
+        source.cached_clients(kind, &key.name).hash(&mut hasher);
         Cached {
             versions: hasher.finish(),
             budget: self.shared.budgets.of(&kind.names().kind, key),
@@ -514,6 +516,11 @@ impl Host for KubeHost {
         resource["kind"] = json!(self.resource.kind);
         let uid = found.metadata.uid.clone().unwrap_or_default();
 
+        let clients = self
+            .shared
+            .source(&key.namespace)
+            .clients(kind, &key.name)
+            .await?;
         let caches = &self.shared.caches;
         let owner = Owner {
             app: kind.kind_names().app.to_owned(),
@@ -598,6 +605,7 @@ impl Host for KubeHost {
             nodes: self.shared.nodes.nodes(),
             members,
             metrics: shown,
+            clients,
             argo: self.argo(key, &resource),
             application_types: self.shared.caches.application_types(),
             monitor_labels: self.shared.rule_options.labels.clone(),

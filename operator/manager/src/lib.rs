@@ -6,6 +6,7 @@
 
 mod access;
 mod apply;
+mod bound_clients;
 mod budgets;
 mod ca_bundle;
 mod caches;

@@ -43,6 +43,7 @@ impl Dependencies {
         DependencyReader {
             read: self,
             unread: BTreeSet::new(),
+            misses: 0,
         }
     }
 }
@@ -52,6 +53,8 @@ pub struct DependencyReader<'a> {
     read: &'a Dependencies,
     /// They appeared to be missing, so a result is final only if this is empty.
     pub unread: BTreeSet<DependencyKey>,
+    /// How often a Secret or a shared password was missing.
+    pub(crate) misses: usize,
 }
 
 impl<'a> DependencyReader<'a> {
@@ -67,9 +70,15 @@ impl<'a> DependencyReader<'a> {
         found?.as_ref()
     }
 
+    /// Whether a Secret was read already.
+    pub(crate) fn has_read(&self, secret: &str) -> bool {
+        self.read.0.contains_key(&DependencyKey::secret(secret))
+    }
+
     pub(crate) fn secret(&mut self, name: &str) -> Result<&'a Value, String> {
-        self.get("secrets", name)
-            .ok_or_else(|| format!("there is no Secret {name}"))
+        let found = self.get("secrets", name);
+        self.misses += usize::from(found.is_none());
+        found.ok_or_else(|| format!("there is no Secret {name}"))
     }
 
     /// The text under a Secret's key. Members ignore trailing newlines, so they are removed.

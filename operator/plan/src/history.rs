@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 31] = [
+const UNVERSIONED: [&str; 32] = [
     "backup",
     "restoreFrom",
     "members",
@@ -19,6 +19,7 @@ const UNVERSIONED: [&str; 31] = [
     "slo",
     "rollout",
     "paused",
+    "clientOverlapSeconds",
     "rules",
     "hotKeyRequests",
     "regions",
@@ -41,6 +42,10 @@ const UNVERSIONED: [&str; 31] = [
 
 /// Records the spec once it is applied, for maintenance, and once the resource is Ready, for a rollback.
 pub(crate) fn record_spec(spec: &Value, is_applied: bool, status: &mut Status) {
+    // A paused resource may be Ready with a spec that it does not run.
+    if status.applied_spec.is_none() {
+        status.applied_spec.clone_from(&status.stable_spec);
+    }
     let ready = condition(&status.conditions, ConditionType::Ready);
     if ready.is_some_and(|ready| ready.status == "True") {
         record(spec, status);

@@ -36,6 +36,7 @@ use crate::common::rules::Rules;
 use crate::history;
 use crate::kstatus::with_default_status;
 use crate::maintenance::{self, Maintenance};
+use crate::overlap::{self, OverlapStep, Rotation};
 use crate::pool::data_reset::{self, ResetDetector};
 use crate::pool::rollout_plan::RolloutPlan;
 use crate::pool::{
@@ -559,6 +560,19 @@ pub trait AnyDesired: Send + Sync {
     ) -> SecretChanges {
         SecretChanges::default()
     }
+    /// The next step of a change of credentials. `None` for a kind without members.
+    fn overlap(
+        &self,
+        _observed: &Observed,
+        _reader: &mut DependencyReader<'_>,
+        _now: Timestamp,
+    ) -> Option<OverlapStep> {
+        None
+    }
+    /// Whether applying it makes running members ask for a password for the first time.
+    fn turns_on_authentication(&self, _observed: &Observed) -> bool {
+        false
+    }
     /// The Secrets with generated tokens that its pods mount.
     fn token_secrets(&self) -> Vec<TokenSecret> {
         Vec::new()
@@ -662,6 +676,7 @@ where
 
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
         restore_adoption(resource, objects.stateful_sets, objects.claims);
+        overlap::mount::migrate(resource, objects.stateful_sets.values());
         K::migrate(resource, objects);
     }
 
@@ -843,12 +858,43 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         login: Login<'_>,
         reader: &mut DependencyReader<'_>,
     ) -> Result<Binding, String> {
+        let mut status = self.resource.status().cloned().unwrap_or_default();
+        let secret = overlap::mount::secret_name(&self.pools[0].owner);
+        // The resource's own reconcile has the Secret before the status names it.
+        let mut overlap = overlap::State::default();
+        if KindStatus::common(&mut status).overlap.is_some() || reader.has_read(&secret) {
+            overlap = overlap::State::read(&secret, reader);
+        }
         let request = binding::Request {
             spec: &serde_json::json!(self.resource.spec()),
             pools: &self.pools,
             login,
+            overlap: &overlap,
         };
         Binding::resolve(K::BINDING, &request, &self.env, reader)
+    }
+
+    fn overlap(
+        &self,
+        observed: &Observed,
+        reader: &mut DependencyReader<'_>,
+        now: Timestamp,
+    ) -> Option<OverlapStep> {
+        let mut status = self.resource.status().cloned().unwrap_or_default();
+        let rotation = Rotation {
+            kind: K::BINDING,
+            spec: &serde_json::json!(self.resource.spec()),
+            status: KindStatus::common(&mut status),
+            pools: &self.pools,
+            cap_seconds: self.resource.spec().common().client_overlap_seconds,
+            observed,
+            now,
+        };
+        Some(rotation.step(reader))
+    }
+
+    fn turns_on_authentication(&self, observed: &Observed) -> bool {
+        overlap::turns_on_authentication(&self.pools, observed)
     }
 
     fn servers(&self, login: Login<'_>) -> Option<binding::Servers> {

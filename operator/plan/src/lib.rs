@@ -20,6 +20,7 @@ mod node;
 mod object;
 mod objects;
 mod observed;
+mod overlap;
 pub mod planted;
 mod pod;
 mod pool;
@@ -36,7 +37,7 @@ mod unstructured;
 
 pub use action::*;
 pub use analysis_run::{AnalysisRun, Argo, INSTANCE_ID, analysis_run};
-pub use binding::{Binding, BindingSpec, Login, Servers};
+pub use binding::{Binding, BindingSpec, BoundClient, Login, Servers};
 pub use common::check::{Checked, Invalid, is_dns_subdomain};
 pub use common::claim_owner::ADOPT_CLAIMS;
 pub use common::overrides::forbidden_overrides;
@@ -55,11 +56,12 @@ pub use group::{
     REBUILD_FROM, REMOVED, Voters,
 };
 pub use kind::*;
-pub use maintenance::Maintenance;
+pub use maintenance::{Maintenance, running};
 pub use node::{NO_ZONE, NodeInfo, Nodes};
 pub use object::Object;
 pub use objects::*;
 pub use observed::*;
+pub use overlap::{OverlapReport, OverlapStep};
 pub use pod::{admin_address, certificate_names, health_address, health_addresses};
 pub use pool::*;
 pub use prometheus_rule::PrometheusRule;

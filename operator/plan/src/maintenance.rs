@@ -58,6 +58,36 @@ impl Maintenance {
     }
 }
 
+/// The resource from which bindings are derived: it has the last applied spec, if there is one.
+#[must_use]
+pub fn running(resource: &Value) -> Value {
+    const CAP: &str = "clientOverlapSeconds";
+    let Some(mut running) = last_applied::<Value>(resource) else {
+        return resource.clone();
+    };
+    // A leaked password must be revocable while the resource is invalid or paused.
+    if let Some(spec) = running["spec"].as_object_mut() {
+        spec.remove(CAP);
+        spec.extend(
+            resource["spec"]
+                .get(CAP)
+                .map(|it| (CAP.to_owned(), it.clone())),
+        );
+    }
+    running
+}
+
+/// The spec of the members' pod template, which after a rollback is the stable one.
+pub(crate) fn running_spec(resource: &Value) -> Value {
+    let status = &resource["status"];
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.0);
+    let stable = status["stableSpec"].as_str().filter(|_| is_rolled_back);
+    stable
+        .and_then(|spec| serde_json::from_str(spec).ok())
+        .unwrap_or_else(|| running(resource)["spec"].take())
+}
+
 /// The resource with the spec that its members run.
 pub(crate) fn last_applied<R: DeserializeOwned>(resource: &Value) -> Option<R> {
     let status = &resource["status"];

@@ -8,7 +8,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use quorate_wire::{CertificateProblem, MemberStatus};
 
-use crate::{Argo, Dependencies, Nodes, Object, ObjectType};
+use crate::{Argo, BoundClient, Dependencies, Nodes, Object, ObjectType};
 
 /// The objects that belong to one resource, and its members' status.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -39,6 +39,8 @@ pub struct Observed {
     pub application_types: Vec<&'static ObjectType>,
     /// The labels by which Prometheus selects ServiceMonitors.
     pub monitor_labels: BTreeMap<String, String>,
+    /// The resources that the operator has bound to this one.
+    pub clients: Vec<BoundClient>,
     /// The objects that an application's spec names, filled in by the engine.
     pub dependencies: Dependencies,
     /// Descriptions of the operator's writes that this observation does not reflect yet, filled in by the engine.

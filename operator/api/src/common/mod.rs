@@ -2,6 +2,7 @@
 
 mod auth;
 mod backup;
+mod binding;
 mod data;
 mod logging;
 mod monitoring;
@@ -21,6 +22,7 @@ pub use backup::{
     Backup, BackupEntry, BackupOperation, BackupStatus, RESTORE_ONLY_AT_CREATION, RestoreFrom,
     S3Location, VolumeLocation,
 };
+pub use binding::{DEFAULT_CLIENT_OVERLAP_SECONDS, LoadedBinding, OverlapStatus, UsedResource};
 pub use data::{DataReset, DataStatus, VolumeIdentity};
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;

@@ -6,6 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use strum::AsRefStr;
 
+use super::binding::{OverlapStatus, UsedResource};
 use super::data::DataStatus;
 use super::rollout::{Release, Rollout};
 
@@ -29,6 +30,10 @@ pub enum ConditionType {
     Colocated,
     /// Every copy of some data was lost with its volume. Absent unless true.
     DataReset,
+    /// Members accept a replaced password. False if they are too old for that, and otherwise absent.
+    PasswordOverlap,
+    /// Authentication is being turned on, and members still serve anonymous clients. Absent unless true.
+    AnonymousAccess,
     /// A symptom, such as a missed poll, is too recent to count as a failure. Absent unless true.
     Unconfirmed,
 }
@@ -80,7 +85,7 @@ pub struct Status {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub observed_generation: Option<i64>,
     /// `Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true.
-    /// So is `DataReset`.
+    /// So are `DataReset`, `PasswordOverlap` and `AnonymousAccess`.
     /// So is `Unconfirmed`: a symptom, such as a missed poll, that is too recent to count as a failure.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
@@ -91,6 +96,16 @@ pub struct Status {
     /// The Service Binding Secret for clients.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub binding: Option<BindingReference>,
+    /// The resources that it is a bound client of.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub uses: Vec<UsedResource>,
+    /// The Secret that keeps bound clients working while a password changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub overlap: Option<OverlapStatus>,
+    /// The images that ran under an operator before 0.5.0. Their pods do not mount that Secret, because adding it would
+    /// restart them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub images_without_overlap: Vec<String>,
     /// How many pods there are.
     #[serde(default)]
     pub replicas: i32,
@@ -124,7 +139,7 @@ pub struct Status {
     /// The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub previous_spec: Option<String>,
-    /// The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+    /// The last applied spec, as JSON, if it differs from `stableSpec`. Bindings, backups and certificate renewal follow it while
     /// the spec is invalid.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub applied_spec: Option<String>,

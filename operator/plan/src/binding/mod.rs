@@ -1,17 +1,23 @@
 //! Service Bindings (servicebinding.io): the addresses, client credentials and CA of a resource, as
 //! the entries of a Secret and as environment variables.
 
+mod clients;
 mod protocol;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
+use quorate_api::LoadedBinding;
 use serde_json::Value;
 
+pub use clients::BoundClient;
+pub(crate) use clients::{ca_digest, lagging};
 pub(crate) use protocol::Protocol;
 
+use crate::common::auth::PASSWORD_VOLUME;
 use crate::common::names::CLIENT;
+use crate::overlap;
 use crate::{DependencyReader, Env, Owner, Platform, Pool};
 
 /// The entry with the CA. Its variables hold the file's path, not its content.
@@ -43,6 +49,8 @@ pub struct Login<'a> {
     pub(crate) user: Option<&'a str>,
     pub(crate) tenant: Option<&'a str>,
     pub(crate) region: Option<&'a str>,
+    /// Only members of another resource may log in as one.
+    pub(crate) allows_super_user: bool,
 }
 
 /// A request for the credentials of a resource.
@@ -50,6 +58,7 @@ pub(crate) struct Request<'a> {
     pub spec: &'a Value,
     pub pools: &'a [Pool],
     pub login: Login<'a>,
+    pub overlap: &'a overlap::State,
 }
 
 /// A client's credentials. It has no `Debug`, to keep them out of messages.
@@ -64,8 +73,23 @@ pub(crate) enum Auth {
     },
     Tenant {
         name: String,
+        principal: String,
         token: String,
     },
+}
+
+impl Auth {
+    /// The name under which members know the password, and the password.
+    pub(crate) fn credentials(&mut self) -> Option<(String, &mut String)> {
+        match self {
+            Self::Anonymous | Self::NeedsUser => None,
+            Self::Password(password) => Some(("default".into(), password)),
+            Self::User { name, password } => Some((name.clone(), password)),
+            Self::Tenant {
+                principal, token, ..
+            } => Some((principal.clone(), token)),
+        }
+    }
 }
 
 /// The password in `spec.auth.secretName`.
@@ -73,10 +97,18 @@ pub(crate) fn shared_password(
     request: &Request<'_>,
     reader: &mut DependencyReader<'_>,
 ) -> Result<Auth, String> {
-    match request.spec["auth"]["secretName"].as_str() {
-        Some(name) => reader.secret_text(name, "password").map(Auth::Password),
-        None => Ok(Auth::Anonymous),
-    }
+    let Some(name) = request.pools[0].secret(PASSWORD_VOLUME) else {
+        return Ok(Auth::Anonymous);
+    };
+    let password = match reader.secret_text(name, "password") {
+        // Members keep the previous one, so clients must too.
+        Ok(password) if password.is_empty() => {
+            Err(format!("the password in the Secret {name} is empty"))
+        }
+        other => other,
+    };
+    reader.misses += usize::from(password.is_err());
+    password.map(Auth::Password)
 }
 
 /// What a client needs to connect to one resource.
@@ -88,6 +120,7 @@ pub struct Binding {
     /// See [`Auth::NeedsUser`].
     pub(crate) needs_user: bool,
     pub(crate) servers: Servers,
+    overlap_revision: i64,
 }
 
 /// The pods that serve a client, as a NetworkPolicy sees them.
@@ -130,11 +163,21 @@ impl Binding {
         reader: &mut DependencyReader<'_>,
     ) -> Result<Self, String> {
         let pool = request.login.pool(request.pools)?;
-        let auth = (kind.authenticate)(request, reader)?;
+        let mut auth = if request.overlap.has_anonymous_bindings() {
+            Auth::Anonymous
+        } else {
+            (kind.authenticate)(request, reader)?
+        };
+        if let Some((principal, password)) = auth.credentials()
+            && let Some(accepted) = request.overlap.password(&principal)
+        {
+            password.clone_from(accepted);
+        }
         let host = host(pool, env, reader)?;
         let mut binding = Self {
             needs_user: matches!(auth, Auth::NeedsUser),
             servers: Servers::of(kind, pool),
+            overlap_revision: request.overlap.revision,
             ..Self::default()
         };
         if let Some(secret) = pool.tls_secret_name() {
@@ -147,6 +190,15 @@ impl Binding {
             }
         }
         Ok(binding)
+    }
+
+    /// What a client reports once all its pods have this binding.
+    pub(crate) fn loaded(&self) -> LoadedBinding {
+        LoadedBinding {
+            overlap_revision: self.overlap_revision,
+            tls: self.entries.get("ssl").is_some_and(|it| it == "true"),
+            ca_digest: self.entries.get(CA_ENTRY).map(|it| ca_digest(it)),
+        }
     }
 
     /// The Secret with the entries.

@@ -109,7 +109,7 @@ impl Binding {
                 self.set(format!("{kind}_USERNAME"), "username", name);
                 self.set(format!("{kind}_PASSWORD"), "password", password);
             }
-            Auth::Tenant { name, token } => {
+            Auth::Tenant { name, token, .. } => {
                 self.set(format!("{kind}_TENANT"), "tenant", name);
                 self.set(format!("{kind}_TOKEN"), "password", token);
             }

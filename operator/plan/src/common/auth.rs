@@ -8,13 +8,19 @@ use crate::pool::{Program, Secret};
 /// Where its Secret is mounted.
 pub(crate) const FOLDER: &str = "/etc/quorate-auth";
 
+// The volumes with which members check clients.
+pub(crate) const PASSWORD_VOLUME: &str = "quorate-auth";
+pub(crate) const ACL_VOLUME: &str = "quorate-acl";
+pub(crate) const USERS_VOLUME: &str = "quorate-users";
+pub(crate) const CLIENT_CA_VOLUME: &str = "quorate-client-ca";
+
 /// Mounts the password Secret into the program, if there is one.
 pub(crate) fn with_password(mut program: Program, auth: Option<&Auth>) -> Program {
     if let Some(auth) = auth {
         let file = format!("{FOLDER}/password");
         program.environment.push(("QUORATE_PASSWORD_FILE", file));
         program.secrets.push(Secret {
-            volume: "quorate-auth",
+            volume: PASSWORD_VOLUME,
             name: auth.secret_name.clone(),
             path: FOLDER,
         });

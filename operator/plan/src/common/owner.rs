@@ -46,6 +46,8 @@ pub struct Owner {
     uid: String,
     adopted_cluster_id: Option<String>,
     adopted_uid: Option<String>,
+    /// See [`Status::images_without_overlap`].
+    pub(crate) images_without_overlap: Vec<String>,
 }
 
 impl Owner {
@@ -73,6 +75,7 @@ impl Owner {
             uid,
             adopted_cluster_id: None,
             adopted_uid: None,
+            images_without_overlap: Vec::new(),
         }
     }
 
@@ -132,10 +135,12 @@ impl Owner {
         self.adopted_cluster_id.as_deref()
     }
 
-    /// Takes the adopted cluster ID and UID from the resource's status.
+    /// Takes what the objects depend on from the resource's status.
     pub(crate) fn read_status(&mut self, status: &Status) {
         self.adopted_cluster_id
             .clone_from(&status.adopted_cluster_id);
+        self.images_without_overlap
+            .clone_from(&status.images_without_overlap);
         self.adopted_uid.clone_from(&status.adopted_uid);
     }
 

@@ -394,6 +394,7 @@ pub fn healthy_member() -> MemberStatus {
         insecure: true,
         problems: Vec::new(),
         leadership_deficit: None,
+        overlap_revision: None,
         backup: None,
         restart_blockers: Vec::new(),
         summary: Vec::new(),

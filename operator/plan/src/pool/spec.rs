@@ -21,6 +21,7 @@ use crate::common::overrides::Overrides;
 use crate::common::owner::Owner;
 use crate::common::tracing::Tracing;
 use crate::common::{canonical, network_policy, pods, tls};
+use crate::overlap::Upstream;
 use crate::{Env, PoolStage, Template};
 
 /// The validated spec fields common to all kinds.
@@ -256,6 +257,7 @@ pub struct Pool {
     pub(crate) egress_urls: Vec<String>,
     /// The clients that the kind itself starts, in addition to `spec.networkPolicy.clients`.
     pub(crate) own_clients: Vec<NetworkPolicyPeer>,
+    pub(crate) upstream: Option<Upstream>,
     /// What they can authenticate with.
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
@@ -292,6 +294,7 @@ impl Pool {
             image_variable: None,
             egress_urls: Vec::new(),
             own_clients: Vec::new(),
+            upstream: None,
             credentials: Credentials::default(),
             external_port: None,
             remote_endpoints: Vec::new(),
@@ -355,6 +358,7 @@ impl Pool {
             },
             flags: before.flags,
             mounts: before.mounts,
+            upstream: before.upstream,
             image_variable: before.image_variable,
             credentials: before.credentials,
             // Pods of both revisions run until the rollback is complete.
@@ -385,6 +389,12 @@ impl Pool {
     /// The settings of the Service per member, if it has them.
     pub(crate) fn member_service(&self) -> Option<&api::Service> {
         self.external_port.as_ref()?.service.as_ref()
+    }
+
+    /// The name of the Secret in a volume. After a rollback it is not the one in the spec.
+    pub(crate) fn secret(&self, volume: &str) -> Option<&str> {
+        let mut secrets = self.program.secrets.iter();
+        Some(&secrets.find(|it| it.volume == volume)?.name)
     }
 
     pub(crate) fn port(&self, name: &str) -> Option<i32> {

@@ -37,6 +37,7 @@ mod stream;
 mod table;
 mod tracking;
 
+pub use acl::AclOverlap;
 pub use blocking::Block;
 pub use change::{CorruptFrame, Journal};
 pub use command::Wait;

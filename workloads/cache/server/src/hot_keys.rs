@@ -58,6 +58,7 @@ mod tests {
             },
             rss: None,
             acl: None,
+            overlap: Default::default(),
             backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),

@@ -6,7 +6,6 @@ use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
 use quorate_member_runtime::{ClientListener, Member};
-use quorate_server_base::auth::Authenticator;
 use quorate_server_base::watched_file::WatchedFile;
 
 use crate::backends::{Backends, OriginClient, TierFile};
@@ -42,7 +41,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
 
     let ((handle, jobs), limits) = (data::job_channel(), settings.limits(connections.redis));
-    let authenticator = Authenticator::password(settings.password_file.as_deref())?;
+    let authenticator = member.client_password(settings.password_file.as_deref())?;
     let engine = settings.engine(authenticator.as_ref().map(password::current))?;
     let mut acl_file = settings.acl_file.clone().map(WatchedFile::new);
     let acl = match &mut acl_file {
@@ -55,6 +54,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .unzip();
     let options = Options {
         acl,
+        overlap: password::overlap(&member.overlap),
         backends,
         snapshots,
         cluster: context,
@@ -83,9 +83,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         );
     }
     if let Some(authenticator) = authenticator {
-        let watch = password::watch(authenticator, handle.clone());
+        let watch = password::watch(authenticator, member.overlap.clone(), handle.clone());
         tokio::spawn(member.stop.clone().run_until_cancelled_owned(watch));
     }
+    let watch = password::watch_overlap(member.overlap.clone(), handle.clone());
+    tokio::spawn(member.stop.clone().run_until_cancelled_owned(watch));
     let node_status = cluster.as_ref().map(|it| it.node_status.clone());
     let url = (settings.common.scheme(), settings.http_port);
     let api = Api::new(handle.clone(), node_status.clone(), limits, url);

@@ -85,8 +85,12 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .users_dir
         .as_deref()
         .map(Authenticator::users)
+        .transpose()?
+        .map(|it| it.with_overlap(&member.overlap));
+    let users = authenticator
+        .clone()
+        .map(|it| auth::watch_users(it, &member.overlap))
         .transpose()?;
-    let users = authenticator.clone().map(auth::watch_users).transpose()?;
     if let Some(users) = &users {
         broker.set_users(users.borrow().clone());
     }

@@ -1,5 +1,6 @@
 //! The client listener: the middleware stack around a kind's HTTP and gRPC routes.
 
+use std::path::Path;
 use std::sync::Arc;
 
 use axum::Router;
@@ -58,6 +59,11 @@ impl ClientListener {
 }
 
 impl Member {
+    /// The authenticator for the password that all clients share, if there is a file.
+    pub fn client_password(&self, file: Option<&Path>) -> anyhow::Result<Option<Authenticator>> {
+        Ok(Authenticator::password(file)?.map(|it| it.with_overlap(&self.overlap)))
+    }
+
     /// Serves clients until shutdown.
     pub fn serve_clients(&self, clients: ClientListener) {
         let mut routes = clients.routes;
@@ -91,5 +97,8 @@ impl Member {
 
 /// Adapts an authenticator to `AUTH` and `HELLO` on a Redis protocol port.
 pub fn password_check(authenticator: Authenticator) -> PasswordCheck {
-    Arc::new(move |password| authenticator.authenticate(None, password).is_some())
+    Arc::new(move |password| match password {
+        Some(password) => authenticator.authenticate(None, password).is_some(),
+        None => authenticator.allows_anonymous(),
+    })
 }

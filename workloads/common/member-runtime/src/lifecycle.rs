@@ -16,6 +16,7 @@ use std::time::Duration;
 use anyhow::Context;
 use axum::Router;
 use quorate_server_base::address::own_names;
+use quorate_server_base::auth::OverlapFile;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::health::{Health, Heartbeat, StatusSource};
@@ -29,6 +30,7 @@ use quorate_server_base::resolve::Resolver;
 use quorate_server_base::shutdown::{drain, on_signal};
 use quorate_server_base::tls::{self, Tls};
 use quorate_server_base::{metrics, telemetry, trace};
+use quorate_wire::MemberStatus;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -63,6 +65,8 @@ pub struct Member {
     pub registry: Registry,
     /// The liveness signal. The kind's main loop touches it, idle or not.
     pub heartbeat: Heartbeat,
+    /// What bound clients may still use.
+    pub overlap: OverlapFile,
     /// Resolves peer names.
     pub resolver: Arc<Resolver>,
     /// The HTTP listeners. They drain when `stop` is cancelled.
@@ -104,6 +108,7 @@ impl Member {
             stop,
             registry,
             heartbeat: Heartbeat::default(),
+            overlap: OverlapFile::open(settings.overlap_file.as_deref()),
             resolver: Arc::new(Resolver::new(settings.hosts_file.clone())),
             volume: OnceLock::new(),
             stalled_after: kind.stalled_after,
@@ -142,7 +147,7 @@ impl Member {
     /// Serves `/livez`, `/readyz`, `/metrics` and `/status`.
     pub fn serve_health(&self, listener: TcpListener, status: impl StatusSource) {
         let health = Health {
-            member: status,
+            member: WithOverlap(status, self.overlap.clone()),
             heartbeat: self.heartbeat.clone(),
             stalled_after: self.stalled_after,
             registry: self.registry.clone(),
@@ -225,5 +230,19 @@ impl Member {
         };
         drain("requests", self.settings.drain_timeout(), drained).await;
         Ok(())
+    }
+}
+
+struct WithOverlap<S>(S, OverlapFile);
+
+impl<S: StatusSource> StatusSource for WithOverlap<S> {
+    fn status(&self) -> MemberStatus {
+        let mut status = self.0.status();
+        status.overlap_revision = Some(self.1.current().revision);
+        status
+    }
+
+    fn readiness(&self) -> Result<(), String> {
+        self.0.readiness()
     }
 }

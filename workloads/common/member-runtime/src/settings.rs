@@ -44,6 +44,9 @@ pub struct CommonSettings {
     /// JSON file with the certificate names that open the peer and admin ports; without it, every certificate of the CA does
     #[arg(long)]
     pub allowed_peers_file: Option<PathBuf>,
+    /// JSON file with the passwords that bound clients still use; may be missing, and is reloaded when it changes
+    #[arg(long)]
+    pub overlap_file: Option<PathBuf>,
     /// Host names that HTTP clients may use without TLS, in addition to the member's own: name,*.name,...
     #[arg(long, default_value = "")]
     pub allowed_hosts: Patterns,

@@ -11,8 +11,8 @@ type ErrorReply = &'static str;
 
 const NO_AUTH: ErrorReply = "NOAUTH Authentication required.";
 
-/// Whether a password is the default user's current one.
-pub type PasswordCheck = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
+/// Whether a password is valid for the default user. `None` stands for a client without `AUTH`.
+pub type PasswordCheck = Arc<dyn Fn(Option<&[u8]>) -> bool + Send + Sync>;
 
 /// What `HELLO` reports about the server.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +54,10 @@ impl Connection {
     /// Whether the client may run the server's own commands.
     pub fn is_authenticated(&self) -> bool {
         self.is_authenticated
+            || self
+                .password
+                .as_deref()
+                .is_some_and(|accepts| accepts(None))
     }
 
     /// A reply writer for this connection's protocol version.
@@ -88,7 +92,7 @@ impl Connection {
                 Ok(()) => reply.ok(),
                 Err(error) => reply.error(error),
             }
-        } else if !self.is_authenticated {
+        } else if !self.is_authenticated() {
             reply.error(NO_AUTH);
         } else if is("PING") {
             match args.get(1) {
@@ -120,7 +124,7 @@ impl Connection {
 
     fn log_in(&mut self, user: &[u8], given: &[u8]) -> Result<(), ErrorReply> {
         let password = self.password.as_deref();
-        if user != b"default" || !password.is_none_or(|accepts| accepts(given)) {
+        if user != b"default" || !password.is_none_or(|accepts| accepts(Some(given))) {
             return Err("WRONGPASS invalid username-password pair or user is disabled.");
         }
         self.is_authenticated = true;
@@ -141,7 +145,7 @@ impl Connection {
         if let Some(at) = auth {
             self.log_in(&args[at + 1], &args[at + 2])?;
         }
-        if !self.is_authenticated {
+        if !self.is_authenticated() {
             return Err(NO_AUTH);
         }
         let option = args.from(if auth == Some(2) { 5 } else { 2 });

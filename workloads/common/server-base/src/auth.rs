@@ -4,6 +4,7 @@
 mod authenticator;
 mod credentials;
 mod middleware;
+mod overlap_file;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -11,3 +12,4 @@ mod tests;
 pub use authenticator::{Authenticator, Principal};
 pub use credentials::{Credentials, DEFAULT_USER};
 pub use middleware::{Challenge, authenticated};
+pub use overlap_file::OverlapFile;

@@ -40,6 +40,7 @@ impl MemberInfo {
             insecure: self.tls.is_none(),
             problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),
             leadership_deficit: None,
+            overlap_revision: None,
             backup: None,
             restart_blockers: vec![],
             summary: vec![],

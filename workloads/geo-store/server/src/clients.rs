@@ -29,11 +29,11 @@ pub struct ClientListeners {
 
 impl ClientListeners {
     /// Reads the password, and divides the open-file limit.
-    pub fn new(settings: &MemberSettings) -> anyhow::Result<Self> {
+    pub fn new(member: &Member, settings: &MemberSettings) -> anyhow::Result<Self> {
         let reserved = ADMIN_MAX_FDS + MAX_OPEN_TABLES + PEER_FDS;
         let wanted = settings.max_connections * 2;
         Ok(Self {
-            authenticator: Authenticator::password(settings.password_file.as_deref())?,
+            authenticator: member.client_password(settings.password_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })
     }

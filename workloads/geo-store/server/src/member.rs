@@ -43,7 +43,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     let (info, stop) = (member.info.clone(), member.stop.clone());
     let status = StatusReporter::new(info, settings.member_id(), Arc::clone(&shared), stop);
     let status = Arc::new(status);
-    let clients = ClientListeners::new(&settings)?;
+    let clients = ClientListeners::new(&member, &settings)?;
     let backups = Backups::new(&member, &settings.backup)?;
     member.serve_health(
         member.bind_health().await?,

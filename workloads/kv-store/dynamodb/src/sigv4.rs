@@ -19,7 +19,7 @@ const REQUIRED_HEADERS: [&str; 2] = ["host", "x-amz-target"];
 
 /// A signature whose headers are acceptable. It proves nothing until [`Self::verify`] succeeds.
 pub struct Signature {
-    key: Key,
+    keys: Vec<Key>,
     /// The string to sign, up to the hash of the canonical request.
     preamble: String,
     /// The canonical request, up to the hash of the body.
@@ -28,11 +28,11 @@ pub struct Signature {
 }
 
 impl Signature {
-    /// Checks all that needs no body. `secret_of` maps an access key ID to its secret key.
-    pub fn parse(
+    /// Checks all that needs no body. `secrets_of` maps an access key ID to its valid secret keys.
+    pub fn parse<S: IntoIterator<Item = Vec<u8>>>(
         request: &Parts,
         now: SystemTime,
-        secret_of: impl FnOnce(&str) -> Option<Vec<u8>>,
+        secrets_of: impl FnOnce(&str) -> S,
     ) -> Result<Self> {
         let Some(authorization) = header(request, "authorization") else {
             return Err(Error::new(
@@ -74,18 +74,24 @@ impl Signature {
                 "The credential scope must be DATE/REGION/dynamodb/aws4_request",
             ));
         }
-        let secret = secret_of(access_key).ok_or_else(|| {
-            Error::new(
+        let signing_key = |secret: Vec<u8>| {
+            let root = Key::new(HMAC_SHA256, &[b"AWS4", secret.as_slice()].concat());
+            parts.iter().fold(root, |key, part| {
+                Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref())
+            })
+        };
+        let keys: Vec<_> = secrets_of(access_key)
+            .into_iter()
+            .map(signing_key)
+            .collect();
+        if keys.is_empty() {
+            return Err(Error::new(
                 "UnrecognizedClientException",
                 "The access key ID is unknown",
-            )
-        })?;
-        let root = Key::new(HMAC_SHA256, &[b"AWS4", secret.as_slice()].concat());
-        let key = parts.iter().fold(root, |key, part| {
-            Key::new(HMAC_SHA256, hmac::sign(&key, part.as_bytes()).as_ref())
-        });
+            ));
+        }
         Ok(Self {
-            key,
+            keys,
             preamble: format!("{ALGORITHM}\n{time}\n{scope}\n"),
             canonical_head,
             claimed,
@@ -96,7 +102,8 @@ impl Signature {
     pub fn verify(self, body: &[u8]) -> Result<()> {
         let canonical_request = self.canonical_head + &sha256_hex(body);
         let signed = self.preamble + &sha256_hex(canonical_request.as_bytes());
-        hmac::verify(&self.key, signed.as_bytes(), &self.claimed).map_err(|_| {
+        let matches = |key: &Key| hmac::verify(key, signed.as_bytes(), &self.claimed).is_ok();
+        self.keys.iter().any(matches).then_some(()).ok_or_else(|| {
             invalid("The signature does not match the request; check the secret access key")
         })
     }

@@ -16,7 +16,7 @@ use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
     Access, Call, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
 };
-use quorate_server_base::auth::Authenticator;
+use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
 use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, method_not_allowed, no_such_path};
@@ -118,6 +118,15 @@ async fn serve(
     result.unwrap_or_else(|error| http_response(Err(error)).map(Body::from))
 }
 
+/// The valid secret keys of an access key. The key `password` is the one that bindings hold.
+fn secret_keys(keys: &Authenticator, id: &str) -> Vec<Vec<u8>> {
+    let mut secrets = Vec::from_iter(keys.secret(id));
+    if id == "password" && !secrets.is_empty() {
+        secrets.extend(keys.overlapping(DEFAULT_USER));
+    }
+    secrets
+}
+
 impl Listener {
     /// Authenticates, admits and parses a request.
     async fn receive(
@@ -127,9 +136,14 @@ impl Listener {
         request: Request,
     ) -> Result<Received, Error> {
         let (head, body) = request.into_parts();
-        let parse =
-            |keys: &Authenticator| Signature::parse(&head, SystemTime::now(), |id| keys.secret(id));
-        let signature = self.access_keys.as_ref().map(parse).transpose()?;
+        let parse = |keys: &Authenticator| {
+            Signature::parse(&head, SystemTime::now(), |id| secret_keys(keys, id))
+        };
+        let required = self
+            .access_keys
+            .as_ref()
+            .filter(|keys| !keys.allows_anonymous());
+        let signature = required.map(parse).transpose()?;
         let mut admitted = self
             .admission
             .admit(usage, &head.headers, MAX_REQUEST_BYTES, "body", LIMIT_NAME)

@@ -55,12 +55,13 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .await?;
     let free_space = volume.free_space();
     settings.zone_settings.resolve(&member.stop).await?;
-    let password = Authenticator::password(settings.password_file.as_deref())?;
+    let password = member.client_password(settings.password_file.as_deref())?;
     let access_keys = settings
         .access_keys_dir
         .as_deref()
         .map(Authenticator::users)
-        .transpose()?;
+        .transpose()?
+        .map(|it| it.with_overlap(&member.overlap));
     let backups = Backups::new(&member, &settings.backup)?;
     let fds = FdBudget::new(&settings)?;
     // Bind first, so that a port conflict does not cause an election.

@@ -35,7 +35,7 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
         .await?;
     let replica = Replica::new(member.stop.clone());
     replica.errors.register(&member.registry)?;
-    let access = Arc::new(Access::new(&settings, replica.clone())?);
+    let access = Arc::new(Access::new(&member, &settings, replica.clone())?);
     // Bind first, so that a port conflict does not cause an election.
     let client = member.bind_public("client", settings.client_port).await?;
     let etcd_port = match settings.etcd_port {

@@ -35,7 +35,7 @@ pub struct ClientListeners {
 
 impl ClientListeners {
     /// Reads the password, and divides the open-file limit.
-    pub fn new(settings: &MemberSettings) -> anyhow::Result<Self> {
+    pub fn new(member: &Member, settings: &MemberSettings) -> anyhow::Result<Self> {
         let reserved = match settings.mode {
             Mode::Cluster => ADMIN_MAX_FDS + CLUSTER_FDS,
             Mode::Standalone => ADMIN_MAX_FDS,
@@ -43,7 +43,7 @@ impl ClientListeners {
         let wanted = settings.max_connections.saturating_mul(2);
         Ok(Self {
             health: HealthReporter::new(),
-            authenticator: Authenticator::password(settings.password_file.as_deref())?,
+            authenticator: member.client_password(settings.password_file.as_deref())?,
             administrator: Authenticator::password(settings.policy_password_file.as_deref())?,
             max_connections: FdLimit::raise().max_clients(reserved, wanted)?.div_ceil(2),
         })

@@ -27,7 +27,7 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     if let Some(dir) = settings.data_dir.as_ref().filter(|_| !is_standalone) {
         member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?;
     }
-    let clients = ClientListeners::new(&settings)?;
+    let clients = ClientListeners::new(&member, &settings)?;
     let rules = rule_store::open(settings.rules_file.as_deref())?;
     let health = member.bind_health().await?;
 

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result};
 use quorate_kafka_driver::{Driver, Login, Pool, Security, TlsConfig, tcp_stream};
+use quorate_server_base::auth::OverlapFile;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::resolve::Resolver;
 use quorate_stream_processor_core::Input;
@@ -24,12 +25,14 @@ impl Clients {
     /// `connections` is the setting of that name. Requires a tokio runtime.
     pub fn new(
         connections: &str,
+        overlap: OverlapFile,
         from: IpAddr,
         resolver: Arc<Resolver>,
         worker: Handle,
     ) -> Result<Self> {
         let outbound = Arc::new(Outbound {
             connections: serde_json::from_str(connections).context("connections")?,
+            overlap,
             dialler: Dialler {
                 from,
                 resolver,
@@ -81,7 +84,7 @@ fn security(outbound: &Outbound, bootstrap_servers: &str) -> Result<Security> {
             None,
         ));
     }
-    if let Some((user, password)) = outbound::login(connection)? {
+    if let Some((user, password)) = outbound::login(connection, &outbound.overlap)? {
         let mechanism = connection
             .sasl_mechanism
             .as_deref()

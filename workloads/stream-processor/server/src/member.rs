@@ -11,7 +11,6 @@ use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Kind, Member};
 use quorate_multi_raft::Fatal;
 use quorate_rocks::RocksOptions;
-use quorate_server_base::auth::Authenticator;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_store::StateError;
@@ -55,7 +54,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
     let volume = member
         .open_volume(&settings.data_dir, DEFAULT_RESERVE_BYTES)
         .await?;
-    let password = Authenticator::password(settings.password_file.as_deref())?;
+    let password = member.client_password(settings.password_file.as_deref())?;
     let backups = Backups::new(&member, &settings.backup)?;
     let fds = FdLimit::raise();
     let [table_fds, bus_fds, outbound_fds] =
@@ -123,6 +122,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         links: Links::new(peers),
         clients: Clients::new(
             &settings.connections,
+            member.overlap.clone(),
             settings.common.bind_address,
             Arc::clone(&member.resolver),
             worker.clone(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use quorate_server_base::auth::OverlapFile;
 use quorate_server_base::conn::Conn;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::public_tls;
@@ -22,6 +23,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// What the Kafka driver and the registry client share.
 pub struct Outbound {
     pub connections: Connections,
+    pub overlap: OverlapFile,
     /// Has no certificates: those of the member are for its peers.
     pub dialler: Dialler,
 }
@@ -72,7 +74,7 @@ pub fn find<'a>(connections: &'a [Connection], servers: &[&str]) -> Option<&'a C
 }
 
 /// Reads the user's name and the password.
-pub fn login(connection: &Connection) -> Result<Option<(String, String)>> {
+pub fn login(connection: &Connection, overlap: &OverlapFile) -> Result<Option<(String, String)>> {
     let read = |file: &str| {
         let text = std::fs::read_to_string(file).with_context(|| format!("cannot read {file}"))?;
         anyhow::Ok(text.trim_end_matches(['\r', '\n']).to_owned())
@@ -85,6 +87,15 @@ pub fn login(connection: &Connection) -> Result<Option<(String, String)>> {
         (None, Some(file)) => read(file)?,
         (None, None) => bail!("the credentials have a password, but no user name"),
     };
+    if let Some(login) = &overlap.current().upstream
+        && login.user == user
+        && connection
+            .servers
+            .iter()
+            .all(|it| login.servers.contains(it))
+    {
+        return Ok(Some((user, login.password.clone())));
+    }
     Ok(Some((user, read(password_file)?)))
 }
 

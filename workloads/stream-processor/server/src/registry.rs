@@ -188,7 +188,8 @@ impl Client<'_> {
                 .method(Method::POST)
                 .header(CONTENT_TYPE, "application/vnd.schemaregistry.v1+json");
         }
-        if let Some((user, password)) = connection.map(outbound::login).transpose()?.flatten() {
+        let login = connection.map(|it| outbound::login(it, &self.outbound.overlap));
+        if let Some((user, password)) = login.transpose()?.flatten() {
             request = request.header(
                 AUTHORIZATION,
                 format!(
@@ -247,6 +248,7 @@ mod tests {
         let client = Client {
             outbound: &Outbound {
                 connections: Default::default(),
+                overlap: Default::default(),
                 dialler,
             },
             url: &format!("http://{address}"),

@@ -66,6 +66,7 @@ fn run(args: Args) -> Result<()> {
     let (handle, inbox) = Handle::new();
     let clients = Clients::new(
         &args.connections,
+        Default::default(),
         Ipv4Addr::UNSPECIFIED.into(),
         Resolver::new(args.hosts_file).into(),
         handle,

@@ -2,6 +2,7 @@
 
 use crate::DependencyReader;
 use crate::binding::{Auth, BindingSpec, Protocol, Request, shared_password};
+use crate::common::auth::{ACL_VOLUME, PASSWORD_VOLUME};
 
 pub(super) const BINDING: BindingSpec = BindingSpec {
     ports: &[
@@ -14,10 +15,7 @@ pub(super) const BINDING: BindingSpec = BindingSpec {
 
 /// Any user of an ACL file may be an administrator, so none is a default.
 fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
-    let (secret, name) = match (
-        request.spec["acl"]["secretName"].as_str(),
-        request.login.user,
-    ) {
+    let (secret, name) = match (request.pools[0].secret(ACL_VOLUME), request.login.user) {
         (Some(secret), Some(name)) => (secret, name),
         (Some(_), None) => return Ok(Auth::NeedsUser),
         (None, Some(_)) => return Err("`user` needs its spec.acl".into()),
@@ -33,7 +31,7 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
             name: name.into(),
             password: password.into(),
         }),
-        None if name == "default" && request.spec["auth"].is_object() => {
+        None if name == "default" && request.pools[0].secret(PASSWORD_VOLUME).is_some() => {
             shared_password(request, reader)
         }
         None => Err(format!(

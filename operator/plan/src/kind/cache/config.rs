@@ -7,6 +7,7 @@ use quorate_wire::cache::LIMITS;
 use serde_json::json;
 
 use super::ValidCache;
+use crate::common::auth::ACL_VOLUME;
 use crate::pool::{LiveFile, Program, Secret};
 
 /// The kind-specific lines.
@@ -69,7 +70,7 @@ pub(super) fn with_acl(mut program: Program, valid: &ValidCache) -> Program {
             .environment
             .push(("QUORATE_ACL_FILE", format!("{FOLDER}/users.acl")));
         program.secrets.push(Secret {
-            volume: "quorate-acl",
+            volume: ACL_VOLUME,
             name: acl.secret_name.clone(),
             path: FOLDER,
         });

@@ -2,6 +2,7 @@
 
 use crate::DependencyReader;
 use crate::binding::{Auth, BindingSpec, Protocol, Request};
+use crate::common::auth::USERS_VOLUME;
 
 pub(super) const BINDING: BindingSpec = BindingSpec {
     ports: &[("client", Protocol::Kafka), ("http", Protocol::Http)],
@@ -12,7 +13,7 @@ pub(super) const BINDING: BindingSpec = BindingSpec {
 /// The wanted user, or else the only one that is no super user.
 fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
     let (auth, wanted) = (&request.spec["auth"], request.login.user);
-    let Some(secret) = auth["usersSecretName"].as_str() else {
+    let Some(secret) = request.pools[0].secret(USERS_VOLUME) else {
         return match wanted {
             Some(_) => Err("`user` needs its auth.usersSecretName".into()),
             // With `auth`, clients bring their own certificates.
@@ -32,7 +33,7 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
         .filter(|name| !is_super_user(name))
         .collect();
     match (wanted, &users[..]) {
-        (Some(name), _) if is_super_user(name) => Err(format!(
+        (Some(name), _) if is_super_user(name) && !request.login.allows_super_user => Err(format!(
             "{name} is a super user; add a user for the application to the Secret {secret}"
         )),
         (Some(name), _) | (None, &[name]) => Ok(Auth::User {

@@ -7,6 +7,7 @@ use serde_json::json;
 
 use super::ValidCommitLog;
 use super::constants::EXTERNAL_PORT;
+use crate::common::auth::{CLIENT_CA_VOLUME, USERS_VOLUME};
 use crate::pool::Secret;
 
 /// The broker count written for every cluster. It is constant, so that scaling restarts no broker.
@@ -18,12 +19,8 @@ const CLIENT_CA_DIR: &str = "/etc/quorate-client-ca";
 pub(super) fn secrets(valid: &ValidCommitLog) -> Vec<Secret> {
     let named = valid.auth.iter().flat_map(|auth| {
         [
-            ("quorate-users", &auth.users_secret_name, USERS_DIR),
-            (
-                "quorate-client-ca",
-                &auth.client_ca_secret_name,
-                CLIENT_CA_DIR,
-            ),
+            (USERS_VOLUME, &auth.users_secret_name, USERS_DIR),
+            (CLIENT_CA_VOLUME, &auth.client_ca_secret_name, CLIENT_CA_DIR),
         ]
     });
     named

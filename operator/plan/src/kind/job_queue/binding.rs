@@ -19,9 +19,11 @@ fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Res
         .filter_map(|tenant| tenant["name"].as_str())
         .find(|name| wanted.is_none_or(|wanted| wanted == *name))
         .ok_or_else(|| format!("it has no tenant {}", wanted.unwrap_or_default()))?;
-    let secret = TokenSecret::named(&request.pools[0], &format!("{TENANT_TOKEN_PREFIX}{name}"));
+    let principal = format!("{TENANT_TOKEN_PREFIX}{name}");
+    let secret = TokenSecret::named(&request.pools[0], &principal);
     Ok(Auth::Tenant {
         name: name.into(),
+        principal,
         token: reader.secret_text(secret.name(), "token")?,
     })
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::ValidRaftCluster;
 use super::constants::ETCD_PORT;
-use crate::common::auth::password_flag;
+use crate::common::auth::{CLIENT_CA_VOLUME, password_flag};
 use crate::pool::Secret;
 
 const CLIENT_CA_DIR: &str = "/etc/quorate-client-ca";
@@ -37,7 +37,7 @@ pub(super) fn flags(valid: &ValidRaftCluster) -> Vec<String> {
 
 pub(super) fn client_ca(valid: &ValidRaftCluster) -> Option<Secret> {
     Some(Secret {
-        volume: "quorate-client-ca",
+        volume: CLIENT_CA_VOLUME,
         name: valid.etcd.as_ref()?.client_ca_secret_name.clone()?,
         path: CLIENT_CA_DIR,
     })

@@ -6,6 +6,7 @@ use serde_json::{Value, json};
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::names::{CLIENT, set_name};
 use crate::kind::commit_log::{CommitLogs, POOL};
+use crate::maintenance::running_spec;
 use crate::{AnyKind, Env, Erased, Reference, StatefulKind};
 
 pub(super) const REFERENCE: Reference = Reference {
@@ -23,6 +24,12 @@ fn resolve(resource: &mut Value, log: Option<&Value>) {
         ..ResolvedCommitLog::default()
     };
     if let Some(log) = log {
+        let mut running = log.clone();
+        running["spec"] = running_spec(log);
+        if log["status"]["overlap"]["anonymousBindings"] == true {
+            running["spec"]["auth"] = Value::Null;
+        }
+        let log = &running;
         let auth = &log["spec"]["auth"];
         let principals = auth["superUsers"].as_array().into_iter().flatten();
         let mut users = principals.filter_map(|it| it.as_str()?.strip_prefix("User:"));

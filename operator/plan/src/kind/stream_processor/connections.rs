@@ -3,6 +3,7 @@
 //! The bindings are a flag of the pod, so they change together with its mounts. A reloaded file
 //! could send a Secret that is still mounted to the servers of a newer spec.
 
+use quorate_api::UsedResource;
 use quorate_api::stream_processor::{
     ClientTls, KafkaCluster, SaslMechanism, SchemaRegistry, StreamProcessor,
 };
@@ -14,6 +15,7 @@ use super::commit_log;
 use crate::Env;
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::endpoint::locate;
+use crate::overlap::Upstream;
 use crate::pool::{Mount, MountSource, Pool, SecretKey};
 
 /// The validated connections, and what the pods need for them.
@@ -22,6 +24,7 @@ pub(super) struct Bindings {
     connections: Connections,
     mounts: Vec<Mount>,
     egress_urls: Vec<String>,
+    upstream: Option<Upstream>,
 }
 
 /// A Secret with a password. Its key is the user's name, or else the Secret has `username` and
@@ -99,6 +102,7 @@ impl Bindings {
             pool.flags
                 .push(format!("--connections={}", json!(self.connections)));
         }
+        pool.upstream.clone_from(&self.upstream);
         pool.mounts.extend_from_slice(&self.mounts);
         pool.egress_urls.extend_from_slice(&self.egress_urls);
     }
@@ -130,11 +134,23 @@ impl Bindings {
         self.egress_urls
             .extend([format!("kafka://{brokers}"), format!("http://{registry}")]);
         self.connections.kafka.push(Connection {
-            servers: vec![brokers],
+            servers: vec![brokers.clone()],
             sasl_mechanism: login.and_then(|_| mechanism_name(SaslMechanism::ScramSha512)),
             ..connection.clone()
         });
         let servers = vec![format!("http://{registry}"), format!("https://{registry}")];
+        self.upstream = Some(Upstream {
+            plural: commit_log::REFERENCE.plural,
+            used: UsedResource {
+                kind: "CommitLog".into(),
+                name: reference.name.clone(),
+                user: connection.username.clone(),
+                ..UsedResource::default()
+            },
+            servers: servers.iter().cloned().chain([brokers]).collect(),
+            ca_secret: tls.and_then(|it| it.ca_secret_name),
+            has_certificate: reference.certificate_secret_name.is_some(),
+        });
         self.connections.registries.push(Connection {
             servers,
             ..connection

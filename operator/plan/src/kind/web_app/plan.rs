@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
+use quorate_api::UsedResource;
 use quorate_api::web_app::Isolation;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::uses::Connection;
+use super::uses::{Connection, secret_name};
 use super::validate::ValidWebApp;
 use super::{config_sources, monitoring, network, pod, workload};
 use crate::digest::short;
@@ -234,6 +235,65 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// `status.uses`.
+    pub fn uses(&self) -> Vec<UsedResource> {
+        let uses = self.app.spec.uses.iter().map(|used| {
+            let secret = secret_name(used, &self.app.owner);
+            let connection = self.connections.iter().find(|it| it.secret == secret);
+            UsedResource {
+                kind: used.kind.clone(),
+                name: used.name.clone(),
+                user: used.user.clone(),
+                tenant: used.tenant.clone(),
+                loaded: connection
+                    .filter(|it| self.is_loaded(it))
+                    .map(|it| it.binding.loaded()),
+            }
+        });
+        let mut uses: Vec<_> = uses.collect();
+        // Older pods still use the entries that were removed from the spec.
+        if !self.retained.is_empty() {
+            let unloaded = |it: &UsedResource| UsedResource {
+                loaded: None,
+                ..it.clone()
+            };
+            for earlier in self.app.status.common.uses.iter().map(unloaded) {
+                if !uses.iter().any(|it| unloaded(it) == earlier) {
+                    uses.push(earlier);
+                }
+            }
+        }
+        uses
+    }
+
+    /// Whether every pod has started with this binding. A terminating pod still sends requests.
+    fn is_loaded(&self, connection: &Connection<'_>) -> bool {
+        let (name, binding) = (&connection.secret, &connection.binding);
+        // The Secret of a paused application is not written.
+        let stored = self.observed.dependencies.reader().get("secrets", name);
+        let wanted = json!(binding.secret(&self.app.owner, name.clone()).data);
+        let template = if self.hold.is_some() {
+            &self.held
+        } else {
+            &self.template
+        };
+        let hash = template["metadata"]["annotations"][CONFIG_HASH].as_str();
+        let is_current = |pod: &Pod| {
+            let annotations = pod.metadata.annotations.as_ref();
+            let own = annotations.and_then(|it| it.get(CONFIG_HASH));
+            let entries = pod
+                .spec
+                .as_ref()
+                .and_then(|it| pod::mounted_entries(it, name));
+            // A held template lacks the variables of entries that were added since.
+            entries.is_none_or(|it| it == binding.entries.len() && own.map(String::as_str) == hash)
+        };
+        stored.is_some_and(|it| it["data"] == wanted)
+// Without its digest, a held template does not follow the Secret.
+&& config_sources::digest(template, &mut self.observed.dependencies.reader()).is_ok()
+&& self.observed.pods.values().all(|pod| has_ended(pod) || is_current(pod))
+    }
+
     pub fn secrets(&self) -> SecretChanges {
         let app = self.app;
         if app.is_frozen() {
@@ -246,7 +306,7 @@ impl<'a> Plan<'a> {
                 .values()
                 .filter(|it| !has_ended(it))
                 .filter_map(|it| it.spec.as_ref());
-            self.is_updated() && !pods.any(|it| pod::mounts_binding(it, secret))
+            self.is_updated() && !pods.any(|it| pod::mounted_entries(it, secret).is_some())
         };
         SecretChanges {
             wanted: self

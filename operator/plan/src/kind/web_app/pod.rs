@@ -196,14 +196,10 @@ fn volumes(app: &ValidWebApp, connections: &[Connection<'_>]) -> (Vec<Value>, Ve
     (volumes, mounts)
 }
 
-/// Whether a pod mounts this binding Secret.
-pub(super) fn mounts_binding(pod: &PodSpec, secret: &str) -> bool {
-    let sources = pod
-        .volumes
-        .iter()
-        .flatten()
-        .filter_map(|it| it.projected.as_ref()?.sources.as_ref());
-    sources
-        .flatten()
-        .any(|source| source.secret.as_ref().is_some_and(|it| it.name == secret))
+/// The number of entries that a pod mounts of this binding Secret, if it mounts it.
+pub(super) fn mounted_entries(pod: &PodSpec, secret: &str) -> Option<usize> {
+    let volumes = pod.volumes.iter().flatten();
+    let sources = volumes.filter_map(|it| it.projected.as_ref()?.sources.as_ref());
+    let mut secrets = sources.flatten().filter_map(|it| it.secret.as_ref());
+    Some(secrets.find(|it| it.name == secret)?.items.as_ref()?.len())
 }

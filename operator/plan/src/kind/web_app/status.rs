@@ -52,6 +52,7 @@ pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus)
         .into_iter()
         .map(|(key, value)| format!("{key}={value}"));
     status.selector = Some(Vec::from_iter(selector).join(","));
+    status.uses = plan.uses();
     status.endpoints.client = endpoints(plan);
     report_budget(plan.observed.budget, status);
 

@@ -6,7 +6,9 @@ use sha2::{Digest, Sha256};
 
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::digest::short;
-use crate::{AnyKind, Binding, DependencyReader, Env, Login, Owner, Servers, stateful_kinds};
+use crate::{
+    AnyKind, Binding, DependencyReader, Env, Login, Owner, Servers, running, stateful_kinds,
+};
 
 /// An entry of `uses` whose resource and credentials were found.
 pub(super) struct Connection<'a> {
@@ -31,7 +33,7 @@ impl<'a> Connection<'a> {
             .get(&kind.names().plural, &used.name)
             .ok_or("it does not exist in this namespace")?;
         let desired = kind
-            .validate(resource, env)
+            .validate(&running(resource), env)
             .map_err(|error| error.to_string())?;
         let binding = desired.binding(login(used), reader)?;
         if binding.needs_user {
@@ -101,6 +103,7 @@ fn login(used: &Use) -> Login<'_> {
         user: used.user.as_deref(),
         tenant: used.tenant.as_deref(),
         region: used.region.as_deref(),
+        allows_super_user: false,
     }
 }
 

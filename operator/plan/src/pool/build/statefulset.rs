@@ -21,7 +21,7 @@ use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{pods, storage};
 use crate::pool::{Audience, Pool, VOLUME};
-use crate::{Env, Platform, PoolStage, Template};
+use crate::{Env, Platform, PoolStage, Template, overlap};
 
 const DATA: &str = "/var/lib/quorate";
 const CONFIG: &str = "/etc/quorate";
@@ -98,6 +98,7 @@ fn template(pool: &Pool, stage: &PoolStage, config: &ConfigMap, env: &Env) -> Po
     tracing::add_to(&mut spec, pool);
     backup::add_to(&mut spec, &pool.backup, CONFIG);
     mounts::add_to(&mut spec, &pool.mounts);
+    overlap::mount::add_to(&mut spec, owner, &release.image);
     let template = PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(labels),

@@ -4,6 +4,8 @@ mod user;
 
 use std::collections::{BTreeMap, VecDeque};
 
+use subtle::ConstantTimeEq;
+
 use crate::Millis;
 use crate::session::{DEFAULT_USER, Session};
 
@@ -43,8 +45,18 @@ pub(crate) struct LogEntry {
     pub at: Millis,
 }
 
+/// What clients may still use while they move to new credentials.
+#[derive(Clone, Debug, Default)]
+pub struct AclOverlap {
+    /// Whether clients without `AUTH` still have full access.
+    pub allows_anonymous: bool,
+    /// Further passwords, by user.
+    pub passwords: BTreeMap<String, Vec<String>>,
+}
+
 #[derive(Debug)]
 pub(crate) struct Acl {
+    pub overlap: AclOverlap,
     users: BTreeMap<String, User>,
     /// The default user with the password of `spec.auth`.
     password_user: Option<User>,
@@ -64,11 +76,25 @@ impl Acl {
             is_open: password.is_none(),
             is_default_unrestricted: true,
             log: VecDeque::new(),
+            overlap: AclOverlap::default(),
         }
     }
 
     pub fn users(&self) -> &BTreeMap<String, User> {
         &self.users
+    }
+
+    pub fn accepts(&self, name: &str, password: &[u8]) -> bool {
+        let mut further = self.overlap.passwords.get(name).into_iter().flatten();
+        let overlaps = further.any(|it| it.as_bytes().ct_eq(password).into());
+        self.users
+            .get(name)
+            .is_some_and(|user| user.accepts(password) || user.is_enabled && overlaps)
+    }
+
+    #[inline]
+    pub fn needs_auth(&self, session: &Session) -> bool {
+        !session.is_authenticated && !self.is_open && !self.overlap.allows_anonymous
     }
 
     pub fn is_open(&self) -> bool {
@@ -79,6 +105,7 @@ impl Acl {
     #[inline]
     pub fn is_unrestricted(&self, session: &Session) -> bool {
         self.is_default_unrestricted && session.user.is_none()
+            || self.overlap.allows_anonymous && !session.is_authenticated
     }
 
     pub fn set(&mut self, name: &str, user: User) {

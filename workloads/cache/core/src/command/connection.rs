@@ -42,11 +42,7 @@ pub(super) fn reset(call: &mut Call<'_>) -> Done {
 
 fn log_in(call: &mut Call<'_>, user: &[u8], given: &[u8]) -> Result<(), CommandError> {
     let (name, acl) = (&*String::from_utf8_lossy(user), &mut call.services.acl);
-    if !acl
-        .users()
-        .get(name)
-        .is_some_and(|user| user.accepts(given))
-    {
+    if !acl.accepts(name, given) {
         acl.record(
             Denial::new("auth", b"AUTH", user),
             "toplevel",
@@ -116,7 +112,7 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
             );
         }
     }
-    if !call.services.acl.is_open() && !call.session.is_authenticated {
+    if call.services.acl.needs_auth(call.session) {
         return Err(CommandError::HelloFirst.into());
     }
     if let Some(name) = name {

@@ -6,7 +6,7 @@ use super::Engine;
 use crate::command::{self, Command, CommandError, Done};
 use crate::push::{self, Outbox, Publication, Push};
 use crate::session::Topic;
-use crate::{Millis, Session, Slots, slot};
+use crate::{AclOverlap, Millis, Session, Slots, slot};
 
 impl Engine {
     /// Registers a new connection.
@@ -23,7 +23,7 @@ impl Engine {
 
     /// Whether the session still has to authenticate.
     pub fn needs_auth(&self, session: &Session) -> bool {
-        !session.is_authenticated && !self.services.acl.is_open()
+        self.services.acl.needs_auth(session)
     }
 
     /// Replaces all users by those of an ACL file.
@@ -40,6 +40,12 @@ impl Engine {
         self.services.acl.set_password(password);
     }
 
+    /// Replaces the overlap. The end of anonymous access disconnects anonymous subscribers.
+    pub fn set_overlap(&mut self, overlap: AclOverlap) {
+        self.services.outbox.has_acl_changed |= self.services.acl.overlap.allows_anonymous;
+        self.services.acl.overlap = overlap;
+    }
+
     /// Whether an ACL user exists.
     pub fn has_user(&self, name: &str) -> bool {
         self.services.acl.users().contains_key(name)
@@ -47,6 +53,13 @@ impl Engine {
 
     /// Whether a client's user still exists, and may still receive what the client listens to.
     pub fn may_stay_connected(&self, session: &Session) -> bool {
+        if self.services.acl.overlap.allows_anonymous && !session.is_authenticated {
+            return true;
+        }
+        let is_listening = session.is_subscribed() || session.is_monitor || session.is_tracking;
+        if is_listening && self.needs_auth(session) {
+            return false;
+        }
         let Some(user) = self.services.acl.users().get(session.user()) else {
             return false;
         };

@@ -170,6 +170,11 @@ impl JobContext<'_> {
         self.server.engine.set_password(password);
     }
 
+    /// Replaces what bound clients may still use.
+    pub fn set_overlap(&mut self, overlap: quorate_cache_core::AclOverlap) {
+        self.server.engine.set_overlap(overlap);
+    }
+
     /// Whether the job still has to authenticate.
     pub fn needs_auth(&self) -> bool {
         self.server.needs_auth(&self.session)

@@ -77,6 +77,8 @@ pub struct Options {
     pub engine: quorate_cache_core::Settings,
     /// The initial content of the ACL file.
     pub acl: Option<String>,
+    /// What bound clients may still use at the start.
+    pub overlap: quorate_cache_core::AclOverlap,
     /// The tier's file and the origins.
     pub backends: Backends,
     /// The client limits.
@@ -186,6 +188,7 @@ async fn serve(
     let address = listener.local_addr()?;
     let Options {
         acl,
+        overlap,
         backends,
         cluster,
         jobs,
@@ -200,6 +203,7 @@ async fn serve(
     let mut server = Server::new(engine, limits, address, metrics);
     server.external.rss = rss;
     server.backends = backends;
+    server.engine.set_overlap(overlap);
     if let Some(acl) = acl {
         server.engine.load_acl(&acl).map_err(io::Error::other)?;
     }

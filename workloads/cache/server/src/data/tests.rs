@@ -51,6 +51,7 @@ impl Member {
             limits,
             rss: None,
             acl: None,
+            overlap: Default::default(),
             backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),

@@ -43,6 +43,7 @@ impl Member {
             limits: LIMITS,
             rss: None,
             acl: None,
+            overlap: Default::default(),
             backends: Default::default(),
             tls: None,
             heartbeat: Heartbeat::default(),

@@ -19,14 +19,17 @@ impl Broker {
 
     /// Replaces the users. Connections whose password has changed or is gone are closed.
     pub fn set_users(&mut self, users: Users) {
-        self.clients
-            .revoke(|session| session.is_revoked(&self.users, &users));
+        self.clients.revoke(|session| session.is_revoked(&users));
         self.users = users;
+    }
+
+    fn allows_anonymous(&self) -> bool {
+        self.policy.is_none() || self.users.allows_anonymous
     }
 
     /// Whether a connection may send requests other than those that authenticate it.
     pub fn is_authenticated(&self, client: ClientId) -> bool {
-        self.policy.is_none()
+        self.allows_anonymous()
             || self.clients.session(client).is_some_and(|session| {
                 session.identity.user.is_some() || session.identity.is_broker
             })
@@ -47,7 +50,7 @@ impl Broker {
     /// The permissions of an HTTP client that has authenticated as `user`; `None` if it needed to
     /// authenticate and has not.
     pub fn log_in(&self, user: Option<String>) -> Option<Access> {
-        (self.policy.is_none() || user.is_some()).then(|| {
+        (self.allows_anonymous() || user.is_some()).then(|| {
             self.access(Arc::new(Identity {
                 user,
                 ..Identity::default()
@@ -56,8 +59,9 @@ impl Broker {
     }
 
     pub(super) fn access(&self, identity: Arc<Identity>) -> Access {
+        let is_exempt = identity.user.is_none() && self.users.allows_anonymous;
         Access::new(
-            self.policy.as_ref(),
+            self.policy.as_ref().filter(|_| !is_exempt),
             identity,
             Arc::clone(self.cluster_metadata()),
         )

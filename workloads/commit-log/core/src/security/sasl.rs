@@ -33,6 +33,8 @@ pub struct Session {
     /// Whether tokens come without a request header.
     is_raw: bool,
     state: State,
+    /// Identifies the password of a completed login.
+    password_tag: Vec<u8>,
 }
 
 impl Session {
@@ -56,13 +58,14 @@ impl Session {
     }
 
     /// Whether the password of this session is no longer valid.
-    pub fn is_revoked(&self, before: &Users, after: &Users) -> bool {
+    pub fn is_revoked(&self, users: &Users) -> bool {
         matches!(self.state, State::Complete)
-            && self
-                .identity
-                .user
-                .as_ref()
-                .is_some_and(|user| before.tag(user) != after.tag(user))
+            && self.identity.user.as_ref().is_some_and(|user| {
+                users
+                    .verifiers(user)
+                    .iter()
+                    .all(|it| it.tag != self.password_tag)
+            })
     }
 
     fn log_out(&mut self) {
@@ -100,12 +103,14 @@ impl Session {
         let state = std::mem::replace(&mut self.state, State::Failed);
         self.log_out();
         let token = str::from_utf8(token).ok()?;
-        let (user, response) = match state {
+        let (user, verifier, response) = match state {
             State::Plain => {
                 let (acts_as, rest) = token.split_once('\0')?;
                 let (user, password) = rest.split_once('\0')?;
-                (users.verify(user, password.as_bytes()) && ["", user].contains(&acts_as))
-                    .then(|| (user.to_owned(), String::new()))?
+                let verifier = users.find(user, password.as_bytes())?;
+                ["", user]
+                    .contains(&acts_as)
+                    .then(|| (user.to_owned(), verifier, String::new()))?
             }
             State::ScramFirst(hash) => {
                 let nonce = users.derive("nonce", &connection.to_string());
@@ -116,12 +121,15 @@ impl Session {
                 return Some(challenge.into());
             }
             State::ScramFinal(hash, exchange) => {
-                let response = exchange.finish(token, users.credential(&exchange.user, hash)?)?;
-                (exchange.user, response)
+                let mut verifiers = users.verifiers(&exchange.user).iter();
+                let (verifier, response) = verifiers
+                    .find_map(|it| Some((it, exchange.finish(token, &it.scram[hash as usize])?)))?;
+                (exchange.user, verifier, response)
             }
             State::Handshake | State::Complete | State::Failed => return None,
         };
         self.state = State::Complete;
+        self.password_tag.clone_from(&verifier.tag);
         Arc::make_mut(&mut self.identity).user = Some(user);
         Some(response.into())
     }

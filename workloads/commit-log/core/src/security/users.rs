@@ -7,17 +7,19 @@ use quorate_kafka::apis::*;
 use quorate_kafka::scram::{Credential, Hash, ITERATIONS};
 
 #[derive(Clone)]
-struct User {
+pub(super) struct Verifier {
     /// A keyed hash of the password. PLAIN is checked against it, so that no login runs PBKDF2 on the event loop.
-    tag: Vec<u8>,
-    scram: [Credential; 2],
+    pub tag: Vec<u8>,
+    pub scram: [Credential; 2],
 }
 
 /// The users by name. Passwords are not kept.
 #[derive(Clone, Default)]
 pub struct Users {
     secret: [u8; 32],
-    by_name: BTreeMap<String, User>,
+    by_name: BTreeMap<String, Vec<Verifier>>,
+    /// Whether clients without a user still have the access that they had without authentication.
+    pub allows_anonymous: bool,
 }
 
 impl Users {
@@ -25,37 +27,37 @@ impl Users {
     pub fn new(secret: [u8; 32]) -> Self {
         Self {
             secret,
-            by_name: BTreeMap::new(),
+            ..Self::default()
         }
     }
 
     /// The users with these passwords. Each new password takes milliseconds.
-    pub fn with_passwords(&self, passwords: &BTreeMap<String, Vec<u8>>) -> Self {
-        let users = passwords.iter().map(|(name, password)| {
-            let unchanged = self
-                .by_name
-                .get(name)
-                .filter(|_| self.verify(name, password));
-            let user = unchanged.cloned().unwrap_or_else(|| User {
-                tag: Hash::Sha256.hmac(&self.derive("tag", name), password),
-                scram: Hash::ALL
-                    .map(|hash| Credential::new(hash, password, &self.derive("salt", name))),
+    pub fn with_passwords(&self, passwords: &BTreeMap<String, Vec<Vec<u8>>>) -> Self {
+        let users = passwords.iter().map(|(name, passwords)| {
+            let verifiers = passwords.iter().map(|password| {
+                self.find(name, password)
+                    .cloned()
+                    .unwrap_or_else(|| Verifier {
+                        tag: Hash::Sha256.hmac(&self.derive("tag", name), password),
+                        // SCRAM sends the salt first, so a user's passwords must share it.
+                        scram: Hash::ALL.map(|hash| {
+                            Credential::new(hash, password, &self.derive("salt", name))
+                        }),
+                    })
             });
-            (name.clone(), user)
+            (name.clone(), verifiers.collect())
         });
         Self {
-            secret: self.secret,
             by_name: users.collect(),
+            ..*self
         }
     }
 
-    /// Checks a password.
-    pub fn verify(&self, name: &str, password: &[u8]) -> bool {
-        Hash::Sha256.verify(
-            &self.derive("tag", name),
-            password,
-            self.tag(name).unwrap_or_default(),
-        )
+    /// The verifier of a valid password.
+    pub(super) fn find(&self, name: &str, password: &[u8]) -> Option<&Verifier> {
+        let tag = Hash::Sha256.hmac(&self.derive("tag", name), password);
+        // The key is secret, so the time of this comparison reveals nothing about a password.
+        self.verifiers(name).iter().find(|it| it.tag == tag)
     }
 
     /// Handles DescribeUserScramCredentials.
@@ -96,13 +98,9 @@ impl Users {
         }
     }
 
-    /// Identifies a user's current password.
-    pub(super) fn tag(&self, name: &str) -> Option<&[u8]> {
-        Some(&self.by_name.get(name)?.tag)
-    }
-
-    pub(super) fn credential(&self, name: &str, hash: Hash) -> Option<&Credential> {
-        Some(&self.by_name.get(name)?.scram[hash as usize])
+    /// One for each valid password of a user.
+    pub(super) fn verifiers(&self, name: &str) -> &[Verifier] {
+        self.by_name.get(name).map_or(&[], Vec::as_slice)
     }
 
     /// Unpredictable bytes for one purpose. An unknown user gets a stable salt too, and so looks like a known one.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
@@ -11,9 +11,8 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::credentials::DEFAULT_USER;
-use super::source::{Secrets, Source};
-
-const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 10 } else { 1000 });
+use super::overlap_file::OverlapFile;
+use super::source::{POLL_INTERVAL, Secrets, Source};
 
 /// The name of an authenticated client: a user, a token's file, or [`DEFAULT_USER`].
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,6 +24,7 @@ pub struct Principal(pub String);
 pub struct Authenticator {
     source: Arc<Source>,
     state: watch::Receiver<State>,
+    overlap: Arc<OnceLock<OverlapFile>>,
     grace_period: Duration,
 }
 
@@ -63,10 +63,12 @@ impl Authenticator {
         let (source, mut state) = (Arc::new(source), State::default());
         state.update(first);
         let (sender, state) = watch::channel(state);
-        tokio::spawn(reload(Arc::clone(&source), sender));
+        let overlap = Arc::new(OnceLock::new());
+        tokio::spawn(reload(Arc::clone(&source), Arc::clone(&overlap), sender));
         Self {
             source,
             state,
+            overlap,
             grace_period: Duration::ZERO,
         }
     }
@@ -81,10 +83,44 @@ impl Authenticator {
         }
     }
 
+    /// Also accepts what bound clients still use. It applies to all clones.
+    #[must_use]
+    pub fn with_overlap(self, overlap: &OverlapFile) -> Self {
+        self.overlap.get_or_init(|| overlap.clone());
+        self
+    }
+
+    /// Whether clients without valid credentials are still served.
+    pub fn allows_anonymous(&self) -> bool {
+        self.overlap
+            .get()
+            .is_some_and(|it| it.current().allows_anonymous)
+    }
+
+    /// The secrets that the overlap adds for a principal.
+    pub fn overlapping(&self, principal: &str) -> Vec<Vec<u8>> {
+        self.overlap
+            .get()
+            .map_or_else(Vec::new, |it| it.passwords(principal))
+    }
+
+    fn overlaps(&self, principal: &str, given: &[u8]) -> bool {
+        self.overlapping(principal).iter().any(|secret| {
+            let secret = match *self.source {
+                Source::Tokens(..) => secret.trim_ascii(),
+                _ => secret.as_slice(),
+            };
+            secret.ct_eq(given).into()
+        })
+    }
+
     /// The holder of these credentials. Secrets are compared in constant time.
     pub fn authenticate(&self, user: Option<&[u8]>, secret: &[u8]) -> Option<Principal> {
         let state = self.state.borrow();
-        let holds = |name: &str, secret: &[u8]| state.accepts(name, secret, self.grace_period);
+        let holds = |name: &str, secret: &[u8]| {
+            state.accepts(name, secret, self.grace_period)
+                || state.secrets.contains_key(name) && self.overlaps(name, secret)
+        };
         let name = match (user, &*self.source) {
             (Some(user), _) => str::from_utf8(user).ok().filter(|name| holds(name, secret)),
             (None, Source::Password(_)) => holds(DEFAULT_USER, secret).then_some(DEFAULT_USER),
@@ -164,13 +200,27 @@ impl State {
 }
 
 /// Polls the source until the last authenticator is dropped.
-async fn reload(source: Arc<Source>, state: watch::Sender<State>) {
+async fn reload(
+    source: Arc<Source>,
+    overlap: Arc<OnceLock<OverlapFile>>,
+    state: watch::Sender<State>,
+) {
     while !state.is_closed() {
         tokio::time::sleep(POLL_INTERVAL).await;
         let source = Arc::clone(&source);
         let Ok(read) = spawn_blocking(move || source.read()).await else {
             return;
         };
+        let is_new = read
+            .as_ref()
+            .is_ok_and(|(secrets, _)| *secrets != state.borrow().secrets);
+        // The kubelet may deliver both files at once, and the old secret must not lapse in between.
+        if is_new
+            && let Some(overlap) = overlap.get().cloned()
+            && spawn_blocking(move || overlap.reload()).await.is_err()
+        {
+            return;
+        }
         state.send_if_modified(|state| state.update(read));
     }
 }

@@ -48,7 +48,7 @@ impl IntoResponse for Challenge {
 }
 
 /// Requires credentials on every route and on the fallback. Handlers find the `Principal` in the
-/// request's extensions.
+/// request's extensions, unless the client is anonymous during an overlap.
 pub fn authenticated(routes: Router, authenticator: Authenticator, challenge: Challenge) -> Router {
     routes.layer(from_fn_with_state(
         Arc::new((authenticator, challenge)),
@@ -69,6 +69,7 @@ async fn authenticate(
             request.extensions_mut().insert(principal);
             next.run(request).await
         }
+        None if authenticator.allows_anonymous() => next.run(request).await,
         None if grpc::is_call(&request) => grpc::unauthenticated(challenge.hint),
         None => challenge.into_response(),
     }

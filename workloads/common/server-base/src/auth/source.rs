@@ -3,11 +3,14 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 
 use super::credentials::DEFAULT_USER;
 
+pub(super) const POLL_INTERVAL: Duration =
+    Duration::from_millis(if cfg!(test) { 10 } else { 1000 });
 const MIN_TOKEN_BYTES: usize = 16;
 
 /// Passwords or tokens by principal. None is empty.

@@ -70,6 +70,36 @@ async fn a_user_needs_its_name_and_its_own_password() {
 }
 
 #[tokio::test]
+async fn an_overlap_adds_passwords_of_enabled_users_until_its_file_is_gone() {
+    let dir = tempfile::tempdir().unwrap();
+    let overlap = r#"{"allowsAnonymous": true, "passwords": {"bob": ["old"], "off": ["old"]}}"#;
+    for (name, content) in [
+        ("bob", "new"),
+        ("eve", "e"),
+        ("off", ""),
+        (".overlap", overlap),
+    ] {
+        write(dir.path(), name, content);
+    }
+    let file = dir.path().join(".overlap");
+    let auth = Authenticator::users(dir.path())
+        .unwrap()
+        .with_overlap(&OverlapFile::open(Some(&file)));
+    let logins = [
+        ("bob", "new"),
+        ("bob", "old"),
+        ("eve", "old"),
+        ("off", "old"),
+    ];
+    let accepted = || logins.map(|(user, password)| holder(&auth, Some(user), password).is_some());
+    assert_eq!(accepted(), [true, true, false, false]);
+    assert!(auth.allows_anonymous());
+    std::fs::remove_file(file).unwrap();
+    wait_until(|| !auth.allows_anonymous()).await;
+    assert_eq!(accepted(), [true, false, false, false]);
+}
+
+#[tokio::test]
 async fn short_and_shared_tokens_are_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (own, shared) = ("aaaaaaaaaaaaaaaa", "cccccccccccccccc");

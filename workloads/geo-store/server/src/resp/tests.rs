@@ -22,7 +22,7 @@ impl TestClient {
     async fn connect(password: Option<&'static str>) -> Self {
         let member = TestMember::start().await;
         let password = password.map(|it| -> quorate_resp::PasswordCheck {
-            std::sync::Arc::new(move |given| given == it.as_bytes())
+            std::sync::Arc::new(move |given| given == Some(it.as_bytes()))
         });
         Self {
             session: Server::new(member.handle.clone(), password).session(),

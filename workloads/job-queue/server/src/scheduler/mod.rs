@@ -78,7 +78,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     let mut group =
         MetadataGroup::<JobMachine>::start_with(&member, data_dir, peer, ROCKS_OPTIONS).await?;
     let (handle, events) = Handle::new(group.handle(), policy.clone(), member.stop.clone());
-    let tokens = tokens::authenticator(&settings.token_dir);
+    let tokens = tokens::authenticator(&settings.token_dir).with_overlap(&member.overlap);
 
     let started = Instant::now();
     let controller = JobController::new(

@@ -14,6 +14,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_etcd_proto::EtcdError;
 use quorate_etcd_proto::permission::Type;
+use quorate_member_runtime::Member;
 use quorate_multi_raft_core::Request;
 use quorate_raft_cluster_core::Interval;
 use quorate_raft_cluster_core::auth::{AuthState, ROOT, mark};
@@ -53,10 +54,14 @@ pub enum Rights {
 }
 
 impl Access {
-    pub fn new(settings: &MemberSettings, replica: Arc<Replica>) -> anyhow::Result<Self> {
+    pub fn new(
+        member: &Member,
+        settings: &MemberSettings,
+        replica: Arc<Replica>,
+    ) -> anyhow::Result<Self> {
         Ok(Self {
             replica,
-            password: Authenticator::password(settings.password_file.as_deref())?,
+            password: member.client_password(settings.password_file.as_deref())?,
             has_client_ca: settings.etcd_client_ca_file.is_some(),
             tokens: Tokens::new(
                 &settings.common.cluster,
@@ -74,7 +79,7 @@ impl Access {
         self.replica.has_users()
     }
 
-    /// Whether anonymous clients are refused.
+    /// Whether credentials are checked.
     pub fn is_required(&self) -> bool {
         self.has_password_file() || self.has_client_ca || self.replica.auth().enabled
     }
@@ -97,10 +102,10 @@ impl Access {
         is_valid.then(|| Identity::User(name.into(), stored.hash))
     }
 
-    /// A token for the result of [`Self::log_in`].
-    pub fn token(&self, identity: &Identity) -> Option<String> {
+    /// A token for the result of [`Self::log_in`]. It ends with the password that was presented.
+    pub fn token(&self, identity: &Identity, password: &[u8]) -> Option<String> {
         match identity {
-            Identity::Admin => Some(self.tokens.issue(ROOT, &self.signer(ROOT)?.1)),
+            Identity::Admin => Some(self.tokens.issue(ROOT, password)),
             Identity::User(name, hash) => Some(self.tokens.issue(name, hash)),
             Identity::Anonymous | Identity::Certificate(_) => None,
         }
@@ -108,7 +113,16 @@ impl Access {
 
     /// The holder of a valid token.
     pub fn holder(&self, token: &[u8]) -> Option<Identity> {
-        self.tokens.verify(token, |name| self.signer(name))
+        self.tokens
+            .verify(token, |name| self.signer(name))
+            .or_else(|| {
+                let passwords = self.password.as_ref()?.overlapping(DEFAULT_USER);
+                passwords.into_iter().find_map(|password| {
+                    self.tokens.verify(token, |name| {
+                        (name == ROOT).then(|| (Identity::Admin, password.into()))
+                    })
+                })
+            })
     }
 
     /// A user, and the secret that signs the user's tokens.
@@ -153,6 +167,17 @@ impl Access {
         }
         let state = self.replica.auth();
         let name = match identity {
+            // An overlap waives only the password file.
+            Identity::Anonymous
+                if !state.enabled
+                    && !self.has_client_ca
+                    && self
+                        .password
+                        .as_ref()
+                        .is_some_and(Authenticator::allows_anonymous) =>
+            {
+                return Ok(Rights::All);
+            }
             Identity::Anonymous => return Err(EtcdError::UserEmpty),
             Identity::Admin => return Ok(Rights::All),
             // As in etcd, the CA alone decides until `AuthEnable`. kube-apiserver relies on that.

@@ -33,7 +33,7 @@ pub async fn authenticate(
         .log_in(&request.name, request.password.as_bytes())
         .await;
     let token = identity
-        .and_then(|it| access.token(&it))
+        .and_then(|it| access.token(&it, request.password.as_bytes()))
         .ok_or(EtcdError::AuthFailed)?;
     Ok(AuthenticateResponse {
         header: call.server.current_header()?,

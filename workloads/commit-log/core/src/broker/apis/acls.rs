@@ -35,10 +35,14 @@ pub fn create_acls(
         acls::invalid_reason(acl)
             .map(|reason| rejected(ErrorCode::INVALID_REQUEST, Some(reason.into())))
     };
+    // ACLs would outlast the anonymous access of an overlap.
+    let is_anonymous =
+        broker.users.allows_anonymous && broker.access_of(call).identity().user.is_none();
+    let denied = || is_anonymous.then(|| rejected(ErrorCode::CLUSTER_AUTHORIZATION_FAILED, None));
     let refusals: Vec<_> = request
         .acls
         .iter()
-        .map(|acl| disabled(broker).or(invalid(acl)))
+        .map(|acl| disabled(broker).or_else(denied).or(invalid(acl)))
         .collect();
     let valid = request
         .acls

@@ -6,7 +6,7 @@ use super::*;
 use crate::cluster::acls::{ALLOW, DENY, LITERAL, Operation, PREFIXED, Resource};
 
 pub(super) fn users(password: &str) -> Users {
-    Users::new([1; 32]).with_passwords(&[("alice".into(), password.into())].into())
+    Users::new([1; 32]).with_passwords(&[("alice".into(), vec![password.into()])].into())
 }
 
 impl Harness {
@@ -117,6 +117,10 @@ fn plain_needs_tls_and_a_changed_password_ends_its_sessions() {
             "{token:?}"
         );
     }
+    let both = [("alice".into(), vec!["new".into(), "right".into()])];
+    lab.broker
+        .set_users(users("right").with_passwords(&both.into()));
+    assert_eq!(lab.broker.clients_to_disconnect().len(), 0);
     for (password, closed) in [("right", 0), ("new", 1)] {
         lab.broker.set_users(users(password));
         assert_eq!(lab.broker.clients_to_disconnect().len(), closed);
