@@ -8,7 +8,7 @@ mod full_disk;
 mod outage;
 mod slow;
 
-// mod 6
+mod password;
 
 // mod 7-8
 
@@ -30,7 +30,9 @@ pub static ROWS: &[Row] = &[
     slow::CPU,
     slow::DISK,
     //
-    // 6
+    password::CHANGE,
+    password::CAP,
+    password::TURN_ON,
     //
     // 7-8
     //
