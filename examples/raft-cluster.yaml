@@ -60,8 +60,7 @@ spec:
 
   # With `auth: {secretName: NAME}` clients must send that Secret's `password`.
 
-  # With `tls: {issuer: Operator}` all listeners except health use TLS. Decide before you create the
-  # cluster: it cannot be switched on or off later.
+  # With `tls: {issuer: Operator}` all listeners except health use TLS.
 
   #service:
   #  type: ClusterIP

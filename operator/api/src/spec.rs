@@ -39,6 +39,7 @@ macro_rules! custom_resource {
             printcolumn(name = "Status", type_ = "string", json_path = ".status.conditions[?(@.type==\"Ready\")].reason"),
             printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
             $(printcolumn($($column)*, priority = "1"),)*
+            printcolumn(name = "Service", type_ = "string", json_path = ".status.endpoints.service[0]", priority = "1"),
             printcolumn(name = "Endpoints", type_ = "string", json_path = ".status.endpoints.client", priority = "1")
         )]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]

@@ -89,7 +89,6 @@
 - case: a cluster that is to speak TLS from now on
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 3, tls: { secretName: certificates } }
-  error: tls cannot be switched on or off
 - case: a volume that is smaller
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 3, storage: { size: 512Mi } }

@@ -50,7 +50,6 @@
 - case: certificates from now on, for several
   old: { brokers: 3 }
   spec: { brokers: 3, tls: { secretName: certificates } }
-  error: tls cannot be switched on or off
 - case: topics without a partition
   spec: { topics: { partitions: 0 } }
   error: topics.partitions must be 1 to 1000

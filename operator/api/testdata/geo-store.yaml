@@ -80,7 +80,7 @@
   by: Guard
 - { case: a store ID with a space, spec: { storeId: "a b" }, error: "storeId must be letters" }
 - { case: a store ID is added, old: {}, spec: { storeId: carts }, error: "storeId cannot be set" }
-- { case: TLS is switched on, old: {}, spec: { tls: { secretName: c } }, error: "tls cannot be switched" }
+- { case: TLS is switched on, old: {}, spec: { tls: { secretName: c } } }
 
 # --- settings
 - { case: a cache in millibytes, spec: { cacheSize: 512m }, error: "cacheSize must be a quantity of 1Mi to 1Ti" }

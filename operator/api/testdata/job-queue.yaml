@@ -33,7 +33,7 @@
   spec: { workerPools: [{ name: large-workers }] }
   error: at most 47 characters together
 - { case: an unknown class, spec: { slo: { classes: { other: {} } } }, error: slo.classes must be read or write }
-- { case: TLS is switched on, old: {}, spec: { tls: { secretName: a } }, error: tls cannot be switched }
+- { case: TLS is switched on, old: {}, spec: { tls: { secretName: a } } }
 - { case: a quota in gb, spec: { tenants: [{ name: a, quota: { memory: 1gb } }] }, error: memory must be a quantity, by: Guard }
 - { case: memory in thousandths of a byte, spec: { workerPools: [{ name: a, capacity: { cpu: 1, memory: 512m } }] }, error: "at least 1Mi", by: Guard }
 - { case: a plural of cpu, spec: { workerPools: [{ name: a, capacity: { cpus: 2 } }] }, error: write cpu, by: Guard }

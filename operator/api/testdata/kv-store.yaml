@@ -66,4 +66,3 @@
 - case: certificates from now on
   old: {}
   spec: { tls: { secretName: certificates } }
-  error: tls cannot be switched on or off

@@ -441,11 +441,9 @@
 - case: TLS switched on
   old: {}
   spec: { tls: { secretName: certificates } }
-  error: tls cannot be switched on or off
 - case: TLS switched off
   old: { tls: { secretName: certificates } }
   spec: {}
-  error: tls cannot be switched on or off
 - case: shorter keys than there may be
   old: {}
   spec: { limits: { maxKeyBytes: 4095 } }
@@ -460,7 +458,6 @@
 - case: from a Secret to another CA
   old: { tls: { secretName: a } }
   spec: { tls: { issuer: Operator } }
-  error: tls.issuer cannot be set or removed
 - case: a lifetime for the user's own certificate
   spec: { tls: { secretName: a, lifetimeSeconds: 600 } }
   error: need issuer or certManager

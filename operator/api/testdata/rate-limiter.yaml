@@ -79,7 +79,6 @@
 - case: certificates from now on, in a cluster
   old: { mode: Cluster, replicas: 3 }
   spec: { mode: Cluster, replicas: 3, tls: { secretName: certificates } }
-  error: tls cannot be switched on or off
 - case: a password that is in no Secret
   spec: { auth: { secretName: Open Sesame } }
   error: auth.secretName must be the name of a Secret

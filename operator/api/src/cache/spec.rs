@@ -46,13 +46,6 @@ pub const MODE_IMMUTABLE: Rule = (
     "mode cannot change on an existing cache: create a new cache and fill it",
 );
 
-/// Members with TLS cannot connect to members without it.
-pub const TLS_IMMUTABLE: Rule = (
-    "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing cache in mode Cluster: create a new cache and fill it (tls.secretName \
-     may change)",
-);
-
 /// A standalone member has a volume only for its tier and its snapshots, and a StatefulSet's volumes cannot change.
 pub const TIER_IMMUTABLE: Rule = (
     "self.mode == 'Cluster' || (has(self.tier) || has(self.persistence)) == (has(oldSelf.tier) || has(oldSelf.persistence))",
@@ -146,7 +139,6 @@ custom_resource! {
         validation = REPLICA_ACK_NEEDS_REPLICAS,
         validation = REPLICAS_NEED_CLUSTER_MODE,
         validation = MODE_IMMUTABLE,
-        validation = TLS_IMMUTABLE,
         validation = TIER_IMMUTABLE,
         validation = TIER_NEEDS_EVICTION,
         validation = PERSISTENCE_NEEDS_STANDALONE,

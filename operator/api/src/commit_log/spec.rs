@@ -21,13 +21,6 @@ pub const NO_SCALE_DOWN_TO_ONE: Rule = (
     "brokers cannot become 1 again: a cluster scales down to 3 at the least. Create a smaller commit log and copy the topics",
 );
 
-/// Brokers with TLS cannot connect to brokers without it.
-pub const TLS_IMMUTABLE: Rule = (
-    "oldSelf.brokers == 1 || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing commit log with several brokers: create a new one (tls.secretName may \
-     change)",
-);
-
 /// Certificates of the brokers' own CA open their internal ports.
 pub const CLIENT_CA: Rule = (
     "!has(self.auth) || !has(self.auth.clientCaSecretName) || has(self.tls) && (!has(self.tls.secretName) || self.tls.secretName != self.auth.clientCaSecretName)",
@@ -61,7 +54,7 @@ custom_resource! {
         printcolumn(name = "Brokers", type_ = "integer", json_path = ".spec.brokers"),
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas")
     )]
-    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = TLS_IMMUTABLE, validation = CLIENT_CA, validation = EXTERNAL_AUTH)]
+    #[x_kube(validation = NO_SCALE_DOWN_TO_ONE, validation = CLIENT_CA, validation = EXTERNAL_AUTH)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct CommitLogSpec {
         /// Number of brokers. A single broker keeps every acknowledged record across restarts, but not if its volume is lost. With 3

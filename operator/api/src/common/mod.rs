@@ -40,5 +40,5 @@ pub use status::{
     UNOBSERVED_GENERATION, condition, remove_condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
-pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer};
+pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer, TlsPhase, TlsSource, TlsStatus};
 pub use tracing::Tracing;

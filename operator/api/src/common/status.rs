@@ -9,6 +9,7 @@ use strum::AsRefStr;
 use super::binding::{OverlapStatus, UsedResource};
 use super::data::DataStatus;
 use super::rollout::{Release, Rollout};
+use super::tls::TlsStatus;
 
 /// `status.observedGeneration` until the operator first writes the status. It is the CRD's default.
 pub const UNOBSERVED_GENERATION: i64 = -1;
@@ -165,9 +166,12 @@ pub struct Status {
     /// Why scheduled chaos experiments are currently refused: `BudgetBurns` or `BudgetUnknown`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub chaos_refused_by: Option<String>,
-    /// Whether any member has a listener that should use TLS but has no certificates.
+    /// Whether any member accepts plaintext on a port other than the health port.
     #[serde(default)]
     pub insecure: bool,
+    /// The certificates in use, and the progress of a change to `spec.tls`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tls: Option<TlsStatus>,
 }
 
 /// A restart that lets the scheduler place a member again.
@@ -222,9 +226,12 @@ pub struct GroupBootstrap {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Endpoints {
-    /// The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`.
+    /// The client URL of each member, by IP address. On Kubernetes, certificates do not cover these: use `service`.
     #[serde(default)]
     pub client: Vec<String>,
+    /// The stable URL of each client Service, which the certificate covers. Under `quorate up` it is that of the first member.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub service: Vec<String>,
     /// The URLs of further client ports, by port name. A kind declares them in its own schema.
     #[serde(flatten)]
     #[schemars(skip)]
@@ -232,7 +239,7 @@ pub struct Endpoints {
 }
 
 impl Endpoints {
-    /// Adds an entry of [`Self::other`] to the schema of a kind's status.
+    /// Adds a port's entries of [`Self::other`] to the schema of a kind's status.
     pub(crate) fn declare(schema: &mut schemars::Schema, port: &str, description: &str) {
         // `KubeSchema` also transforms schemas that hold a single other field.
         if let Some(endpoints) = schema.pointer_mut("/properties/endpoints/properties") {
@@ -241,6 +248,9 @@ impl Endpoints {
                 "type": "array",
                 "items": { "type": "string" },
             });
+            let mut service = endpoints[port].clone();
+            service["description"] = format!("Like `service`, for the port `{port}`.").into();
+            endpoints[format!("{port}Service")] = service;
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `spec.tls` of the custom resources: where the TLS certificates come from.
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -17,11 +18,6 @@ const ONE_SOURCE: Rule = (
 const SETTINGS_ARE_USED: Rule = (
     "(!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) && (has(self.issuer) || !has(self.caLifetimeSeconds))",
     "tls: altNames and lifetimeSeconds need issuer or certManager, and caLifetimeSeconds needs issuer",
-);
-/// Members with different CAs cannot connect, so no restart order keeps them together.
-const ISSUER_IMMUTABLE: Rule = (
-    "has(self.issuer) == has(oldSelf.issuer)",
-    "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource",
 );
 
 /// Certificates for every listener but the health one.
@@ -92,14 +88,49 @@ pub struct IssuerRef {
     pub group: Option<String>,
 }
 
+/// The certificates that the members use, and the progress of a change to `spec.tls`.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TlsStatus {
+    /// What members and bindings connect with. Absent for plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub active: Option<TlsSource>,
+    /// The other side of a change: the next until `Switching`, then the previous. Absent for plaintext.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub standby: Option<TlsSource>,
+    /// The phase of a change. Absent if there is none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub phase: Option<TlsPhase>,
+    /// Since when the phase has waited only for bound clients.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub waiting_since: Option<Time>,
+}
+
+/// A certificate's Secret and its issuer.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct TlsSource {
+    /// The Secret with the certificate.
+    pub secret_name: String,
+    /// The `spec.tls` that asked for it, as JSON.
+    pub spec: String,
+}
+
+/// A phase of turning TLS on or off, or of changing the issuer.
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, strum::AsRefStr,
+)]
+pub enum TlsPhase {
+    /// The new certificate is issued and validated.
+    Preparing,
+    /// Members restart to accept both sides.
+    Accepting,
+    /// Members restart to connect with the new side.
+    Switching,
+    /// Members restart to refuse the old side.
+    Closing,
+}
+
 fn rules(schema: &mut schemars::Schema) {
-    attach(
-        schema,
-        &[
-            SECRET_IS_A_NAME,
-            ONE_SOURCE,
-            SETTINGS_ARE_USED,
-            ISSUER_IMMUTABLE,
-        ],
-    );
+    attach(schema, &[SECRET_IS_A_NAME, ONE_SOURCE, SETTINGS_ARE_USED]);
 }

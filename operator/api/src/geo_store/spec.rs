@@ -80,12 +80,6 @@ pub const STORE_ID_IMMUTABLE: Rule = (
     "storeId cannot be set, changed or removed on an existing store: create a new store and copy the data",
 );
 
-/// Members with TLS cannot connect to members without it.
-pub const TLS_IMMUTABLE: Rule = (
-    "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing store: create a new store and copy the data (tls.secretName may change)",
-);
-
 /// Bounds of `cacheSize`.
 pub const CACHE_SIZE: Rule = (
     "isQuantity(self) && quantity(self).compareTo(quantity('1Mi')) >= 0 && quantity(self).compareTo(quantity('1Ti')) <= 0",
@@ -130,8 +124,7 @@ custom_resource! {
         validation = REMOTE_REGIONS_NEED_TLS,
         validation = MEMBER_SERVICE_NEEDS_TLS,
         validation = REMOTE_PEERS_ARE_USED,
-        validation = STORE_ID_IMMUTABLE,
-        validation = TLS_IMMUTABLE
+        validation = STORE_ID_IMMUTABLE
     )]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct GeoStoreSpec {
@@ -149,7 +142,7 @@ custom_resource! {
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         #[schemars(length(max = 16))]
         pub remote_regions: Vec<GeoStoreRemoteRegion>,
-        /// Names a multi-cluster store in each cluster. It can be set only at creation, as can `tls`.
+        /// Names a multi-cluster store in each cluster. It can be set only at creation.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         #[schemars(length(max = 63))]
         #[x_kube(validation = STORE_ID)]

@@ -40,12 +40,6 @@ pub const POOL_TENANTS_EXIST: Rule = (
     "workerPools: tenant must be the name of one of the tenants",
 );
 
-/// Members with and without TLS cannot talk to each other.
-pub const TLS_IMMUTABLE: Rule = (
-    "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing JobQueue: create a new one (tls.secretName may change)",
-);
-
 /// SLO classes must be classes that schedulers count.
 pub const SLO_CLASSES: Rule = (
     "!has(self.classes) || self.classes.all(name, name in ['read', 'write'])",
@@ -73,8 +67,7 @@ custom_resource! {
     #[x_kube(
         validation = TENANTS_ARE_UNIQUE,
         validation = POOLS_ARE_UNIQUE,
-        validation = POOL_TENANTS_EXIST,
-        validation = TLS_IMMUTABLE
+        validation = POOL_TENANTS_EXIST
     )]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct JobQueueSpec {

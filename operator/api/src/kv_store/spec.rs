@@ -8,13 +8,6 @@ use crate::Storage;
 use crate::rules::{Rule, attach, attach_bounds, attach_constraints};
 use crate::spec::custom_resource;
 
-/// Members with TLS cannot connect to members without it.
-pub const TLS_IMMUTABLE: Rule = (
-    "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may \
-     change)",
-);
-
 /// The metadata group of two members would need both.
 pub const REPLICAS: Rule = (
     "self == 1 || self >= 3 && self <= 100",
@@ -85,7 +78,7 @@ custom_resource! {
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
         printcolumn(name = "Ranges", type_ = "integer", json_path = ".status.ranges")
     )]
-    #[x_kube(validation = ENOUGH_MEMBERS, validation = TLS_IMMUTABLE)]
+    #[x_kube(validation = ENOUGH_MEMBERS)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct KvStoreSpec {
         /// Number of members. Scaling out moves ranges to the new members. Scaling in removes the

@@ -35,13 +35,6 @@ pub const MEMBERS_NOT_NEGATIVE: Rule = (
     "members must be 1, 3, 5 or 7: it cannot be negative",
 );
 
-/// Members with TLS cannot connect to members without it, so no restart order keeps a quorum.
-pub const TLS_IMMUTABLE: Rule = (
-    "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing cluster: create a new cluster and copy the data (tls.secretName may \
-     change)",
-);
-
 /// A log that is due for compaction, its snapshot and the reserve must fit at once, or members refuse writes forever. The sum
 /// uses doubles to avoid integer overflow. Other rules report an invalid size.
 pub const STORAGE_FITS_LOG: Rule = (
@@ -80,7 +73,7 @@ custom_resource! {
         printcolumn(name = "Ready", type_ = "integer", json_path = ".status.readyReplicas"),
         printcolumn(name = "Leader", type_ = "string", json_path = ".status.leader")
     )]
-    #[x_kube(validation = TLS_IMMUTABLE, validation = STORAGE_FITS_LOG)]
+    #[x_kube(validation = STORAGE_FITS_LOG)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     #[x_kube(validation = CLIENT_CA, validation = CLIENT_CA_NEEDS_AUTH, validation = HISTORY_IS_COMPACTED)]
     pub struct RaftClusterSpec {

@@ -34,12 +34,6 @@ pub const MODE_IMMUTABLE: Rule = (
     "mode cannot change to or from Cluster on an existing rate limiter: create a new one; only the counters are lost",
 );
 
-/// Members with TLS cannot connect to members without it.
-pub const TLS_IMMUTABLE: Rule = (
-    "self.mode != 'Cluster' || has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing rate limiter in mode Cluster: create a new one (tls.secretName may change)",
-);
-
 /// Overrides are stored in the Raft group.
 pub const POLICY_API_NEEDS_CLUSTER: Rule = (
     "!has(self.policyApi) || self.mode == 'Cluster'",
@@ -79,8 +73,7 @@ custom_resource! {
         validation = CLUSTER_NEEDS_QUORUM,
         validation = POLICY_API_NEEDS_CLUSTER,
         validation = POLICY_API_HAS_OWN_SECRET,
-        validation = MODE_IMMUTABLE,
-        validation = TLS_IMMUTABLE
+        validation = MODE_IMMUTABLE
     )]
     pub struct RateLimiterSpec {
         /// The scope of a limit: global on one member (`Standalone`), global across several members (`Cluster`), or separate for each

@@ -9,12 +9,6 @@ use crate::rules::{Rule, attach, attach_bounds};
 use crate::spec::custom_resource;
 use crate::{S3Location, Storage, VolumeLocation};
 
-/// Members with TLS cannot connect to members without it.
-const TLS_IMMUTABLE: Rule = (
-    "has(self.tls) == has(oldSelf.tls)",
-    "tls cannot be switched on or off on an existing processor: restore a backup into a new one (tls.secretName may change)",
-);
-
 /// The metadata group of two members would need both.
 const REPLICAS: Rule = (
     "self == 1 || self >= 3 && self <= 64",
@@ -69,7 +63,7 @@ custom_resource! {
         printcolumn(name = "Job", type_ = "string", json_path = ".status.job.phase"),
         printcolumn(name = "Lag", type_ = "integer", json_path = ".status.job.lagRecords")
     )]
-    #[x_kube(validation = ENOUGH_MEMBERS, validation = TLS_IMMUTABLE)]
+    #[x_kube(validation = ENOUGH_MEMBERS)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct StreamProcessorSpec {
         /// The script, in a subset of Flink SQL. An edit restarts no member and keeps compatible

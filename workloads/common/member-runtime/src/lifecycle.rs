@@ -92,6 +92,7 @@ impl Member {
             settings.tls_dir.as_deref(),
             names.as_slice(),
             settings.allowed_peers_file.as_deref(),
+            settings.tls_mode,
         )?;
         let registry = metrics::registry(kind.name, kind.version)?;
         Ok(Self {

@@ -11,6 +11,7 @@ use quorate_server_base::http::origin_policy::OriginPolicy;
 use quorate_server_base::patterns::Patterns;
 use quorate_server_base::resolve::split;
 use quorate_server_base::telemetry::{LogFilter, LogFormat};
+use quorate_server_base::tls::TlsMode;
 use serde::Serialize;
 
 /// The settings of every member: identity, addresses, certificates, shutdown and logging.
@@ -41,6 +42,9 @@ pub struct CommonSettings {
     /// Directory with tls.crt, tls.key and ca.crt; enables TLS and is reloaded when the files change
     #[arg(long)]
     pub tls_dir: Option<PathBuf>,
+    /// Whether a member with tls-dir also speaks plaintext, while TLS is turned on or off
+    #[arg(long, value_enum, default_value_t = TlsMode::Require)]
+    pub tls_mode: TlsMode,
     /// JSON file with the certificate names that open the peer and admin ports; without it, every certificate of the CA does
     #[arg(long)]
     pub allowed_peers_file: Option<PathBuf>,
@@ -91,6 +95,9 @@ impl CommonSettings {
                 format_args!("{} {error}", self.bind_address),
             );
         }
+        if self.tls_mode != TlsMode::Require && self.tls_dir.is_none() {
+            errors.add("tls_mode", "needs tls-dir");
+        }
         if self.allowed_peers_file.is_some() && self.tls_dir.is_none() {
             errors.add("allowed_peers_file", "needs tls-dir");
         }
@@ -130,19 +137,19 @@ impl CommonSettings {
         Duration::from_millis(self.drain_timeout_ms)
     }
 
-    /// The URL scheme of the member's HTTP API.
+    /// The URL scheme at which all members serve their HTTP API.
     pub fn scheme(&self) -> &'static str {
         match self.tls_dir {
-            Some(_) => "https",
-            None => "http",
+            Some(_) if self.tls_mode != TlsMode::Allow => "https",
+            _ => "http",
         }
     }
 
-    /// The policy of an HTTP API. Without TLS it accepts only the member's own names and
+    /// The policy of an HTTP API. With plaintext it accepts only the member's own names and
     /// `allowed_hosts`, which prevents DNS rebinding.
     pub fn origin_policy(&self) -> OriginPolicy {
         let origins = self.allowed_origins.clone();
-        if self.tls_dir.is_some() {
+        if self.tls_dir.is_some() && self.tls_mode == TlsMode::Require {
             return OriginPolicy::any_host(origins);
         }
         let names = own_names(&self.name, &self.peer_address);

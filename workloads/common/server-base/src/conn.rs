@@ -9,10 +9,14 @@ use tokio::net::TcpStream;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
 use tokio_util::either::Either;
 
-use crate::tls::Tls;
+use crate::tls::{Tls, TlsMode};
 
 /// Bounds the TLS handshake, so that a silent client cannot hold a connection.
 pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The first byte of a TLS handshake (RFC 8446, section 5.1). It starts no HTTP or Redis request,
+/// and as the start of a big-endian length it would announce a first frame of 352 MiB.
+const HANDSHAKE_RECORD: u8 = 22;
 
 /// Whether a TLS listener requires client certificates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,6 +42,9 @@ pub async fn accept(
     let Some(tls) = tls else {
         return Ok(Either::Left(tcp));
     };
+    if is_allowed_plaintext(&tcp, tls).await? {
+        return Ok(Either::Left(tcp));
+    }
     let config = match client_auth {
         ClientAuth::Disabled => tls.server(),
         ClientAuth::Required => tls.mutual_server(),
@@ -50,12 +57,25 @@ pub async fn accept(
     Ok(Either::Right(Box::new(stream.into())))
 }
 
+/// Whether the client speaks plaintext, and the mode accepts that.
+pub(crate) async fn is_allowed_plaintext(tcp: &TcpStream, tls: &Tls) -> io::Result<bool> {
+    if tls.mode == TlsMode::Require {
+        return Ok(false);
+    }
+    let mut first = [0];
+    match tokio::time::timeout(HANDSHAKE_TIMEOUT, tcp.peek(&mut first)).await {
+        Ok(peeked) => peeked.map(|_| first != [HANDSHAKE_RECORD]),
+        // A TLS client speaks at once, whereas a pool opens plain connections ahead of their use.
+        Err(_) => Ok(true),
+    }
+}
+
 /// Wraps an outbound connection. If `tls` is set, performs the client handshake and verifies the name `host`.
 ///
 /// # Errors
 /// `host` is not a valid server name, or the handshake failed or took longer than five seconds.
 pub async fn connect(tcp: TcpStream, tls: Option<&Arc<Tls>>, host: &str) -> io::Result<Conn> {
-    let Some(tls) = tls else {
+    let Some(tls) = tls.filter(|tls| tls.mode != TlsMode::Allow) else {
         return Ok(Either::Left(tcp));
     };
     let name = ServerName::try_from(host.to_owned()).map_err(io::Error::other)?;

@@ -16,7 +16,7 @@ use crate::patterns::Patterns;
 use crate::serve::{ConnectionMetrics, Server};
 use crate::tls::{Tls, register_expiry_metric};
 
-pub use crate::serve::HttpListener;
+pub use crate::serve::{HttpListener, Plaintext};
 
 /// Connection limit of the admin and health listeners, used by the operator, the kubelet and Prometheus.
 pub const ADMIN_MAX_CONNECTIONS: usize = 64;

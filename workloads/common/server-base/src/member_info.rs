@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use quorate_wire::{MemberState, MemberStatus, STATUS_VERSION};
 
-use crate::tls::Tls;
+use crate::tls::{Tls, TlsMode};
 
 /// A member's identity, fixed for the life of the process.
 #[derive(Clone)]
@@ -37,7 +37,7 @@ impl MemberInfo {
             reason: None,
             can_quarantine: false,
             ready,
-            insecure: self.tls.is_none(),
+            insecure: (self.tls.as_ref()).is_none_or(|tls| tls.mode != TlsMode::Require),
             problems: self.tls.iter().filter_map(|tls| tls.problem()).collect(),
             leadership_deficit: None,
             overlap_revision: None,

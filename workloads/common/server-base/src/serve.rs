@@ -163,6 +163,7 @@ impl Server {
             Router::new().fallback(refuse(self.config.max_connections)),
         );
         let (name, refused) = (self.config.name, self.connections.refused.clone());
+        let has_tls = self.tls.is_some();
         let acceptor = Acceptor {
             client_auth: self.config.client_auth,
             serves_overflow: true,
@@ -180,6 +181,7 @@ impl Server {
         let serve = |incoming: Incoming| {
             let connection = Connection {
                 listener: name,
+                has_tls,
                 routes: if incoming.is_over_limit {
                     &full
                 } else {
@@ -212,6 +214,7 @@ impl Server {
 /// What one connection is served with.
 struct Connection {
     listener: &'static str,
+    has_tls: bool,
     routes: Router,
     is_low_memory: bool,
     metrics: ConnectionMetrics,
@@ -225,6 +228,7 @@ impl Connection {
         let conn = incoming.handshake().await;
         let conn = conn.inspect_err(|_| metrics.refused.with_label_values(&[name, "tls"]).inc())?;
         open.inc();
+        let is_plaintext = self.has_tls && matches!(conn, Conn::Left(_));
         let builder = protocols(TokioExecutor::new(), self.is_low_memory);
         let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
         let routes = TowerToHyperService::new(self.routes);
@@ -232,11 +236,17 @@ impl Connection {
         let service = service_fn(|mut request: http::Request<hyper::body::Incoming>| {
             has_request.store(true, Ordering::Relaxed);
             request.extensions_mut().insert(held.clone());
+            if is_plaintext {
+                request.extensions_mut().insert(Plaintext);
+            }
             let flow = (request.version() == Version::HTTP_2).then(|| flow.clone());
             has_streams.store(flow.is_some(), Ordering::Relaxed);
             let response = routes.call(request);
             async move {
                 let mut response = response.await?;
+                if is_plaintext {
+                    redirect_in_plaintext(&mut response);
+                }
                 let sending = flow.map(|flow| flow.begin());
                 // axum sets Content-Length from the body. On a 304 it would have to be the length of the unsent
                 // representation, and a 204 must have none (RFC 9110, section 8.6).
@@ -263,6 +273,20 @@ impl Connection {
         };
         open.dec();
         ended.map_err(io::Error::other)
+    }
+}
+
+/// The extension of a request that came without TLS, although the listener has certificates.
+#[derive(Clone, Copy, Debug)]
+pub struct Plaintext;
+
+/// A client that still speaks plaintext has no CA with which to follow a redirect to another member.
+fn redirect_in_plaintext(response: &mut Response) {
+    if let Some(location) = response.headers_mut().get_mut(header::LOCATION)
+        && let Some(rest) = location.as_bytes().strip_prefix(b"https://")
+        && let Ok(plain) = HeaderValue::from_bytes(&[b"http://".as_slice(), rest].concat())
+    {
+        *location = plain;
     }
 }
 

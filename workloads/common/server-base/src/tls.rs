@@ -57,10 +57,24 @@ pub enum TlsError {
     Config(#[from] rustls::Error),
 }
 
+/// Whether a member with certificates also speaks plaintext. Members in adjacent modes can connect
+/// to each other, and `Allow` to a member without certificates, so rolling restarts can turn TLS on.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, serde::Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum TlsMode {
+    /// Accept both, and connect to peers in plaintext
+    Allow,
+    /// Accept both, and connect to peers with TLS
+    Prefer,
+    /// Use only TLS
+    Require,
+}
+
 /// The certificates of a folder, always the latest good ones.
 #[derive(Debug)]
 pub struct Tls {
     dir: PathBuf,
+    pub(crate) mode: TlsMode,
     /// The names that the certificate must cover.
     names: Vec<String>,
     /// `None` admits every certificate of the CA.
@@ -87,6 +101,7 @@ pub fn open(
     dir: Option<&Path>,
     names: &[&str],
     allowed_peers_file: Option<&Path>,
+    mode: TlsMode,
 ) -> Result<Option<Arc<Tls>>, TlsError> {
     let Some(dir) = dir else {
         tracing::warn!(
@@ -94,7 +109,11 @@ pub fn open(
         );
         return Ok(None);
     };
+    if mode != TlsMode::Require {
+        tracing::warn!("insecure: every port also accepts plaintext (tls-mode)");
+    }
     let tls = Arc::new(Tls {
+        mode,
         allowed_peers: allowed_peers_file.map(allowed_peers::follow).transpose()?,
         ..Tls::load_for_names(dir, names)?
     });
@@ -123,6 +142,7 @@ impl Tls {
         let current = RwLock::new(read(&dir, &names)?);
         Ok(Self {
             dir,
+            mode: TlsMode::Require,
             names,
             allowed_peers: None,
             current,

@@ -8,6 +8,7 @@ use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use quorate_server_base::auth::{Challenge, Principal};
 use quorate_server_base::http::problem::{ApiError, HttpError};
+use quorate_server_base::http_listeners::Plaintext;
 
 use super::Api;
 
@@ -24,11 +25,13 @@ pub async fn authenticate(
     mut request: Request,
     next: Next,
 ) -> Result<Response, HttpError> {
-    let is_encrypted = api.scheme == "https";
+    let is_plaintext = request.extensions().get::<Plaintext>().is_some();
+    let is_encrypted = api.scheme == "https" && !is_plaintext;
     let user = request
         .extensions_mut()
         .remove()
-        .map(|Principal(name)| name);
+        .map(|Principal(name)| name)
+        .filter(|_| !is_plaintext);
     let Some(access) = api.with_broker(|broker| broker.log_in(user)).await? else {
         require(
             is_encrypted,

@@ -73,6 +73,32 @@ async fn round_trip(
 }
 
 #[tokio::test]
+async fn only_plaintext_to_a_member_that_requires_tls_is_refused() {
+    use TlsMode::{Allow, Prefer, Require};
+    let (dir, _) = member("a.test", &authority("one"));
+    let load = |mode| {
+        Arc::new(Tls {
+            mode,
+            ..Tls::load(dir.path()).unwrap()
+        })
+    };
+    for server in [Allow, Prefer, Require] {
+        for client in [None, Some(Allow), Some(Prefer), Some(Require)] {
+            let dialler = client.map(load);
+            let result = round_trip(
+                &load(server),
+                dialler.as_ref(),
+                "a.test",
+                ClientAuth::Required,
+            )
+            .await;
+            let is_refused = server == Require && matches!(client, None | Some(Allow));
+            assert_eq!(result.is_err(), is_refused, "{client:?} to {server:?}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn members_of_one_authority_talk() {
     let ca = authority("one");
     let (_a, server) = member("a.peers.test", &ca);

@@ -228,6 +228,7 @@ fn backend_config(member: &Member, settings: &MemberSettings) -> kubernetes::Con
             .common
             .tls_dir
             .as_ref()
+            .filter(|_| settings.common.scheme() == "https")
             .map(|dir| dir.join("ca.crt")),
         spool_dir: settings
             .data_dir
