@@ -26,18 +26,19 @@ impl TrustAnchor {
         resource: &Value,
         pem: Option<Vec<u8>>,
     ) -> Result<Option<Self>, ClientError> {
-        let (Some(secret), Some(kind)) =
-            (resource_type.certificates(resource), resource_type.custom)
-        else {
+        let Some(kind) = resource_type.custom else {
+            return Ok(None);
+        };
+        let tls = kind.tls_state(resource);
+        let Some(secret) = tls.ca_secret() else {
             return Ok(None);
         };
         let namespace = metadata(resource, "namespace");
-        let is_managed = client.kube().is_some() && resource["spec"]["tls"]["secretName"].is_null();
-        let managed_name = secret.strip_suffix("-tls").filter(|_| is_managed);
-        let pem = match (pem, managed_name) {
+        let config_map = tls.ca_config_map().filter(|_| client.kube().is_some());
+        let pem = match (pem, &config_map) {
             (Some(pem), _) => pem,
             // The Secret also holds private keys, which a client should not need to read.
-            (None, Some(name)) => published_ca(client, namespace, &format!("{name}-ca")).await?,
+            (None, Some(name)) => published_ca(client, namespace, name).await?,
             (None, None) => client
                 .secret(namespace, &secret)
                 .await?
@@ -47,7 +48,7 @@ impl TrustAnchor {
                 })?,
         };
         // A managed certificate also has each name without the cluster domain.
-        let domain = match managed_name {
+        let domain = match config_map {
             Some(_) => String::new(),
             None => {
                 let pods = client.pods_of(resource).await?;

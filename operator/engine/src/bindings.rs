@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use crate::{Host, HostError, Snapshot};
 
 /// Fills in `observed.dependencies` until `derive` asks for no more, and returns its result.
-async fn read<H: Host, T>(
+pub(crate) async fn read<H: Host, T>(
     host: &mut H,
     observed: &mut Observed,
     derive: impl Fn(&Observed, &mut DependencyReader<'_>) -> T,

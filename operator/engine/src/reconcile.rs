@@ -7,8 +7,8 @@ use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{ConditionType, Status, condition, set_condition};
 use quorate_plan::{
-    AnyDesired, AnyKind, AnyStatus, Applied, Decision, Event, Maintenance, ManagedCertificate,
-    Object, Objects, Observed, Refused, Rejected,
+    AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyKey, Event, Maintenance,
+    ManagedCertificate, Object, Objects, Observed, Refused, Rejected,
 };
 use serde_json::Value;
 
@@ -84,6 +84,10 @@ pub async fn reconcile<H: Host>(
         return Err(failure.clone());
     }
     let dependencies = seen.observed.dependencies.clone();
+    bindings::read(host, &mut seen.observed, |_, reader| {
+        desired.request_certificates(reader)
+    })
+    .await?;
     let now = host.now();
     let mut decision = desired.decide(&seen.observed, now);
     let schedule =
@@ -281,7 +285,7 @@ async fn apply<H: Host>(
             observed.objects.into_iter().chain(sets).collect(),
         ));
     };
-    renew_certificate(host, expectations, desired.certificate()).await?;
+    renew_certificates(host, expectations, &desired.certificates()).await?;
     for secret in desired.token_secrets() {
         host.ensure_token(&secret).await?;
     }
@@ -294,18 +298,35 @@ async fn apply<H: Host>(
     Ok(Objects::applied(applied))
 }
 
-async fn renew_certificate<H: Host>(
+async fn renew_certificates<H: Host>(
     host: &mut H,
     expectations: &mut Expectations,
-    certificate: Option<ManagedCertificate>,
+    certificates: &[ManagedCertificate],
 ) -> Result<(), HostError> {
     expectations.certificate_due = None;
-    if let Some(certificate) = certificate
-        && let Some(issued) = host.ensure_certificate(&certificate).await?
-        && let Some(authority) = certificate.config_map(&issued.secret)
-    {
-        expectations.certificate_due = issued.next_change;
-        host.apply(authority).await?;
+    for (index, certificate) in certificates.iter().enumerate() {
+        let Some(issued) = host.ensure_certificate(certificate).await? else {
+            continue;
+        };
+        let due = expectations
+            .certificate_due
+            .into_iter()
+            .chain(issued.next_change);
+        expectations.certificate_due = due.min();
+        // The resource has one ConfigMap for its CAs.
+        if index > 0 {
+            continue;
+        }
+        let trusted = match &certificate.ca_bundle {
+            Some(name) => {
+                let bundle = host.read(&DependencyKey::secret(name)).await?;
+                bundle.and_then(|it| serde_json::from_value(it).ok())
+            }
+            None => Some(issued.secret),
+        };
+        if let Some(authority) = trusted.and_then(|it| certificate.config_map(&it)) {
+            host.apply(authority).await?;
+        }
     }
     Ok(())
 }
@@ -394,7 +415,7 @@ async fn maintain<H: Host>(
     expectations: &mut Expectations,
     maintenance: &Maintenance,
 ) -> Result<(), HostError> {
-    renew_certificate(host, expectations, maintenance.certificate.clone()).await?;
+    renew_certificates(host, expectations, &maintenance.certificates).await?;
     for config_map in &maintenance.config_maps {
         host.apply(config_map.clone()).await?;
     }
@@ -464,10 +485,6 @@ mod tests {
             _: &Observed,
             _: Timestamp,
         ) -> Option<Box<dyn AnyStatus>> {
-            None
-        }
-
-        fn tls_secret_name(&self, _: &Value) -> Option<String> {
             None
         }
 

@@ -11,8 +11,9 @@ use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secre
 use quorate_plan::slo::budget;
 use quorate_plan::{
     APP, Action, AnyKind, BoundClient, DependencyKey, Env, Event, INSTANCE, ManagedCertificate,
-    Object, Observed, Reference, StoredObjects, TokenSecret, admin_address, certificate_names,
-    co_owner_reference, is_analysed, is_pod_of, owner_reference,
+    Object, Observed, Reference, StoredObjects, TlsState, TokenSecret, admin_address,
+    admin_secret_name, certificate_names, co_owner_reference, is_analysed, is_pod_of,
+    owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -31,8 +32,7 @@ pub(crate) struct LocalHost {
     seen: Option<(ObjectKey, Value)>,
     /// uid and resourceVersion of the StatefulSets as they were observed last.
     sets: BTreeMap<String, (Value, Value)>,
-    /// The name of the Secret with the members' certificates.
-    certificates: Option<String>,
+    tls: TlsState,
     /// The admin client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
 }
@@ -43,7 +43,7 @@ impl LocalHost {
             node: Arc::clone(node),
             seen: None,
             sets: BTreeMap::new(),
-            certificates: None,
+            tls: TlsState::default(),
             client: None,
         }
     }
@@ -130,10 +130,10 @@ impl LocalHost {
         }
     }
 
-    /// The client of the members' admin listeners, with the certificates of the resource's Secret as it is now.
-    fn client(&mut self) -> Result<Client, HostError> {
+    /// The client of a pod's admin listener, with the certificates of its Secret as it is now.
+    fn client(&mut self, pod: &Pod) -> Result<Client, HostError> {
         let (key, _, _) = self.resource()?;
-        let identity = match &self.certificates {
+        let identity = match admin_secret_name(pod, self.tls.secret()) {
             None => None,
             Some(name) => Some(self.client_certificate(&key.namespace, name)?),
         };
@@ -157,7 +157,7 @@ impl LocalHost {
         resource: &Value,
         pods: &BTreeMap<String, Pod>,
     ) -> Option<CertificateProblem> {
-        let name = self.certificates.as_deref()?;
+        let name = self.tls.secret_to_validate()?;
         let namespace = resource["metadata"]["namespace"].as_str()?;
         match self.client_certificate(namespace, name) {
             Ok(identity) => {
@@ -200,7 +200,7 @@ impl LocalHost {
         let admin = admin_address(&pod, CLUSTER_DOMAIN).ok_or_else(|| {
             HostError::Unavailable(format!("pod {pod_name} has no name or no port `admin`"))
         })?;
-        let client = self.client()?;
+        let client = self.client(&pod)?;
         let response = client.admin_request(&admin, request).await;
         response
             .map(drop)
@@ -281,7 +281,7 @@ impl Host for LocalHost {
         if is_analysed(&resource) {
             observed.metrics = self.node.members.metrics(&observed.pods).await;
         }
-        self.certificates = kind.tls_secret_name(&resource);
+        self.tls = kind.tls_state(&resource);
         observed.certificate_problem = self.validate_secret(kind, &resource, &observed.pods);
         self.seen = Some((key, resource.clone()));
         Ok(Some(Snapshot { resource, observed }))

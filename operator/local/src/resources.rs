@@ -141,7 +141,7 @@ impl ResourceType {
     /// The Secret that a custom resource names for the certificates of its members.
     #[must_use]
     pub fn certificates(&self, resource: &Value) -> Option<String> {
-        self.custom?.tls_secret_name(resource)
+        self.custom?.tls_state(resource).secret().map(Into::into)
     }
 
     /// The JSON merge patch of a custom resource's spec that rolls back to the previous revision, if one is recorded.

@@ -87,9 +87,13 @@ fn renew_before(secret: Option<&Secret>, certificate: &ManagedCertificate) -> Op
     issued.renew_before(certificate.request.lifetime_seconds)
 }
 
-async fn apply(applier: &Applier, client: &Client, wanted: &Value) -> Result<(), HostError> {
+pub(crate) async fn is_cert_manager_missing(client: &Client) -> bool {
     let served = client.list_api_group_resources("cert-manager.io/v1").await;
-    if matches!(served, Err(kube::Error::Api(status)) if status.code == 404) {
+    matches!(served, Err(kube::Error::Api(status)) if status.code == 404)
+}
+
+async fn apply(applier: &Applier, client: &Client, wanted: &Value) -> Result<(), HostError> {
+    if is_cert_manager_missing(client).await {
         return Err(HostError::Denied(
             "spec.tls.certManager needs cert-manager, which is not installed".into(),
         ));

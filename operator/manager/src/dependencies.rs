@@ -13,6 +13,7 @@ use quorate_plan::DependencyKey;
 use serde_json::{Value, json};
 
 use crate::apply::{Applier, failure};
+use crate::certificates::is_cert_manager_missing;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(10);
 /// For the binding that each store publishes, so that idle stores cause almost no requests.
@@ -36,6 +37,13 @@ impl Source<'_> {
                 let secret = self.secrets().get_opt(name).await;
                 let secret = secret.map_err(|error| failure(&format!("Secret {name}"), error))?;
                 Ok(secret.map(|it| json!(it)))
+            }
+            "certificates" if is_cert_manager_missing(self.client).await => Ok(None),
+            "certificates" => {
+                let version = json!({ "apiVersion": "cert-manager.io/v1" });
+                Applier::new(self.client, self.namespace, &version, "Certificate", name)
+                    .read()
+                    .await
             }
             "configmaps" => {
                 let version = json!({ "apiVersion": "v1" });
@@ -115,7 +123,7 @@ impl DependencyPoller {
     ) -> Result<Value, HostError> {
         let name = secret.metadata.name.as_deref().expect("it has a name");
         // After a conflict, the retry must not use the same copy.
-        self.forget_secret(name);
+        self.forget(name);
         let (api, params) = (source.secrets(), PostParams::default());
         let stored = match secret.metadata.resource_version {
             None => api.create(&params, secret).await,
@@ -126,8 +134,9 @@ impl DependencyPoller {
         Ok(stored)
     }
 
-    pub fn forget_secret(&mut self, name: &str) {
-        self.entries.remove(&DependencyKey::secret(name));
+    /// Makes the next read of any object with this name a fresh one.
+    pub fn forget(&mut self, name: &str) {
+        self.entries.retain(|key, _| key.name != name);
     }
 
     /// Stops polling what the reconcile did not ask for.

@@ -18,9 +18,9 @@ use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, DependencyKey, Env, Event, ManagedCertificate, Object,
-    Observed, StoredObjects, TokenSecret, analysis_run, certificate_names, co_owner_reference,
-    component, health_addresses, is_analysed, is_member_service, is_pod_of, label_uid,
-    owner_reference,
+    Observed, StoredObjects, TokenSecret, admin_secret_name, analysis_run, certificate_names,
+    co_owner_reference, component, health_addresses, is_analysed, is_member_service, is_pod_of,
+    label_uid, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -86,7 +86,8 @@ pub(crate) struct KubeHost {
     members: StatusPoller,
     secret_check: Option<SecretCheck>,
     tokens: TokenSecrets,
-    certificates: Certificates,
+    /// By the name of their Secret.
+    certificates: BTreeMap<String, Certificates>,
     dependencies: DependencyPoller,
     /// Present if the resource has adopted orphans.
     adopter: Option<Adopter>,
@@ -183,7 +184,7 @@ impl KubeHost {
             members: StatusPoller::default(),
             secret_check: None,
             tokens: TokenSecrets::default(),
-            certificates: Certificates::default(),
+            certificates: BTreeMap::new(),
             dependencies: DependencyPoller::default(),
             adopter: None,
             checked_secrets: BTreeSet::new(),
@@ -292,7 +293,7 @@ impl KubeHost {
                 Some(certificate) => adopter.adopt_certificate(certificate, name).await?,
                 None => adopter.adopt_secret(name).await?,
             }
-            self.dependencies.forget_secret(name);
+            self.dependencies.forget(name);
             self.checked_secrets.insert(name.to_owned());
         }
         Ok(())
@@ -440,7 +441,7 @@ impl KubeHost {
         let pod = pod
             .filter(|pod| pod.metadata.uid.as_deref() == Some(uid))
             .ok_or_else(|| HostError::Conflict(format!("pod {name}")))?;
-        let identity = match &seen.certificates {
+        let identity = match admin_secret_name(pod, seen.certificates.as_deref()) {
             None => None,
             Some(secret) => {
                 let identity = client_certificate(&self.api::<Secret>()?, secret).await?;
@@ -574,8 +575,8 @@ impl Host for KubeHost {
             }
             false => BTreeMap::new(),
         };
-        let certificates = kind.tls_secret_name(&resource);
-        let named = certificates.as_deref();
+        let tls = kind.tls_state(&resource);
+        let named = tls.secret_to_validate();
         let secret = self.validate_secret(named, kind, &resource, &pods).await;
         let denials = self
             .pod_failures
@@ -588,7 +589,7 @@ impl Host for KubeHost {
         self.seen = Some(LastObservation {
             key: key.clone(),
             resource: resource.clone(),
-            certificates,
+            certificates: tls.secret().map(Into::into),
             stateful_sets: stateful_sets.clone(),
             pods: pods.clone(),
             claims: claims.clone(),
@@ -623,11 +624,15 @@ impl Host for KubeHost {
         let namespace = self.seen()?.key.namespace.clone();
         let issued = self
             .certificates
+            .entry(certificate.name.clone())
+            .or_default()
             .ensure(&self.shared.client, &namespace, certificate)
             .await?;
         // The Secret that was missing exists now.
         self.secret_check.take_if(|check| {
-            check.content.is_err() && issued.as_ref().is_some_and(|it| it.next_change.is_some())
+            check.secret == certificate.name
+                && check.content.is_err()
+                && issued.as_ref().is_some_and(|it| it.next_change.is_some())
         });
         Ok(issued)
     }
@@ -736,9 +741,8 @@ impl Host for KubeHost {
                 uid,
             } => {
                 self.drift_tracker.forget(kind, name);
-                if *kind == "Secret" {
-                    self.dependencies.forget_secret(name);
-                }
+                self.dependencies.forget(name);
+                self.certificates.remove(name);
                 let (client, namespace) = (&self.shared.client, &self.seen()?.key.namespace);
                 let object = json!({ "apiVersion": api_version });
                 Applier::new(client, namespace, &object, kind, name)

@@ -165,7 +165,7 @@ fn rules(kinds: Registry) -> Vec<PolicyRule> {
         rule(
             "cert-manager.io",
             &["certificates"],
-            &["create", "list", "patch"],
+            &["create", "delete", "list", "patch"],
         ),
         rule("events.k8s.io", &["events"], &["create", "get", "patch"]),
         // Only events say why the StatefulSet controller cannot create a pod.

@@ -44,6 +44,7 @@ use crate::pool::{
     PoolName, RemovedTokens, TokenSecret, revision,
 };
 use crate::slo::{self, AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass, Slo};
+use crate::tls_transition::{self, TlsState, Transition};
 use crate::{
     Applied, Decision, DependencyReader, Env, Invalid, Objects, Observed, Prepared, Reference,
     Refusal, SecretChanges, Stage, Voters,
@@ -244,11 +245,28 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     /// All validation errors.
     pub fn of(resource: K::Resource, env: &Env) -> Result<Self, Vec<Invalid>> {
         let valid = K::validate(&resource, env)?;
+        let pools = Self::pools(&resource, &valid, env);
+        if pools[0].tls_state.is_changing() && pools[0].tls_state.accepts_plaintext() {
+            Self::validate_with_plaintext(&resource, env)?;
+        }
         Ok(Desired {
-            pools: Self::pools(&resource, &valid, env),
+            pools,
             resource,
             valid,
             env: env.clone(),
+        })
+    }
+
+    /// A setting that needs TLS, such as a public replication port, is unsafe until plaintext ends.
+    fn validate_with_plaintext(resource: &K::Resource, env: &Env) -> Result<(), Vec<Invalid>> {
+        let mut plain = serde_json::json!(resource);
+        plain["spec"]["tls"] = Value::Null;
+        let plain = read::<K>(&plain).expect("spec.tls is optional");
+        K::validate(&plain, env).map(drop).map_err(|mut errors| {
+            for error in &mut errors {
+                error.message += " (members still accept plaintext: set tls alone, and add this once the resource is Ready)";
+            }
+            errors
         })
     }
 
@@ -267,6 +285,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         };
         let requested = || {
             let objectives = slo::objectives(&pools, &K::classes());
+            let pools = tls_transition::apply(pools.clone(), status);
             (revision::template(&pools, env), objectives)
         };
         let (spec, release) = (first.rollout.as_ref(), &first.release);
@@ -284,7 +303,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
         for pool in &mut pools {
             pool.rollout_plan.clone_from(&rollout_plan);
         }
-        pools
+        tls_transition::apply(pools, status)
     }
 
     /// The pools of an earlier spec, with the current storage. `None` if that spec no longer parses, or if an irreversible
@@ -488,9 +507,9 @@ pub trait AnyKind: Send + Sync {
     }
     /// See [`StatefulKind::example_commands`].
     fn example_commands(&self, resource: &Value, endpoint: &str) -> Vec<String>;
-    /// The Secret with the members' certificates.
-    fn tls_secret_name(&self, _resource: &Value) -> Option<String> {
-        None
+    /// The certificates that the members run with, which may lag behind the spec.
+    fn tls_state(&self, _resource: &Value) -> TlsState {
+        TlsState::default()
     }
     /// The status after [`KindStatus::clear_observed`].
     fn without_observed(&self, status: &Value) -> Value {
@@ -581,9 +600,11 @@ pub trait AnyDesired: Send + Sync {
     fn removed_tokens(&self, _observed: &Observed) -> RemovedTokens {
         RemovedTokens::default()
     }
-    /// The certificate to issue, unless the spec names a Secret.
-    fn certificate(&self) -> Option<ManagedCertificate> {
-        None
+    /// Requests the objects that [`AnyDesired::decide`] needs during a change of `spec.tls`.
+    fn request_certificates(&self, _reader: &mut DependencyReader<'_>) {}
+    /// The certificates to issue, the active one first.
+    fn certificates(&self) -> Vec<ManagedCertificate> {
+        Vec::new()
     }
     /// See [`Desired::slo`].
     fn slo(&self) -> Slo;
@@ -677,6 +698,7 @@ where
     fn migrate(&self, resource: &mut Value, objects: StoredObjects<'_>) {
         restore_adoption(resource, objects.stateful_sets, objects.claims);
         overlap::mount::migrate(resource, objects.stateful_sets.values());
+        tls_transition::restore(resource, objects.stateful_sets);
         K::migrate(resource, objects);
     }
 
@@ -706,7 +728,12 @@ where
             let pools: Vec<_> = sets
                 .map(|set| ObservedMembers::of(set, uid, cluster_id, observed, now))
                 .collect();
+            let endpoints = KindStatus::common(&mut status).endpoints.clone();
             K::report_status(&resource, &pools.iter().collect::<Vec<_>>(), &mut status);
+            pool::service_endpoints::keep(
+                endpoints,
+                &mut KindStatus::common(&mut status).endpoints,
+            );
         }
         pool::set_invalid_conditions(
             errors,
@@ -731,7 +758,7 @@ where
         }
         let desired = Desired::<K>::of(maintenance::last_applied(resource)?, env).ok()?;
         let mut work = Maintenance {
-            certificate: ManagedCertificate::of(&desired.pools, env),
+            certificates: ManagedCertificate::all(&desired.pools, env),
             ..Maintenance::default()
         };
         let mut status = desired.resource.status()?.clone();
@@ -770,20 +797,24 @@ where
             .unwrap_or_default()
     }
 
-    fn tls_secret_name(&self, resource: &Value) -> Option<String> {
+    fn tls_state(&self, resource: &Value) -> TlsState {
         // The members do not mount a Secret that an invalid spec names.
         let applied = maintenance::is_reported_invalid(resource)
             .then(|| maintenance::last_applied::<K::Resource>(resource));
-        let resource = applied.flatten().or_else(|| read::<K>(resource))?;
+        let Some(resource) = applied.flatten().or_else(|| read::<K>(resource)) else {
+            return TlsState::default();
+        };
         let base = set_name(
-            resource.meta().name.as_deref()?,
+            resource.meta().name.as_deref().unwrap_or_default(),
             K::names_of(&resource),
             PoolName::new("", ""),
         );
-        Some(crate::common::tls::secret_name(
-            resource.spec().common().tls?,
-            &base,
-        ))
+        let mut status = resource.status().cloned().unwrap_or_default();
+        TlsState::of(
+            base,
+            resource.spec().common().tls,
+            Some(KindStatus::common(&mut status)),
+        )
     }
 
     fn without_observed(&self, status: &Value) -> Value {
@@ -828,6 +859,17 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         let reset = self.detect_reset(&mut decision.status, observed, now);
         decision.events.extend(reset);
         data_reset::degrade(&mut KindStatus::common(&mut decision.status).conditions);
+        let transition = Transition {
+            pools: &self.pools,
+            env: &self.env,
+            meta: self.resource.meta(),
+            client_overlap_seconds: self.resource.spec().common().client_overlap_seconds,
+            observed,
+            now,
+        };
+        transition.advance(&mut decision);
+        let endpoints = &mut KindStatus::common(&mut decision.status).endpoints;
+        pool::service_endpoints::report(K::BINDING, &self.pools, &self.env, observed, endpoints);
         self.advance_backups(&mut decision, observed, now);
         let is_applied = decision.stage.is_some();
         if is_applied {
@@ -907,14 +949,19 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         // A missing password or CA also keeps the members from starting, which the status reports.
         let found = self.binding(Login::default(), reader).ok();
         let secret = found.map(|it| it.secret(owner, binding::published_name(owner)));
+        let bundle = tls_transition::bundle(&self.pools[0], reader);
         SecretChanges {
-            wanted: Vec::from_iter(secret),
+            wanted: bundle.into_iter().chain(secret).collect(),
             unused: Vec::new(),
         }
     }
 
-    fn certificate(&self) -> Option<ManagedCertificate> {
-        ManagedCertificate::of(&self.pools, &self.env)
+    fn certificates(&self) -> Vec<ManagedCertificate> {
+        ManagedCertificate::all(&self.pools, &self.env)
+    }
+
+    fn request_certificates(&self, reader: &mut DependencyReader<'_>) {
+        Transition::request(&self.pools[0], reader);
     }
 
     fn token_secrets(&self) -> Vec<TokenSecret> {

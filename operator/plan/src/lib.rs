@@ -33,6 +33,7 @@ mod stage;
 #[cfg(feature = "testing")]
 pub mod testing;
 mod third_party;
+mod tls_transition;
 mod unstructured;
 
 pub use action::*;
@@ -69,4 +70,5 @@ pub use reference::Reference;
 pub use refusal::Refusal;
 pub use registry::*;
 pub use stage::*;
+pub use tls_transition::{TlsState, admin_secret_name};
 pub use unstructured::{APPLICATION_TYPES, ObjectType, Unstructured};

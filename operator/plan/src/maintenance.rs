@@ -12,8 +12,8 @@ use crate::{ADOPT_CLAIMS, Action, Event, Object, Observed};
 /// What one reconcile does for an invalid resource. It changes no StatefulSet and restarts no member.
 #[derive(Debug, Default)]
 pub struct Maintenance {
-    /// The certificate to renew when that is due.
-    pub certificate: Option<ManagedCertificate>,
+    /// The certificates to renew when that is due.
+    pub certificates: Vec<ManagedCertificate>,
     /// The ConfigMaps whose backup file has changed.
     pub config_maps: Vec<Object>,
     /// Backup requests.

@@ -191,7 +191,10 @@ async fn certificate_problem(
     let message = degraded["message"]
         .as_str()
         .filter(|_| degraded["reason"] == "BadCertificates")?;
-    let name = kind.tls_secret_name(&live.resource)?;
+    let name = kind
+        .tls_state(&live.resource)
+        .secret_to_validate()?
+        .to_owned();
     let mut data = client
         .secret(namespace, &name)
         .await

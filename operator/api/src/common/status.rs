@@ -23,6 +23,8 @@ pub enum ConditionType {
     Progressing,
     /// Something needs repair, by the operator or the user.
     Degraded,
+    /// Members accept plaintext while TLS is turned on or off. Absent unless true.
+    PlaintextAccess,
     /// The spec is invalid or was rolled back, which kstatus reads as `Failed`. Absent unless true.
     Stalled,
     /// The operator retries a denied write, which kstatus reads as `InProgress`. Absent unless true.

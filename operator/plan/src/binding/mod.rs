@@ -180,7 +180,7 @@ impl Binding {
             overlap_revision: request.overlap.revision,
             ..Self::default()
         };
-        if let Some(secret) = pool.tls_secret_name() {
+        if let Some(secret) = pool.tls_state.ca_secret() {
             let authority = authority(pool, &secret, reader)?;
             binding.entries.insert(CA_ENTRY.into(), authority + "\n");
         }
@@ -226,10 +226,11 @@ fn authority(
     secret: &str,
     reader: &mut DependencyReader<'_>,
 ) -> Result<String, String> {
-    if pool
-        .tls
-        .as_ref()
-        .is_some_and(|tls| tls.cert_manager.is_none())
+    if pool.tls_state.bundle().is_some()
+        || pool
+            .tls
+            .as_ref()
+            .is_some_and(|tls| tls.cert_manager.is_none())
     {
         return reader.secret_text(secret, CA_ENTRY);
     }

@@ -11,6 +11,7 @@ use super::step::{Reason, Step};
 use super::volumes;
 use crate::Refusal;
 use crate::planted::planted;
+use crate::tls_transition::CHANGING_TLS;
 
 /// The result of all phases in one reconcile.
 #[derive(Clone, Debug)]
@@ -69,6 +70,12 @@ pub fn run_phases(
     let step = phases();
     if step.busy.is_some() {
         return only(step, true);
+    }
+    if views().any(|view| view.pool.tls_state.is_changing()) {
+        return only(
+            step.and(Step::waits(CHANGING_TLS, "changing spec.tls")),
+            true,
+        );
     }
     only(step.and(colocation::spread(member_sets)), true)
 }

@@ -30,6 +30,7 @@ mod report;
 pub(crate) mod revision;
 pub(crate) mod rollout;
 pub(crate) mod rollout_plan;
+pub(crate) mod service_endpoints;
 mod spec;
 mod spread;
 mod step;
@@ -60,7 +61,9 @@ pub(crate) use predicates::{
 };
 pub(crate) use prune::{delete_disabled_policies, prune};
 pub use removed_tokens::RemovedTokens;
-pub(crate) use report::{endpoint_urls, member_entries, report_budget, report_status, saturating};
+pub(crate) use report::{
+    endpoint_urls, member_entries, report_budget, report_status, saturating, version_numbers,
+};
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
 pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,

@@ -81,7 +81,7 @@ fn url(pod: &Pod, scheme: &str, port: &str) -> Option<String> {
 }
 
 /// The numbers in a version, to compare by.
-fn version_numbers(version: &str) -> Vec<u64> {
+pub(crate) fn version_numbers(version: &str) -> Vec<u64> {
     version
         .split(|c: char| !c.is_ascii_digit())
         .filter_map(|digits| digits.parse().ok())

@@ -22,7 +22,7 @@ use crate::common::owner::Owner;
 use crate::common::tracing::Tracing;
 use crate::common::{canonical, network_policy, pods, tls};
 use crate::overlap::Upstream;
-use crate::{Env, PoolStage, Template};
+use crate::{Env, PoolStage, Template, TlsState};
 
 /// The validated spec fields common to all kinds.
 #[derive(Clone, Debug, PartialEq)]
@@ -34,7 +34,10 @@ pub struct CommonSpec {
     /// Each member's volume. `None` for stateless members.
     pub storage: Option<Checked<Storage>>,
     pub(crate) resources: Checked<Resources>,
+    /// `spec.tls`, until `tls_transition::apply` replaces it with what the pods mount.
     pub(crate) tls: Option<api::Tls>,
+    /// Set by `tls_transition::apply`.
+    pub(crate) tls_state: TlsState,
     /// `spec.tls.allowedPeers`. Unlike the rest of `tls`, a rollback does not restore it.
     pub(crate) allowed_peers: Vec<String>,
     /// `spec.allowedHosts`. If set, members get it as a flag, together with their DNS names.
@@ -64,10 +67,7 @@ pub const IGNORE_BLOCKERS: &str = "quorate.dev/ignore-restart-blockers";
 
 impl CommonSpec {
     pub(crate) fn tls_secret_name(&self) -> Option<String> {
-        Some(tls::secret_name(
-            self.tls.as_ref()?,
-            &self.owner.base_name(),
-        ))
+        Some(self.tls_state.mounted(false)?.secret.clone())
     }
 
     /// Validates what CRD rules cannot check. `raw` is the resource's [`KindSpec::common`], with the kind's adjustments.
@@ -108,6 +108,7 @@ impl CommonSpec {
                 .tls
                 .inspect(|spec| tls::check(spec, env, errors))
                 .cloned(),
+            tls_state: TlsState::default(),
             backup: BackupPlan::default(),
             service: raw.service.clone(),
             allowed_peers: raw
@@ -253,6 +254,8 @@ pub struct Pool {
     pub(crate) mounts: Vec<Mount>,
     /// The variable that tells a member its own image.
     pub(crate) image_variable: Option<&'static str>,
+    /// The variable that tells a member the URL of its client Service.
+    pub(crate) client_url_variable: Option<&'static str>,
     /// The URLs that members call, for the egress rules.
     pub(crate) egress_urls: Vec<String>,
     /// The clients that the kind itself starts, in addition to `spec.networkPolicy.clients`.
@@ -292,6 +295,7 @@ impl Pool {
             flags: Vec::new(),
             mounts: Vec::new(),
             image_variable: None,
+            client_url_variable: None,
             egress_urls: Vec::new(),
             own_clients: Vec::new(),
             upstream: None,
@@ -360,6 +364,7 @@ impl Pool {
             mounts: before.mounts,
             upstream: before.upstream,
             image_variable: before.image_variable,
+            client_url_variable: before.client_url_variable,
             credentials: before.credentials,
             // Pods of both revisions run until the rollback is complete.
             egress_urls: [before.egress_urls, self.egress_urls].concat(),

@@ -89,13 +89,14 @@ impl<'a> View<'a> {
             old_status: old.filter(|old| old.observed_generation != Some(UNOBSERVED_GENERATION)),
             unobserved_writes: &observed.unobserved_writes,
             denial: observed.denials.get(&pool.set).map(String::as_str),
-            // An issued Secret is created together with the first pods.
+            // An issued Secret is created together with the first pods, or after a change begins.
             certificate_problem: observed.certificate_problem.as_ref().filter(|_| {
-                !observed.stateful_sets.is_empty()
-                    || pool
-                        .tls
-                        .as_ref()
-                        .is_none_or(|tls| tls.secret_name.is_some())
+                !pool.tls_state.awaits_issuer()
+                    && (!observed.stateful_sets.is_empty()
+                        || pool
+                            .tls
+                            .as_ref()
+                            .is_none_or(|tls| tls.secret_name.is_some()))
             }),
             budget: observed.budget,
             metrics: &observed.metrics,

@@ -178,10 +178,8 @@ impl StatefulKind for Caches {
     }
 
     fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
-        let scheme = match resource.spec.tls {
-            Some(_) => "rediss",
-            None => "redis",
-        };
+        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let scheme = if is_tls { "rediss" } else { "redis" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
         scale::report(resource.spec.mode, status);

@@ -257,10 +257,8 @@ impl StatefulKind for CommitLogs {
         pools: &[&ObservedMembers<'_>],
         status: &mut CommitLogStatus,
     ) {
-        let scheme = match resource.spec.tls {
-            Some(_) => "kafka+ssl",
-            None => "kafka",
-        };
+        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let scheme = if is_tls { "kafka+ssl" } else { "kafka" };
         pool::report_status(pools, scheme, &mut status.common);
         status.brokers = pool::member_entries(pools, broker_status);
     }

@@ -84,10 +84,8 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut GeoStoreStatus,
 ) {
-    let scheme = match resource.spec.tls {
-        Some(_) => "https",
-        None => "http",
-    };
+    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let members = pools.iter().flat_map(|pool| pool.members.values());
     let reported = members.filter_map(|member| member.kind_status::<GeoStoreMemberStatus>());

@@ -3,15 +3,12 @@
 use quorate_api::Pods;
 use quorate_wire::job_queue::{ADMIN_TOKEN, POOL_TOKEN_PREFIX, TENANT_TOKEN_PREFIX};
 
-use super::constants::{
-    AGENT_PORT, BINARY, CAPACITY_VARIABLE, CLIENT_PORT, POLICY_FILE, PORTS, SCHEDULERS,
-};
+use super::constants::{AGENT_PORT, BINARY, CAPACITY_VARIABLE, POLICY_FILE, PORTS, SCHEDULERS};
 use super::mounts;
 use super::validate::ValidJobQueue;
 use crate::common::canonical;
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
-use crate::common::names::CLIENT;
 use crate::pool::build::network::pods_with_label;
 use crate::pool::{Credentials, LiveFile, Pool, Port, Problem, Program};
 
@@ -113,10 +110,7 @@ fn schedulers(valid: &ValidJobQueue) -> Pool {
 
 /// The Pods of jobs transfer files with containers that run the schedulers' image and call the API.
 fn configure_staging(pool: &mut Pool, valid: &ValidJobQueue) {
-    let scheme = if pool.tls.is_some() { "https" } else { "http" };
-    let (namespace, port) = (pool.owner.namespace(), CLIENT_PORT.number);
-    let url = format!("{scheme}://{}{CLIENT}.{namespace}.svc:{port}", pool.set);
-    pool.program.environment.push(("QUORATE_CLIENT_URL", url));
+    pool.client_url_variable = Some("QUORATE_CLIENT_URL");
     pool.image_variable = Some("QUORATE_STAGING_IMAGE");
     let tenants = valid.policy.tenants.iter();
     pool.own_clients = tenants

@@ -22,11 +22,8 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut JobQueueStatus,
 ) {
-    let scheme = if resource.spec.tls.is_some() {
-        "https"
-    } else {
-        "http"
-    };
+    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let Some((schedulers, pools)) = pools.split_first() else {
         return;

@@ -19,7 +19,8 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut KvStoreStatus,
 ) {
-    let scheme = resource.spec.tls.as_ref().map_or("http", |_| "https");
+    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let urls = pool::endpoint_urls(pools, scheme, DYNAMODB_PORT.name);
     status.common.endpoints.other = [(DYNAMODB_PORT.name.to_owned(), urls)].into();

@@ -182,10 +182,8 @@ impl StatefulKind for RateLimiters {
         pools: &[&ObservedMembers<'_>],
         status: &mut RateLimiterStatus,
     ) {
-        let scheme = match resource.spec.tls {
-            Some(_) => "https",
-            None => "http",
-        };
+        let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+        let scheme = if is_tls { "https" } else { "http" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
         report_overrides(pools, status);

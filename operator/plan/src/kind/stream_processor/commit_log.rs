@@ -34,7 +34,7 @@ fn resolve(resource: &mut Value, log: Option<&Value>) {
         let principals = auth["superUsers"].as_array().into_iter().flatten();
         let mut users = principals.filter_map(|it| it.as_str()?.strip_prefix("User:"));
         resolved.found = true;
-        resolved.ca_secret_name = Erased::<CommitLogs>::new().tls_secret_name(log);
+        resolved.ca_secret_name = Erased::<CommitLogs>::new().tls_state(log).ca_secret();
         resolved.users_secret_name = auth["usersSecretName"].as_str().map(Into::into);
         resolved.default_user = users.find(|user| is_secret_key(user)).map(Into::into);
         resolved.accepts_certificates = auth["clientCaSecretName"].is_string();

@@ -28,7 +28,8 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut StreamProcessorStatus,
 ) {
-    let scheme = resource.spec.tls.as_ref().map_or("http", |_| "https");
+    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let found = coordinator(pools[0]);
     (status.leader, status.job) = found

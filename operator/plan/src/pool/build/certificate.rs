@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
-use quorate_api::CertManager;
+use quorate_api::{CertManager, Tls};
 use quorate_wire::CertificateRequest;
 use serde_json::{Value, json};
 
@@ -23,18 +23,24 @@ pub struct ManagedCertificate {
     pub name: String,
     /// Its names and lifetimes.
     pub request: CertificateRequest,
+    /// The Secret whose CAs are published instead of its own, while the issuer changes.
+    pub ca_bundle: Option<String>,
     owner: Owner,
     cert_manager: Option<CertManager>,
 }
 
 impl ManagedCertificate {
+    /// The certificates of a resource, the active one first. It has two while the issuer changes.
+    pub(crate) fn all(pools: &[Pool], env: &Env) -> Vec<Self> {
+        let sources = pools[0].tls_state.managed();
+        sources
+            .map(|it| Self::of(&it.secret, &it.spec, pools, env))
+            .collect()
+    }
+
     /// One certificate covers all pools that serve.
-    pub(crate) fn of(pools: &[Pool], env: &Env) -> Option<Self> {
-        let first = pools.first()?;
-        let (owner, spec) = (
-            &first.owner,
-            first.tls.as_ref().filter(|tls| tls.secret_name.is_none())?,
-        );
+    fn of(name: &str, spec: &Tls, pools: &[Pool], env: &Env) -> Self {
+        let owner = &pools[0].owner;
         let serving = pools.iter().filter(|pool| !pool.credentials.runs_user_code);
         // A wildcard needs at least two labels after it.
         let names = serving.flat_map(|pool| {
@@ -49,8 +55,9 @@ impl ManagedCertificate {
             .chain(spec.alt_names.iter().cloned())
             .collect();
         let (lifetime_seconds, ca_lifetime_seconds) = tls::lifetimes(spec);
-        Some(Self {
-            name: first.tls_secret_name()?,
+        Self {
+            name: name.into(),
+            ca_bundle: pools[0].tls_state.bundle(),
             request: CertificateRequest {
                 common_name: owner.base_name(),
                 names,
@@ -59,7 +66,7 @@ impl ManagedCertificate {
             },
             owner: owner.clone(),
             cert_manager: spec.cert_manager.clone(),
-        })
+        }
     }
 
     /// The Secret with this data, for the operator's own issuer.

@@ -21,6 +21,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 
 pub use certificate::ManagedCertificate;
 pub(crate) use config::with_current_backup_file;
+pub(crate) use mounts::projection;
 pub use services::is_member_service;
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;
@@ -33,7 +34,8 @@ use crate::{Env, Object, PoolStage};
 pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -> Vec<Object> {
     let services = [Some(services::peers(pool)), services::client(pool)];
     let mut config = config::config_map(pool);
-    if allowed_peers::is_needed(pool) {
+    // While TLS is turned off, pods of the previous revision still read the file.
+    if allowed_peers::is_needed(pool) || pool.tls_state.is_changing() {
         let files = config.data.get_or_insert_default();
         files.insert(
             allowed_peers::FILE.into(),

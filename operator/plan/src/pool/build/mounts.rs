@@ -62,7 +62,7 @@ fn volume(name: String, source: &MountSource) -> Volume {
 }
 
 /// A volume with single keys of Secrets. Each item is a Secret's name, a key and a file name.
-pub(super) fn projection<'a>(
+pub(crate) fn projection<'a>(
     items: impl Iterator<Item = (String, &'a str, &'a str)>,
 ) -> ProjectedVolumeSource {
     let sources = items.map(|(name, key, file)| VolumeProjection {

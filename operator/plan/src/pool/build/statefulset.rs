@@ -16,12 +16,12 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use quorate_api::{Release, Spread};
 
 use super::{allowed_peers, backup, config, flags, mounts, tokens, tracing};
-use crate::common::names::PEERS;
+use crate::common::names::{CLIENT, PEERS};
 use crate::common::overrides::MEMBER;
 use crate::common::owner::{CONFIG_HASH, IMAGE, OWNER_UID, matching};
 use crate::common::{pods, storage};
 use crate::pool::{Audience, Pool, VOLUME};
-use crate::{Env, Platform, PoolStage, Template, overlap};
+use crate::{Env, Platform, PoolStage, Template, overlap, tls_transition};
 
 const DATA: &str = "/var/lib/quorate";
 const CONFIG: &str = "/etc/quorate";
@@ -47,7 +47,10 @@ pub(crate) fn stateful_set(pool: &Pool, stage: &PoolStage, env: &Env) -> Statefu
         storage::claim_template(VOLUME, &pool.name.name, &pool.owner, storage, size)
     });
     StatefulSet {
-        metadata: pool.meta(""),
+        metadata: ObjectMeta {
+            annotations: pool.tls_state.annotations(),
+            ..pool.meta("")
+        },
         spec: Some(StatefulSetSpec {
             service_name: Some(format!("{}{}", pool.set, PEERS)),
             replicas: Some(stage.replicas),
@@ -250,6 +253,11 @@ fn environment(pool: &Pool, env: &Env) -> Vec<EnvVar> {
     }
     let own = pool.program.environment.iter();
     variables.extend(own.map(|(name, value)| plain(name, value)));
+    if let Some((name, port)) = pool.client_url_variable.zip(pool.port("client")) {
+        let scheme = pool.tls_state.secret().map_or("http", |_| "https");
+        let host = format!("{}{CLIENT}.{}.svc", pool.set, pool.owner.namespace());
+        variables.push(plain(name, &format!("{scheme}://{host}:{port}")));
+    }
     variables
 }
 
@@ -330,7 +338,11 @@ fn volumes(pool: &Pool, config: &ConfigMap, env: &Env) -> Vec<Volume> {
         volumes.push(zone_volume());
     }
     volumes.extend(tokens::volume(pool));
-    let tls_secret = pool.tls_secret_name();
+    let with_bundle = tls_transition::volume(pool);
+    let tls_secret = pool
+        .tls_secret_name()
+        .filter(|_| pool.tls.is_some() && with_bundle.is_none());
+    volumes.extend(with_bundle);
     let tls = tls_secret.iter().map(|name| ("tls", name));
     let own = pool.program.secrets.iter();
     let own = own.map(|secret| (secret.volume, &secret.name));

@@ -233,7 +233,7 @@ fn an_invalid_resource_follows_its_last_applied_spec_even_if_that_was_never_read
     it.resource["spec"]["backup"]["schedule"] = json!("never");
     it.resource["spec"]["tls"]["altNames"] = json!(["?"]);
     let work = maintenance(&it).unwrap();
-    assert_eq!(work.certificate.unwrap(), desired.certificate().unwrap());
+    assert_eq!(work.certificates[0], desired.certificates()[0]);
     assert_eq!((work.actions.len(), work.config_maps.len()), (3, 2));
     it.resource["spec"]["paused"] = json!(true);
     assert!(maintenance(&it).is_none());

@@ -59,10 +59,8 @@ pub(super) fn report(
     pools: &[&ObservedMembers<'_>],
     status: &mut RaftClusterStatus,
 ) {
-    let scheme = match resource.spec.tls {
-        Some(_) => "https",
-        None => "http",
-    };
+    let is_tls = crate::tls_transition::is_active(resource.spec.tls.as_ref(), &status.common);
+    let scheme = if is_tls { "https" } else { "http" };
     pool::report_status(pools, scheme, &mut status.common);
     let urls = pool::endpoint_urls(pools, scheme, ETCD_PORT.name);
     let etcd = (!urls.is_empty()).then(|| (ETCD_PORT.name.to_owned(), urls));

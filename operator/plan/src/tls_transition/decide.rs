@@ -1,0 +1,285 @@
+//! Decides when a phase of a TLS change ends, and reports what it waits for.
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
+use quorate_api::TlsPhase::{Accepting, Closing, Preparing, Switching};
+use quorate_api::{ConditionType, Status, condition, remove_condition, set_condition};
+
+use super::cleanup::deletions;
+use super::secrets::authorities;
+use super::state::{Source, TlsState, has_peers};
+use crate::binding::{CA_ENTRY, ca_digest, lagging};
+use crate::pool::{rollout, version_numbers};
+use crate::{
+    Action, Decision, DependencyReader, Env, Event, KindStatus, Observed, Pool, Reason, View,
+};
+
+pub(crate) const CHANGING_TLS: Reason = Reason("ChangingTls");
+
+/// Annotation of a resource: the phase in which a change stays, for clients that are not bound.
+const HOLD: &str = "quorate.dev/hold-tls-phase";
+
+/// The first version of the members that has `--tls-mode`.
+const TLS_MODE_SINCE: [u64; 2] = [0, 5];
+
+/// The inputs of one step.
+pub(crate) struct Transition<'a> {
+    pub pools: &'a [Pool],
+    pub env: &'a Env,
+    pub meta: &'a ObjectMeta,
+    pub client_overlap_seconds: u32,
+    pub observed: &'a Observed,
+    pub now: Timestamp,
+}
+
+enum Outcome {
+    Enter(Box<TlsState>),
+    Wait(String),
+    Delete(Vec<Action>),
+}
+
+impl Transition<'_> {
+    /// Requests the objects that [`Self::advance`] reads.
+    pub fn request(pool: &Pool, reader: &mut DependencyReader<'_>) {
+        if authorities(&pool.tls_state, reader).is_some() || pool.tls_state.bundle().is_some() {
+            reader.get("secrets", &pool.tls_state.bundle_name());
+        }
+        deletions(pool, reader);
+    }
+
+    fn state(&self) -> &TlsState {
+        &self.pools[0].tls_state
+    }
+
+    /// Updates `status.tls` after the kind has decided. The next reconcile acts on it.
+    pub fn advance<S: KindStatus>(&self, decision: &mut Decision<S>) {
+        let state = self.state();
+        let status = decision.status.common();
+        // A member that is down reports nothing, and may come back with plaintext.
+        status.insecure |= state.is_changing() && state.accepts_plaintext();
+        if decision.stage.is_none() {
+            return;
+        }
+        if !state.is_changing() {
+            status.tls = (status.tls.is_some() || state.active.is_some()).then(|| state.record());
+            remove_condition(&mut status.conditions, ConditionType::PlaintextAccess);
+            return;
+        }
+        let waiting_since = status.tls.take().and_then(|it| it.waiting_since);
+        status.tls.insert(state.record()).waiting_since = waiting_since;
+        match self.outcome(status, &mut decision.events) {
+            Outcome::Enter(next) => {
+                status.tls = Some(next.record());
+                let message = describe(&next);
+                self.report(&next, &message, status);
+                decision.events.push(Event {
+                    warning: false,
+                    reason: CHANGING_TLS.0,
+                    message,
+                });
+            }
+            Outcome::Wait(why) => {
+                self.report(state, &format!("{}; {why}", describe(state)), status)
+            }
+            Outcome::Delete(actions) => decision.actions.extend(actions),
+        }
+    }
+
+    fn outcome(&self, status: &mut Status, events: &mut Vec<Event>) -> Outcome {
+        let state = self.state();
+        let enter = |next| Outcome::Enter(Box::new(next));
+        let Some(phase) = state.phase else {
+            return enter(state.next());
+        };
+        let skips_overlap = self.skips_overlap(status);
+        match state.reverted() {
+            Some(_) if phase == Closing && skips_overlap => return enter(state.without_overlap()),
+            Some(back) => return enter(back),
+            None => {}
+        }
+        let is_rolled_out = self.is_rolled_out(status);
+        if is_rolled_out {
+            // A rollback must not pair a later phase with an image that is too old for it.
+            status.stable = Some(self.pools[0].release.clone());
+        }
+        if state.is_last_phase() && (is_rolled_out || phase == Preparing) {
+            let actions = deletions(&self.pools[0], &mut self.observed.dependencies.reader());
+            return if actions.is_empty() {
+                enter(state.next())
+            } else {
+                Outcome::Delete(actions)
+            };
+        }
+        if phase == Preparing
+            && state.standby.is_some()
+            && let Some(problem) = self.certificate_error()
+        {
+            return Outcome::Wait(format!("waiting for the certificate: {problem}"));
+        }
+        if matches!(phase, Preparing | Accepting) && skips_overlap {
+            return enter(state.without_overlap());
+        }
+        // An issuer change does not wait here, because it may be what repairs the members.
+        if !is_rolled_out && (phase != Preparing || self.involves_plaintext()) {
+            return Outcome::Wait("waiting for all members to be updated and ready".into());
+        }
+        let blocker = match phase {
+            Preparing => self.unprepared(status),
+            _ => self.late_clients(status, events),
+        };
+        blocker.map_or_else(|| enter(state.next()), Outcome::Wait)
+    }
+
+    fn involves_plaintext(&self) -> bool {
+        self.state().active.is_none() || self.state().standby.is_none()
+    }
+
+    fn certificate_error(&self) -> Option<&str> {
+        Some(
+            &self
+                .observed
+                .certificate_problem
+                .as_ref()
+                .filter(|it| it.is_fatal)?
+                .message,
+        )
+    }
+
+    fn lacks_tls_mode(&self, status: &Status) -> bool {
+        let version = status.current_version.as_deref().map(version_numbers);
+        self.involves_plaintext() && version.is_some_and(|it| it[..] < TLS_MODE_SINCE[..])
+    }
+
+    /// Whether one restart makes the change, because an overlap is needless or impossible.
+    fn skips_overlap(&self, status: &Status) -> bool {
+        if self.involves_plaintext() {
+            return self.lacks_tls_mode(status) && !has_peers(self.pools);
+        }
+        // No member could restart with the old certificate.
+        let is_broken = self.state().phase == Some(Accepting) && self.certificate_error().is_some();
+        let both = authorities(self.state(), &mut self.observed.dependencies.reader());
+        is_broken || both.is_some_and(|[first, second]| first == second)
+    }
+
+    fn is_rolled_out(&self, status: &Status) -> bool {
+        // The reason is another one while a repair, a canary or a rollout is in progress.
+        let progressing = condition(&status.conditions, ConditionType::Progressing);
+        progressing.is_some_and(|it| it.reason == CHANGING_TLS.0)
+            && self.pools.iter().all(|pool| {
+                let view = View::of(pool, self.env, Some(status), self.observed, self.now);
+                view.set_is_synced()
+                    && !rollout::is_needed(&view)
+                    && !view.is_between_revisions()
+                    && view.replicas() == Some(view.pods())
+                    && view.ready_pods() == view.pods()
+            })
+    }
+
+    fn stored_bundle(&self) -> Option<String> {
+        let mut reader = self.observed.dependencies.reader();
+        reader
+            .secret_text(&self.state().bundle_name(), CA_ENTRY)
+            .ok()
+    }
+
+    fn unprepared(&self, status: &Status) -> Option<String> {
+        if self.lacks_tls_mode(status) {
+            return Some(
+                "members before 0.5.0 cannot accept both plaintext and TLS: update spec.image"
+                    .into(),
+            );
+        }
+        let wanted = authorities(self.state(), &mut self.observed.dependencies.reader())?;
+        (self.stored_bundle() != Some(wanted.join("\n")))
+            .then(|| format!("writing the Secret {}", self.state().bundle_name()))
+    }
+
+    /// Clients must trust a new CA before members present it. They can change their scheme only
+    /// after all members accept both, which is one phase later.
+    fn late_clients(&self, status: &mut Status, events: &mut Vec<Event>) -> Option<String> {
+        let state = self.state();
+        let hold = self.meta.annotations.as_ref().and_then(|it| it.get(HOLD));
+        let other = if state.phase == Some(Accepting) {
+            Switching
+        } else {
+            Accepting
+        };
+        // A misspelled phase holds too, rather than locking clients out.
+        if let Some(value) = hold.filter(|value| value.as_str() != other.as_ref()) {
+            return Some(format!("held by the annotation {HOLD}={value}"));
+        }
+        // Members of other resources reload the bundle, so they report its name instead of its content.
+        let digests = [self.stored_bundle(), state.bundle()].map(|it| it.as_deref().map(ca_digest));
+        let late = lagging(&self.observed.clients, |loaded| {
+            if self.involves_plaintext() {
+                loaded.tls == state.active.is_some()
+            } else {
+                loaded.ca_digest.is_some() && digests.contains(&loaded.ca_digest)
+            }
+        });
+        if late.is_empty() || self.involves_plaintext() != (state.phase == Some(Switching)) {
+            return None;
+        }
+        let late = late.join(", ");
+        let since = status
+            .tls
+            .as_mut()?
+            .waiting_since
+            .get_or_insert(Time(self.now));
+        let cap = self.client_overlap_seconds;
+        if self.now.duration_since(since.0).as_secs() < i64::from(cap) {
+            return Some(format!(
+                "waiting up to {cap} s for {late} to restart with the new binding"
+            ));
+        }
+        events.push(Event {
+            warning: true,
+            reason: CHANGING_TLS.0,
+            message: format!(
+                "spec.clientOverlapSeconds has passed: {late} must restart to connect again"
+            ),
+        });
+        None
+    }
+
+    fn report(&self, state: &TlsState, message: &str, status: &mut Status) {
+        let conditions = &mut status.conditions;
+        for condition in conditions
+            .iter_mut()
+            .filter(|it| it.reason == CHANGING_TLS.0)
+        {
+            condition.message = message.into();
+        }
+        let type_ = ConditionType::PlaintextAccess;
+        match state.phase.filter(|_| state.accepts_plaintext()) {
+            Some(phase) => set_condition(
+                conditions,
+                type_,
+                true,
+                phase.as_ref(),
+                message,
+                self.meta.generation,
+                Time(self.now),
+            ),
+            None => remove_condition(conditions, type_),
+        }
+    }
+}
+
+fn describe(state: &TlsState) -> String {
+    let side = |source: Option<&Source>| {
+        source.map_or_else(
+            || "plaintext".into(),
+            |it| format!("TLS from the Secret {}", it.secret),
+        )
+    };
+    let active = side(state.active.as_ref());
+    let standby = side(state.standby.as_ref());
+    match state.phase {
+        None => format!("members accept only {active}"),
+        Some(Preparing) => format!("preparing the change from {active} to {standby}"),
+        Some(Accepting) => format!("members begin to accept {standby} besides {active}"),
+        Some(Switching) => format!("switching to {active}, while {standby} is still accepted"),
+        Some(Closing) => format!("members restart to accept only {active}"),
+    }
+}
