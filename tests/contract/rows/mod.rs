@@ -10,7 +10,8 @@ mod slow;
 
 mod password;
 
-// mod 7-8
+mod endpoint;
+mod tls;
 
 mod basic;
 mod drain;
@@ -34,7 +35,10 @@ pub static ROWS: &[Row] = &[
     password::CAP,
     password::TURN_ON,
     //
-    // 7-8
+    tls::TURN_ON,
+    tls::ISSUER,
+    tls::INTERRUPTED,
+    endpoint::ROW,
     //
     drain::ROW,
     drain::BOUND_VOLUMES,

@@ -205,7 +205,7 @@ impl Transition<'_> {
             Accepting
         };
         // A misspelled phase holds too, rather than locking clients out.
-        if let Some(value) = hold.filter(|value| value.as_str() != other.as_ref()) {
+        if let Some(value) = hold.filter(|value| !["", other.as_ref()].contains(&value.as_str())) {
             return Some(format!("held by the annotation {HOLD}={value}"));
         }
         // Members of other resources reload the bundle, so they report its name instead of its content.

@@ -1,0 +1,241 @@
+//! TLS is turned on, or its issuer changes, on a running resource.
+
+use std::sync::mpsc::{self, RecvTimeoutError};
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_testkit::Authority;
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::contract::HostType::{Kubernetes, Processes};
+use crate::contract::{BoundApp, Client, Host, Kind, Resource, Row, Size, wait};
+
+pub const TURN_ON: Row = Row {
+    name: "tls-on",
+    hosts: &[Processes, Kubernetes],
+    sample: &["RateLimiter"],
+    exempt: &[("WebApp", "its Ingress or Gateway terminates TLS")],
+    run: turn_on,
+};
+
+pub const ISSUER: Row = Row {
+    name: "tls-issuer",
+    sample: &["RaftCluster"],
+    run: change_issuer,
+    ..TURN_ON
+};
+
+pub const INTERRUPTED: Row = Row {
+    name: "tls-interrupted",
+    hosts: &[Processes],
+    sample: &["Cache"],
+    run: interrupt,
+    ..TURN_ON
+};
+
+const REQUEST_INTERVAL: Duration = Duration::from_millis(500);
+/// A request may reach a member that is stopping, or meet a failover.
+const MAX_ATTEMPTS: usize = 10;
+
+fn operator_issuer() -> Value {
+    json!({ "tls": { "issuer": "Operator", "secretName": null } })
+}
+
+/// Writes a Secret from a new CA, and returns the patch of the spec that uses it.
+fn own_issuer(store: Resource<'_>) -> Result<Value> {
+    let member = store.members()?.remove(0);
+    let (_, peers) = member.host.split_once('.').context("no subdomain")?;
+    let names = vec![
+        format!("*.{peers}.cluster.local"),
+        peers.replace("-peers.", "-client."),
+    ];
+    let name = format!("{}-certificate", store.name);
+    let authority = Authority::new(&name)?;
+    let secret = authority.secret_with_names(&name, names, &[&authority])?;
+    store.host.set_secret(&name, &secret["stringData"])?;
+    Ok(json!({ "tls": { "issuer": null, "secretName": name } }))
+}
+
+fn turn_on(host: &mut Host, kind: &'static Kind) -> Result<()> {
+    let store = Resource::new(host, kind, "demo");
+    store.create(Size::Replicated, &json!({}))?;
+    change(store, &operator_issuer())?;
+    change_dependency(store, |_| Ok(operator_issuer()))
+}
+
+fn change_issuer(host: &mut Host, kind: &'static Kind) -> Result<()> {
+    let store = Resource::new(host, kind, "demo");
+    let spec = json!({ "tls": { "issuer": "Operator" } });
+    if let Some(dependency) = store.dependency() {
+        dependency.create(Size::Sole, &spec)?;
+    }
+    store.create(Size::Replicated, &spec)?;
+    let old = store.get()?["status"]["tls"]["active"]["secretName"].take();
+    let old = old.as_str().context("no status.tls")?;
+    change(store, &own_issuer(store)?)?;
+    ensure!(host.secret(old).is_err(), "the old CA's key remains");
+    change_dependency(store, own_issuer)
+}
+
+/// A paused application cannot restart, so it keeps the old side open.
+fn change(store: Resource<'_>, patch: &Value) -> Result<()> {
+    let bound = BoundApp::create(store)?;
+    let old = store.client()?;
+    let was_plain = !old.binding.contains_key("ca.crt");
+    wait("it serves", || old.write("before"))?;
+    pause(bound.app)?;
+    under_load(bound, || {
+        store.patch(patch)?;
+        wait_for_message(store, "WebApp shop")?;
+        check_plaintext_status(store, was_plain)?;
+        let new = store.client()?;
+        ensure!(new.binding.get("ca.crt") != old.binding.get("ca.crt"));
+        for member in store.members()? {
+            retry(|| old.through(&member.name).write("old-side"))?;
+            retry(|| new.through(&member.name).write("new-side"))?;
+        }
+        bound.app.patch(&json!({ "paused": false }))?;
+        store.wait_settled()
+    })?;
+    check_plaintext_status(store, false)?;
+    check_replaced(&old, &["before", "old-side", "new-side"])
+}
+
+/// The members are bound clients of the resource that they depend on.
+fn change_dependency(store: Resource<'_>, patch: fn(Resource<'_>) -> Result<Value>) -> Result<()> {
+    let Some(dependency) = store.dependency() else {
+        return Ok(());
+    };
+    pause(store)?;
+    dependency.patch(&patch(dependency)?)?;
+    wait_for_message(dependency, &format!("{} {}", store.kind.name, store.name))?;
+    store.client()?.write("while-open")?;
+    store.patch(&json!({ "paused": false }))?;
+    dependency.wait_settled()?;
+    store.wait_settled()?;
+    wait("it serves", || store.client()?.write("afterwards"))
+}
+
+/// A mistaken Secret, an operator that is killed in each phase, a client that never restarts, and
+/// a revert.
+fn interrupt(host: &mut Host, kind: &'static Kind) -> Result<()> {
+    let store = Resource::new(host, kind, "demo");
+    store.create(Size::Sole, &json!({ "clientOverlapSeconds": 1 }))?;
+    store.patch(&json!({ "tls": { "secretName": "missing" } }))?;
+    store.wait_reason("Degraded", "True", "BadCertificates")?;
+    retry(|| store.client()?.write("before"))?;
+    store.annotate("quorate.dev/hold-tls-phase", "Switching")?;
+    store.patch(&operator_issuer())?;
+    kill_operator_in(host, kind, "Accepting")?;
+    kill_operator_in(host, kind, "Switching")?;
+
+    let store = Resource::new(host, kind, "demo");
+    wait_for_message(store, "held by the annotation")?;
+    let secured = store.client()?.binding;
+    ensure!(secured.contains_key("ca.crt"));
+    store.patch(&json!({ "tls": null }))?;
+    store.annotate("quorate.dev/hold-tls-phase", "Accepting")?;
+    kill_operator_in(host, kind, "Closing")?;
+
+    let store = Resource::new(host, kind, "demo");
+    store.wait_settled()?;
+    check_replaced(&Client::new(store, secured), &["before"])?;
+
+    pause(BoundApp::create(store)?.app)?;
+    store.annotate("quorate.dev/hold-tls-phase", "")?;
+    store.patch(&operator_issuer())?;
+    store.wait_settled()?;
+    let events = json!(store.events()?).to_string();
+    ensure!(events.contains("WebApp shop must restart"), "{events}");
+    check_plaintext_status(store, false)
+}
+
+fn kill_operator_in(host: &mut Host, kind: &'static Kind, phase: &str) -> Result<()> {
+    Resource::new(host, kind, "demo").wait_reason("PlaintextAccess", "True", phase)?;
+    let up = host.up.as_mut().context("not on processes")?;
+    up.stop(Signal::KILL, Duration::from_secs(60))?;
+    up.start_again()?;
+    wait("the operator is back", || {
+        host.get(kind.name, "demo").map(drop)
+    })
+}
+
+fn pause(resource: Resource<'_>) -> Result<()> {
+    resource.patch(&json!({ "paused": true }))?;
+    resource
+        .wait_reason("Progressing", "False", "Paused")
+        .map(drop)
+}
+
+fn wait_for_message(store: Resource<'_>, text: &str) -> Result<()> {
+    wait(&format!("Progressing says `{text}`"), || {
+        let (reason, message) = store.expect("Progressing", "True")?;
+        ensure!(
+            reason == "ChangingTls" && message.contains(text),
+            "{reason}: {message}"
+        );
+        Ok(())
+    })
+}
+
+fn check_plaintext_status(store: Resource<'_>, is_open: bool) -> Result<()> {
+    let status = store.get()?["status"].take();
+    ensure!(status["insecure"] == is_open, "{status}");
+    ensure!(
+        store.expect("PlaintextAccess", "True").is_ok() == is_open,
+        "{status}"
+    );
+    Ok(())
+}
+
+/// Every member serves the keys to the current binding, and refuses the old one.
+fn check_replaced(old: &Client<'_>, keys: &[&str]) -> Result<()> {
+    let new = old.resource.client()?;
+    for member in old.resource.members()? {
+        for key in keys {
+            ensure!(
+                retry(|| new.through(&member.name).has(key))?,
+                "{key} is lost"
+            );
+        }
+        ensure!(
+            old.through(&member.name).ping().is_err(),
+            "{} serves the old binding",
+            member.name
+        );
+    }
+    Ok(())
+}
+
+fn retry<T>(request: impl Fn() -> Result<T>) -> Result<T> {
+    for _ in 1..MAX_ATTEMPTS {
+        match request() {
+            Ok(response) => return Ok(response),
+            Err(error) => println!("retrying: {error:#}"),
+        }
+        std::thread::sleep(REQUEST_INTERVAL);
+    }
+    request()
+}
+
+/// Unlike [`BoundApp::under_load`], it retries, because members restart.
+fn under_load(bound: BoundApp<'_>, change: impl FnOnce() -> Result<()>) -> Result<()> {
+    std::thread::scope(|scope| {
+        let (running, stopped) = mpsc::channel::<()>();
+        let load = scope.spawn(move || {
+            while stopped.recv_timeout(REQUEST_INTERVAL) == Err(RecvTimeoutError::Timeout) {
+                retry(|| {
+                    let clients = bound.clients()?;
+                    ensure!(!clients.is_empty(), "the application has no pod");
+                    clients.iter().try_for_each(|client| client.write("load"))
+                })?;
+            }
+            anyhow::Ok(())
+        });
+        let changed = change();
+        drop(running);
+        load.join().expect("the load does not panic")?;
+        changed
+    })
+}
