@@ -5,7 +5,6 @@ pub static TARGETS: &[Target] = &[
     Target::whole("workloads/common/raft", &["raft"]),
     Target::whole("workloads/common/multi-raft-core", &["raft", "cache", "kv"]),
     Target::whole("workloads/common/replication", &["geo", "kv"]),
-    Target::whole("workloads/common/ring", &["geo"]),
     Target::whole("workloads/cache/core", &["cache"]),
     Target::whole("workloads/commit-log/core", &["logs"]),
     Target::whole("workloads/geo-store/core", &["geo"]),

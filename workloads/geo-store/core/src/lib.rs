@@ -11,6 +11,7 @@
 //! | [`token`] | session tokens and register contexts, as clients see them |
 //! | [`replica`] | the CRDTs on a state store: operations, merging and pruning |
 //! | [`redis`] | Redis commands, transactions and scripts |
+//! | [`ring`] | the consistent-hash ring, and the hash of a key |
 //! | [`node`] | replication: routing, quorums, deltas, anti-entropy and causal stability |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
@@ -21,6 +22,7 @@ mod planted;
 pub mod proto;
 pub mod redis;
 pub mod replica;
+pub mod ring;
 pub mod token;
 
 #[cfg(feature = "planted-bugs")]

@@ -23,7 +23,7 @@ pub struct Watch {
 impl Watches {
     /// Subscribes to later changes of the key.
     pub fn subscribe(&self, key: &[u8]) -> Watch {
-        let hash = quorate_ring::hash(key);
+        let hash = quorate_geo_store_core::ring::hash(key);
         Watch {
             watches: self.clone(),
             hash,
@@ -72,7 +72,7 @@ mod tests {
     async fn a_change_wakes_only_its_key_and_the_last_drop_frees_the_entry() {
         let watches = Watches::default();
         let mut all = [b"a", b"a", b"b"].map(|key| watches.subscribe(key));
-        watches.notify(&[quorate_ring::hash(b"a")]);
+        watches.notify(&[quorate_geo_store_core::ring::hash(b"a")]);
         let woken = all.each_mut().map(|it| it.changed().now_or_never());
         assert_eq!(woken, [Some(()), Some(()), None]);
         let [first, second, third] = all;

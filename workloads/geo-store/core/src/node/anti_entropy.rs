@@ -172,8 +172,7 @@ impl<S: Read> Node<S> {
         } else {
             local
         };
-        let pick =
-            quorate_ring::hash(&(self.last_id + u64::from(partition)).to_be_bytes()) as usize;
+        let pick = crate::ring::hash(&(self.last_id + u64::from(partition)).to_be_bytes()) as usize;
         Some(candidates[pick.checked_rem(candidates.len())?].id.clone())
     }
 

@@ -98,7 +98,7 @@ pub struct Ready {
     pub batch: Batch,
     /// The effects, in order.
     pub effects: Vec<Effect>,
-    /// The `quorate_ring::hash` of each key that changed on this replica, for watches.
+    /// The `ring::hash` of each key that changed on this replica, for watches.
     pub changed_keys: Vec<u64>,
 }
 

@@ -109,7 +109,7 @@ impl<S: Read> Node<S> {
             retransmit_after: RETRANSMIT_AFTER[usize::from(id.region != self.config.me.region)],
         };
         // Random numbering keeps an acknowledgement for an earlier queue from matching this one.
-        let first = quorate_ring::hash(&self.next_id().to_be_bytes()) >> 1;
+        let first = crate::ring::hash(&self.next_id().to_be_bytes()) >> 1;
         let partitions = self.all_partitions().end;
         self.peers
             .push(Peer::new(id, HintQueue::new(limits, first), partitions));

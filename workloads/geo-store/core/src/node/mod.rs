@@ -85,7 +85,7 @@ impl<S: Read> Node<S> {
     ) -> Result<Self, StateError> {
         let seed = config.replica.actor;
         if planted!(ReusesActor) {
-            config.replica.actor = quorate_ring::hash(config.me.to_string().as_bytes());
+            config.replica.actor = crate::ring::hash(config.me.to_string().as_bytes());
         }
         let partition = |_| PartitionState {
             exchanged_at: now.monotonic,
@@ -129,7 +129,7 @@ impl<S: Read> Node<S> {
             migration: Default::default(),
             redis: Default::default(),
             remote_actors: Vec::new(),
-            last_id: quorate_ring::hash(&seed.to_be_bytes()) >> 1,
+            last_id: crate::ring::hash(&seed.to_be_bytes()) >> 1,
             effects: Vec::new(),
             counters: Counters::default(),
             config,

@@ -2,10 +2,10 @@
 
 use std::ops::{BitAnd, BitOr, Sub};
 
-use quorate_ring::Ring;
 use quorate_wire::geo_store::{Region, Topology};
 
 use crate::causal::Partition;
+use crate::ring::{self, Ring};
 
 /// A set of partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -97,7 +97,7 @@ pub(super) struct Placement {
 impl Placement {
     pub fn new(region: &Region, partitions: Partition) -> Self {
         let ring = Ring::new(region.members);
-        let position = |partition: Partition| quorate_ring::hash(&partition.to_be_bytes());
+        let position = |partition: Partition| ring::hash(&partition.to_be_bytes());
         let replicas = |partition| ring.replicas(position(partition), region.replication_factor);
         let replicas: Vec<Vec<u32>> = (0..partitions).map(replicas).collect();
         let mut orders = replicas.clone();
@@ -139,7 +139,7 @@ impl Placement {
 
 /// A hash that is equal on all members that know the same regions and sizes, whichever resource they belong to.
 pub(super) fn topology_digest(topology: &Topology) -> u64 {
-    let hash = |it: &Region| quorate_ring::hash(format!("{}/{}", it.name, it.members).as_bytes());
+    let hash = |it: &Region| ring::hash(format!("{}/{}", it.name, it.members).as_bytes());
     let populated = topology.regions.iter().filter(|region| region.members > 0);
     populated.map(hash).fold(0, u64::wrapping_add)
 }

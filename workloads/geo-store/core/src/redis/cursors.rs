@@ -21,7 +21,7 @@ impl Cursors {
     /// Returns a new cursor that continues after this element. It is never 0.
     pub fn insert(&self, after: &[u8]) -> u64 {
         let (cursor, mut cursors) = (
-            (quorate_ring::hash(after) % CURSOR_BOUND).max(1),
+            (crate::ring::hash(after) % CURSOR_BOUND).max(1),
             self.lock(),
         );
         if cursors.len() == MAX_CURSORS {

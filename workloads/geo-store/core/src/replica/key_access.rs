@@ -110,7 +110,7 @@ impl<S: Read> Replica<S> {
 
     /// A number that changes when the key does.
     pub(crate) fn watch(&mut self, key: &[u8]) -> u64 {
-        self.watched.version(quorate_ring::hash(key))
+        self.watched.version(crate::ring::hash(key))
     }
 
     /// Sets whether sorted sets, lists, HyperLogLogs and float increments may be written (the default).

@@ -25,8 +25,8 @@ pub(crate) struct KeyHash {
 impl KeyHash {
     pub fn of(key: &[u8]) -> Self {
         Self {
-            key: quorate_ring::hash(key),
-            tag: hash_tag(key).map(quorate_ring::hash),
+            key: crate::ring::hash(key),
+            tag: hash_tag(key).map(crate::ring::hash),
         }
     }
 
@@ -104,7 +104,7 @@ impl Layout {
 
     /// The source of a row that is no longer in it.
     pub(super) fn source_of_moved_row(self, row: &[u8]) -> Option<Partition> {
-        let hash = quorate_ring::hash(keys::user_key(row)?);
+        let hash = crate::ring::hash(keys::user_key(row)?);
         (keys::bucket_of(row) != self.bucket_of_hash(hash)).then(|| self.source_of(hash))
     }
 

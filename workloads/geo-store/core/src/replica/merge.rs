@@ -153,7 +153,7 @@ impl<S: Read> Replica<S> {
         }
         self.table.put(&mut record)?;
         let key = keys::user_key(&record.key).ok_or_else(|| malformed(&record.key))?;
-        self.note_changed(quorate_ring::hash(key));
+        self.note_changed(crate::ring::hash(key));
         Ok(())
     }
 

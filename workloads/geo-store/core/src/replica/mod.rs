@@ -88,7 +88,7 @@ use crate::api::{Command, DataType, Error, Outcome};
 use crate::causal::{Actor, Dependencies, Dot, Partition, VersionVector};
 pub(crate) use merge::added_bytes;
 
-/// How keys are divided. A key's bucket is the top `partition_bits + leaf_bits` (at most 16) of `quorate_ring::hash(key)`,
+/// How keys are divided. A key's bucket is the top `partition_bits + leaf_bits` (at most 16) of `ring::hash(key)`,
 /// unless a hash tag chooses its partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Layout {
@@ -471,7 +471,7 @@ impl<S: Read> Replica<S> {
         self.table.buffer.take_batch()
     }
 
-    /// The `quorate_ring::hash` of each key that has changed since the last call; repeats are allowed.
+    /// The `ring::hash` of each key that has changed since the last call; repeats are allowed.
     pub fn take_changed(&mut self) -> Vec<u64> {
         std::mem::take(&mut self.changed)
     }

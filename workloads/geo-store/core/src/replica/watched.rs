@@ -20,7 +20,7 @@ impl WatchedKeys {
         Self {
             recent: BTreeMap::new(),
             older: BTreeMap::new(),
-            last_version: quorate_ring::hash(&actor.to_be_bytes()) >> 1,
+            last_version: crate::ring::hash(&actor.to_be_bytes()) >> 1,
         }
     }
 

@@ -35,7 +35,7 @@ fn each_step_sees_the_earlier_ones_and_a_peer_gets_the_result() {
     assert_eq!((executed.outcomes, executed.deltas.len()), (outcomes, 1));
     b.apply(&executed.deltas);
     assert_eq!((b.show("k"), b.root()), ("{f=3}".into(), a.root()));
-    assert_eq!(b.replica.take_changed(), [quorate_ring::hash(b"k")]);
+    assert_eq!(b.replica.take_changed(), [crate::ring::hash(b"k")]);
 }
 
 #[test]
