@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Parser, Subcommand, ValueEnum};
-use quorate_lab_plan::{LabArgs, image_entry};
+use quorate_lab_plan::{DemoArgs, LabArgs, image_entry};
 use quorate_resource_client::LabelSelector;
 
 use super::{
@@ -484,17 +484,6 @@ pub(crate) struct ChaosRunArgs {
     /// Overrides the experiment's duration.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=86_400))]
     pub seconds: Option<u64>,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct DemoArgs {
-    /// The kind.
-    pub kind: Option<String>,
-    /// The demo to run.
-    pub name: Option<String>,
-    /// Runs a shortened demo that takes a few seconds.
-    #[arg(long, requires = "name")]
-    pub brief: bool,
 }
 
 #[cfg(test)]

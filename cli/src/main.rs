@@ -10,7 +10,6 @@ mod commit_log;
 mod completion;
 mod connect;
 mod console;
-mod demo;
 mod describe;
 mod detach;
 mod down;
@@ -161,7 +160,7 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Backup(args) => backup(host.client().await, args).await,
         Command::Rebuild(args) => rebuild(host.client().await, args).await,
         Command::Chaos(args) => chaos::chaos(&host.client().await?, args).await,
-        Command::Demo(args) => demo::demo(args).await,
+        Command::Demo(args) => lab::exec_demo(args),
         Command::Version(args) => version::version(host.optional_client(), &args).await,
         Command::Completion(args) => completion::completion(&args, &Quorate::command()),
         Command::Lab(_) | Command::Launch { .. } => Ok(()),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result, ensure};
-use quorate_job_queue_core::files::AttemptFiles;
+use quorate_job_queue_formats::files::AttemptFiles;
 use quorate_kind_clients::job_queue::client::is_workflow;
 use quorate_kind_clients::job_queue::show::{cell, list};
 use serde::Deserialize;

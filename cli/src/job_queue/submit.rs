@@ -4,7 +4,7 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail, ensure};
 use http::Method;
-use quorate_job_queue_core::yaml;
+use quorate_job_queue_formats::yaml;
 use quorate_kind_clients::job_queue::client::{Client, is_workflow};
 use quorate_kind_clients::job_queue::show::noun;
 use quorate_net_client::http::escape;

@@ -3,10 +3,9 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, bail};
-use quorate_history::{CheckResult, History, Operation};
+use quorate_history::{CheckResult, Checker, History, Operation};
 
 use crate::budget::{Budget, Exhausted, Meter};
-use crate::checker::Checker;
 use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
 use crate::select::{count, repeated_final_reads};
 use crate::{

@@ -6,10 +6,9 @@
 use std::time::Instant;
 
 use anyhow::{Result, bail};
-use quorate_history::{CheckResult, History, Operation, Value, Verdict, abbreviate};
+use quorate_history::{CheckResult, Checker, History, Operation, Value, Verdict, abbreviate};
 
 use crate::budget::Budget;
-use crate::checker::Checker;
 use crate::dispatch::run;
 
 /// Like [`run`], for a history whose registers start at `initial`.

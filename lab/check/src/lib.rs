@@ -6,7 +6,6 @@
 
 mod bank;
 mod budget;
-mod checker;
 mod command;
 pub mod commit_log;
 mod convergence;
@@ -35,7 +34,7 @@ mod test_history;
 mod watch;
 
 pub use budget::{Budget, Exhausted};
-pub use checker::Checker;
 pub use dispatch::{infer, run};
 pub use initial_value::run_from;
+pub use quorate_history::Checker;
 pub use synthetic::{Registers, make_one_read_stale};

@@ -53,7 +53,7 @@ pub fn plan(kind_name: &str, name: &str) -> anyhow::Result<Option<(&'static Plan
 }
 
 /// Runs a demo that is not a [`plan`], and fails unless all its assertions hold. The current
-/// executable must be `quorate`, because it also launches the members.
+/// executable must be `quorate-lab`, because it also launches the members.
 pub async fn run(kind_name: &str, name: &str, images: Images, brief: bool) -> anyhow::Result<()> {
     let kind = kind(kind_name)?;
     let mut all = kind.demos.iter();

@@ -64,7 +64,7 @@ impl Checker {
     }
 
     /// Whether a client's repeated final read of a node replaces its earlier one.
-    pub(crate) fn polls_final_state(&self) -> bool {
+    pub fn polls_final_state(&self) -> bool {
         matches!(
             self,
             Self::Convergence | Self::EventualCounter | Self::Set | Self::Crdt | Self::Pipeline

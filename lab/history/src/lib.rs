@@ -4,12 +4,14 @@
 
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod checker;
 mod format;
 mod history;
 mod operation;
 mod recorder;
 mod verdict;
 
+pub use checker::Checker;
 pub use format::normalize_numbers;
 pub use history::{FaultRecord, History};
 pub use operation::{Operation, Outcome, abbreviate};

@@ -1,4 +1,4 @@
-//! The arguments of `quorate lab`, shared by `quorate` and the `quorate-lab` binary that it runs.
+//! The arguments of `quorate lab` and `quorate demo`, which both execute `quorate-lab`.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -101,4 +101,18 @@ pub fn image_entry(text: &str) -> Result<(String, PathBuf), String> {
     entry
         .map(|(name, path)| (name.to_owned(), path.into()))
         .ok_or_else(|| "write it as NAME=PATH".to_owned())
+}
+
+/// The hidden subcommand of `quorate-lab` that `quorate demo` executes.
+pub const DEMO_SUBCOMMAND: &str = "__demo";
+
+#[derive(Debug, Args)]
+pub struct DemoArgs {
+    /// The kind.
+    pub kind: Option<String>,
+    /// The demo to run.
+    pub name: Option<String>,
+    /// Runs a shortened demo that takes a few seconds.
+    #[arg(long, requires = "name")]
+    pub brief: bool,
 }

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
-use quorate_check::Checker;
+use quorate_history::Checker;
 use serde_json::Value;
 
 use crate::{duration, size};

@@ -17,7 +17,10 @@ mod size;
 mod target;
 mod workload;
 
-pub use args::{CompareArgs, EXIT_ERROR, ExampleArgs, LabArgs, LabCommand, RunArgs, image_entry};
+pub use args::{
+    CompareArgs, DEMO_SUBCOMMAND, DemoArgs, EXIT_ERROR, ExampleArgs, LabArgs, LabCommand, RunArgs,
+    image_entry,
+};
 pub use check_args::*;
 pub use expect::Expect;
 pub use external::ExternalNode;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow, ensure};
-use quorate_check::Checker;
+use quorate_history::Checker;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use serde_saphyr::UserMessageFormatter;

@@ -5,13 +5,16 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use quorate_demos::PlanDemo;
 use quorate_kind_clients::table::{lines, timed};
+use quorate_lab_plan::DemoArgs;
 use quorate_local::Images;
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::Command;
 use tokio::signal::unix::{SignalKind, signal};
 
-use crate::args::DemoArgs;
 use crate::output::print;
+
+/// A demo has no verdict `unknown`, so every failure has the same code.
+pub(crate) const EXIT_FAILED: u8 = 1;
 
 pub(crate) async fn demo(args: DemoArgs) -> Result<()> {
     let (Some(kind), Some(name)) = (&args.kind, &args.name) else {
@@ -31,7 +34,8 @@ async fn run_plan(demo: &PlanDemo, is_brief: bool) -> Result<()> {
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
     let folder = tempfile::Builder::new().prefix("quorate-demo-").tempdir()?;
-    let mut command = Command::from(crate::sibling::command(crate::lab::BINARY)?);
+    let itself = std::env::current_exe().context("cannot find the path of this executable")?;
+    let mut command = Command::new(itself);
     command.args(["run", demo.plan, "--out"]).arg(folder.path());
     if is_brief {
         command.arg(format!("--duration={}s", demo.brief_seconds));

@@ -1,9 +1,11 @@
-//! The `quorate lab` command: runs a plan, checks its history and writes the reports.
+//! The `quorate lab` command: runs a plan, checks its history and writes the reports. Its
+//! binary also runs `quorate demo`.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod check;
 mod cleanup;
 mod compare;
+mod demo;
 mod host;
 mod output;
 mod run;
@@ -18,7 +20,7 @@ use anyhow::{Context, Result, ensure};
 use clap::{Parser, Subcommand};
 use quorate_history::Verdict;
 use quorate_kind_clients::table::printable;
-use quorate_lab_plan::{EXIT_ERROR, LabCommand};
+use quorate_lab_plan::{DEMO_SUBCOMMAND, DemoArgs, EXIT_ERROR, LabCommand};
 
 use crate::cleanup::Cleanup;
 use crate::host::HostArgs;
@@ -37,6 +39,9 @@ struct Lab {
 enum Command {
     #[command(flatten)]
     Lab(Box<LabCommand>),
+    /// Lists or runs the demos.
+    #[command(name = DEMO_SUBCOMMAND, hide = true)]
+    Demo(DemoArgs),
     /// Starts a member's process.
     #[command(name = "__launch", hide = true)]
     Launch { folder: PathBuf },
@@ -48,18 +53,23 @@ enum Command {
 /// The `quorate-lab` binary.
 pub fn main() -> ExitCode {
     let code = match Lab::try_parse() {
-        Ok(lab) => dispatch(lab).unwrap_or_else(|error| {
-            let _ = writeln!(
-                std::io::stderr(),
-                "quorate: {}",
-                printable(&format!("{error:#}"))
-            );
-            if error.is::<run::Interrupted>() {
-                run::EXIT_INTERRUPTED
-            } else {
-                EXIT_ERROR
-            }
-        }),
+        Ok(lab) => {
+            let is_demo = matches!(lab.command, Command::Demo(_));
+            dispatch(lab).unwrap_or_else(|error| {
+                let _ = writeln!(
+                    std::io::stderr(),
+                    "quorate: {}",
+                    printable(&format!("{error:#}"))
+                );
+                if is_demo {
+                    demo::EXIT_FAILED
+                } else if error.is::<run::Interrupted>() {
+                    run::EXIT_INTERRUPTED
+                } else {
+                    EXIT_ERROR
+                }
+            })
+        }
         Err(error) => {
             let _ = error.print();
             if error.use_stderr() { EXIT_ERROR } else { 0 }
@@ -71,6 +81,7 @@ pub fn main() -> ExitCode {
 fn dispatch(Lab { host, command }: Lab) -> Result<u8> {
     let command = match command {
         Command::Lab(command) => *command,
+        Command::Demo(args) => return block_on(Box::pin(demo::demo(args))).map(|()| 0),
         Command::Launch { folder } => {
             let (code, message) = quorate_local::exec_member(&folder);
             eprintln!("quorate: {message}");

@@ -32,7 +32,9 @@ pub mod spec;
 pub mod state;
 pub mod storage;
 mod task;
-pub mod yaml;
+#[cfg(test)]
+mod yaml_tests;
 
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
+pub use quorate_job_queue_formats::yaml;

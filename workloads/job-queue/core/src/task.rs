@@ -34,27 +34,3 @@ pub struct Task {
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_throttled: bool,
 }
-
-impl Task {
-    /// A task's output as its file in `$QUORATE_INPUTS_DIR`. Outputs are stored without their last
-    /// line end, and `while read` would drop such a line.
-    pub fn output_as_file(output: &str) -> String {
-        output
-            .split_terminator('\n')
-            .flat_map(|line| [line, "\n"])
-            .collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::Task;
-
-    #[test]
-    fn each_line_of_an_input_file_is_terminated() {
-        assert_eq!(
-            ["", "a\n", "a\n\nb"].map(Task::output_as_file),
-            ["", "a\n", "a\n\nb\n"]
-        );
-    }
-}

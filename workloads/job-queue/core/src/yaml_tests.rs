@@ -3,8 +3,8 @@
 use serde_json::{from_value, json};
 use utoipa::PartialSchema;
 
-use super::read;
 use crate::spec::{CronSpec, TaskSpec, WorkflowSpec};
+use crate::yaml::read;
 
 #[test]
 fn crlf_line_ends_stay_out_of_lists_and_scripts() {

@@ -7,7 +7,7 @@ use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Component, Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
-use quorate_job_queue_core::files::Blob;
+use quorate_job_queue_formats::files::Blob;
 use rustix::fs::{AtFlags, CWD, Mode, OFlags, Timespec, Timestamps};
 use tar::{EntryType, Header};
 use walkdir::WalkDir;

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, ErrorKind, Read, Write};
 use bytes::{Buf, Bytes};
 use futures::stream::{self, BoxStream};
 use futures::{StreamExt, TryStreamExt};
-use quorate_job_queue_core::files::{Blob, hex};
+use quorate_job_queue_formats::files::{Blob, hex};
 use ring::digest::{Context, SHA256};
 use tokio::sync::mpsc;
 use tokio::task::spawn_blocking;

@@ -9,7 +9,7 @@ use anyhow::{Context, Result, anyhow, ensure};
 use bytes::Bytes;
 use futures::TryStreamExt;
 use http::{HeaderValue, Method, Request, Uri, header};
-use quorate_job_queue_core::files::{AttemptToken, Blob, FileKind, InputList};
+use quorate_job_queue_formats::files::{AttemptToken, Blob, FileKind, InputList};
 use quorate_wire::Problem;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -120,7 +120,7 @@ impl Client {
     pub fn with_token(&self, token: &str) -> Result<Self> {
         let mut authorization = HeaderValue::try_from(format!("Bearer {token}"))?;
         authorization.set_sensitive(true);
-        let rank = AttemptToken::parse(token).map_or(0, |token| token.process().rank);
+        let rank = AttemptToken::parse(token).map_or(0, |token| token.rank);
         Ok(Self {
             authorization,
             rank,

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use glob::{MatchOptions, Pattern};
-use quorate_job_queue_core::files::INPUTS_FOLDER;
+use quorate_job_queue_formats::files::INPUTS_FOLDER;
 
 use crate::archive::{Entries, walk};
 

@@ -6,8 +6,9 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{FutureExt, TryStreamExt, stream};
-use quorate_job_queue_core::files::{Blob, DependencyOutputs, FileKind, MAX_NOTE_BYTES};
-use quorate_job_queue_core::job::Task;
+use quorate_job_queue_formats::files::{
+    Blob, DependencyOutputs, FileKind, MAX_NOTE_BYTES, output_as_file,
+};
 use tokio::task::spawn_blocking;
 
 use crate::archive::{Entry, is_below, unpack, write_tar};
@@ -34,7 +35,7 @@ pub async fn stage_in(client: &Client, dir: &Path, inputs_dir: &Path) -> Result<
         .await?;
     for (task, text) in inputs.texts {
         tokio::fs::create_dir_all(inputs_dir).await?;
-        tokio::fs::write(below(inputs_dir, &task)?, Task::output_as_file(&text))
+        tokio::fs::write(below(inputs_dir, &task)?, output_as_file(&text))
             .await
             .with_context(|| format!("cannot write the output of task {task}"))?;
     }

@@ -74,19 +74,17 @@ impl State {
         }
         Ok(match call {
             FileCall::Authenticate(token) => {
-                let job = self.job(token.process().job);
+                let job = self.job(token.job);
                 FileReply::Attempt(
                     job.tenant.clone(),
                     job.task.as_ref().map(|task| task.workflow),
                 )
             }
-            FileCall::ListInputs(token) => {
-                FileReply::Inputs(self.input_list(self.job(token.process().job))?)
-            }
+            FileCall::ListInputs(token) => FileReply::Inputs(self.input_list(self.job(token.job))?),
             FileCall::SetNote(token, note) => {
                 let note =
                     note[..note.floor_char_boundary(MAX_NOTE_BYTES)].replace(char::is_control, " ");
-                self.update_attempt_files(token.process(), |files| files.note = Some(note));
+                self.update_attempt_files(ProcessId::of(&token), |files| files.note = Some(note));
                 FileReply::Done
             }
             FileCall::BeginUpload(upload, prefix) => {
@@ -128,7 +126,7 @@ impl State {
     }
 
     fn is_valid_token(&self, token: &AttemptToken) -> bool {
-        let id = token.process();
+        let id = ProcessId::of(token);
         let lease = self
             .live_rank(id)
             .and_then(|_| self.job(id.job).lease.as_ref());
@@ -139,7 +137,7 @@ impl State {
 
     fn file_owner<'a>(&'a self, requester: &'a Requester) -> Result<&'a str> {
         match requester {
-            Requester::Attempt(token) => Ok(&self.job(token.process().job).tenant),
+            Requester::Attempt(token) => Ok(&self.job(token.job).tenant),
             Requester::User(Some(tenant)) if self.policy.tenant(tenant).is_some() => Ok(tenant),
             Requester::User(_) => Err(Error::invalid("tenant", "must name the owner of the file")),
         }
@@ -153,7 +151,7 @@ impl State {
             "must be 64 lower-case hexadecimal digits",
         )?;
         let job = match &upload.requester {
-            Requester::Attempt(token) => Some(self.job(token.process().job)),
+            Requester::Attempt(token) => Some(self.job(token.job)),
             Requester::User(_) => None,
         };
         let class = match (upload.kind, job) {
@@ -177,7 +175,7 @@ impl State {
         if let (FileReply::Done, Requester::Attempt(token), Some(kind)) =
             (&reply, upload.requester, upload.kind)
         {
-            self.update_attempt_files(token.process(), |files| match kind {
+            self.update_attempt_files(ProcessId::of(&token), |files| match kind {
                 FileKind::Outputs => files.outputs = Some(upload.blob),
                 FileKind::Stdout => files.stdout = Some(upload.blob),
                 FileKind::Stderr => files.stderr = Some(upload.blob),
@@ -212,7 +210,7 @@ impl State {
     fn readable_job(&self, requester: &Requester, id: JobId) -> Result<&Job> {
         let own = match requester {
             Requester::User(tenant) => return self.visible_job(&Caller::Admin(tenant.clone()), id),
-            Requester::Attempt(token) => self.job(token.process().job),
+            Requester::Attempt(token) => self.job(token.job),
         };
         let is_dependency = |job: &Job| {
             let tasks = own.task.as_ref().zip(job.task.as_ref());
@@ -233,7 +231,7 @@ impl State {
         let missing = || Error::NotFound("a file with this SHA-256".into());
         let id = match (job, requester) {
             (Some(id), _) => id,
-            (None, Requester::Attempt(token)) => token.process().job,
+            (None, Requester::Attempt(token)) => token.job,
             (None, Requester::User(_)) => {
                 return self
                     .stored_object(self.file_owner(requester)?, sha256)

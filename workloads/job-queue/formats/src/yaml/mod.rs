@@ -3,8 +3,6 @@
 //! A scalar's field decides its type, not its spelling. `2024_01`, `0x1F` and `no` are therefore
 //! text as written, except in the few fields that take a number or a boolean.
 
-#[cfg(test)]
-mod tests;
 mod tree;
 
 use serde_json::Value;

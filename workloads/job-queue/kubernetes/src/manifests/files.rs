@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use quorate_job_queue_core::job::Task;
+use quorate_job_queue_core::files::output_as_file;
 use quorate_wire::job_queue::{Amounts, CPU, MEMORY};
 use serde_json::{Value, json};
 
@@ -143,7 +143,7 @@ fn add_text_inputs(pod: &mut Value, template: &PodTemplate<'_>) -> Vec<Value> {
                 pod,
                 &format!("quorate.dev/input-{at}"),
                 task,
-                &Task::output_as_file(text),
+                &output_as_file(text),
             )
         });
     let small = json!({ "downwardAPI": { "items": Value::from_iter(items) } });

@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use quorate_job_queue_core::agent::Input;
-use quorate_job_queue_core::job::Task;
+use quorate_job_queue_core::files::output_as_file;
 use quorate_job_queue_core::proto::{Cause, Exit, Launch, ProcessId, Stream};
 use quorate_job_queue_core::spec::MAX_OUTPUT_BYTES;
 use quorate_job_queue_files::{self as files, Baseline, StageOut};
@@ -270,7 +270,7 @@ impl Process {
         for (task, variable) in &launch.input_variables {
             if let Some(text) = launch.env.get(variable) {
                 fs::create_dir_all(folder.inputs_dir())?;
-                fs::write(folder.inputs_dir().join(task), Task::output_as_file(text))?;
+                fs::write(folder.inputs_dir().join(task), output_as_file(text))?;
             }
         }
         let mut env = launch.env.clone();

@@ -99,7 +99,7 @@ fn a_token_is_valid_only_for_its_attempt() {
     assert!(is_valid(&mut f, &first));
     f.exit(1, "");
     f.wait(1000);
-    assert_eq!(f.first_token().process().attempt, 2);
+    assert_eq!(f.first_token().attempt, 2);
     for token in [&first, &first.replace(".1.0.", ".2.0."), "attempt.99.1.0.x"] {
         assert!(!is_valid(&mut f, token));
     }
@@ -118,7 +118,7 @@ fn a_task_reads_the_declared_outputs_of_its_dependencies_and_nothing_else() {
     let mut jobs = Vec::new();
     for number in 0..5 {
         assert!(!f.running()[0].1.has_inputs);
-        jobs.push(f.first_token().process().job);
+        jobs.push(f.first_token().job);
         assert!(f.upload(Some(FileKind::Outputs), number, 1));
         f.exit(i32::from(number == 3), "");
     }
