@@ -3,6 +3,7 @@
 use std::ffi::OsString;
 use std::path::Path;
 
+use quorate_kind_clients::shell::quote;
 use quorate_local::{ResourceType, StateDir};
 use serde_json::Value;
 
@@ -42,12 +43,7 @@ pub(crate) fn path_hint(executable: &Path, path: OsString) -> Option<String> {
 
 /// Quotes a path for a shell.
 fn quoted(path: &Path) -> String {
-    let path = path.display().to_string();
-    let is_plain = |c: char| c.is_alphanumeric() || "/._-+".contains(c);
-    match path.chars().all(is_plain) {
-        true => path,
-        false => format!("'{}'", path.replace('\'', r"'\''")),
-    }
+    quote(&path.to_string_lossy())
 }
 
 pub(crate) fn next_steps(

@@ -11,11 +11,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use quorate_console::{link_runbooks, write_observe_pages};
-use quorate_faults::signal;
 use quorate_local::{
     MonitoredResource, Node, monitored_resources, poll_error_budgets, scrape_targets,
 };
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
@@ -130,7 +129,8 @@ impl Observer {
         if self.specs != specs {
             write_rules(&self.folder, node, self.address)?;
             // Only rules need a reload: Prometheus watches the targets file.
-            signal(self.process.id().cast_signed(), Signal::HUP)?;
+            kill_process(Pid::from_child(&self.process), Signal::HUP)
+                .context("cannot make Prometheus reload its configuration")?;
             self.specs = specs;
         }
         Ok(())

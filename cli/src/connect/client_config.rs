@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use quorate_kind_clients::credentials::Credentials;
+use quorate_kind_clients::shell::quote;
 use quorate_kind_clients::table::printable;
 use tempfile::TempDir;
 use tokio::process::Command;
@@ -265,13 +266,4 @@ fn private_folder() -> std::io::Result<TempDir> {
     let runtime = runtime.filter(|path| path.is_absolute());
     let folder = runtime.and_then(|path| builder.tempdir_in(path).ok());
     folder.map_or_else(|| builder.tempdir(), Ok)
-}
-
-/// Quotes a word for a POSIX shell.
-fn quote(word: &str) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:".contains(c);
-    if !word.is_empty() && word.chars().all(is_plain) {
-        return word.to_owned();
-    }
-    format!("'{}'", word.replace('\'', r"'\''"))
 }

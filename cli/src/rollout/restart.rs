@@ -1,8 +1,7 @@
 //! `quorate rollout restart`. Like kubectl it only annotates the pod template, so the operator restarts the members as in any
 //! rolling upgrade.
 
-use quorate_faults::restart_patch;
-use quorate_resource_client::ResourceClient;
+use quorate_resource_client::{ResourceClient, restart_patch};
 
 use super::unpaused;
 use crate::args::ObjectArgs;

@@ -11,6 +11,7 @@ pub mod kv;
 pub mod raft_cluster;
 pub mod rate_limiter;
 pub mod redactor;
+pub mod shell;
 pub mod status;
 pub mod stream_processor;
 pub mod table;

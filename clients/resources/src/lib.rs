@@ -42,3 +42,4 @@ pub use quorate_local::LogOptions;
 pub use read::event_time;
 pub use trust_anchor::TrustAnchor;
 pub use watch::{Watch, WatchEvent};
+pub use write::restart_patch;

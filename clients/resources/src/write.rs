@@ -12,6 +12,8 @@ use crate::transport::{JSON, MERGE_PATCH};
 /// Without it, Kubernetes drops a field that an older CRD lacks.
 pub(crate) const STRICT: &str = "fieldValidation=Strict";
 
+const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
+
 /// Deployment tools, and a label or annotation that each puts on its objects.
 const DEPLOYMENT_TOOLS: [(&str, &str, &str); 4] = [
     ("Argo CD", "annotations", "argocd.argoproj.io/tracking-id"),
@@ -129,4 +131,10 @@ impl ResourceClient {
         )
         .await
     }
+}
+
+/// The patch of a spec that starts a rolling restart.
+pub fn restart_patch() -> Value {
+    let annotations = json!({ RESTARTED_AT: jiff::Timestamp::now().to_string() });
+    json!({ "podOverrides": { "metadata": { "annotations": annotations } } })
 }

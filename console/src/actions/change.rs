@@ -3,13 +3,12 @@
 use anyhow::{Context, Result, bail};
 use maud::{Markup, html};
 use quorate_dry_run::{ActionKind, DryRunResult};
-use quorate_faults::restart_patch;
 use quorate_kind_clients::redactor::Redactor;
 use quorate_local::{BACKUP, Difference, ROLLOUT, RolloutVerb, merge_patch};
 use quorate_operations::plan::{action_line, final_line, predict};
 use quorate_operations::status::fields::{items, text};
 use quorate_operations::{backup, rollout};
-use quorate_resource_client::Member;
+use quorate_resource_client::{Member, restart_patch};
 use serde_json::{Value, json};
 
 use super::{ROLLOUT_VERBS, basis, cancel_button, confirmation, ensure_basis, has_volume};

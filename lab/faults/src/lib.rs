@@ -29,6 +29,6 @@ pub use injector::{ActiveFault, Effect, Injector};
 pub use journal::revert_abandoned;
 pub use local::{Instrumentation, LocalInjector, LocalSetup};
 pub use partition::NetworkPartition;
-pub use resource::{ResourceInjector, restart_patch};
+pub use resource::ResourceInjector;
 pub use signals::signal;
 pub use watchdog::Watchdog;

@@ -7,21 +7,14 @@ use anyhow::{Context, Result, bail};
 use async_trait::async_trait;
 use quorate_lab_plan::{Fault, FaultAction};
 use quorate_local::{ResourceType, desired_object, resource_types};
-use quorate_resource_client::{ResourceClient, validate_new};
+use quorate_resource_client::{ResourceClient, restart_patch, validate_new};
 use serde_json::{Value, json};
 
 use crate::injector::{ActiveFault, Effect, Injector, counted};
 
-const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// How long healing waits for a change of the spec to be carried out.
 const CHANGE_TIMEOUT: Duration = Duration::from_secs(300);
-
-/// The patch of a spec that starts a rolling restart.
-pub fn restart_patch() -> Value {
-    let annotations = json!({ RESTARTED_AT: jiff::Timestamp::now().to_string() });
-    json!({ "podOverrides": { "metadata": { "annotations": annotations } } })
-}
 
 /// Injects `scale` and `upgrade`. Unlike other faults, they remain unless they are healed.
 #[derive(Clone)]

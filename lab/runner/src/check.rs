@@ -9,10 +9,11 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use quorate_check::{Budget, Checker, Exhausted};
 use quorate_history::{CheckResult, History, Verdict, normalize_numbers};
+use quorate_kind_clients::shell::shell_words;
 use quorate_lab_plan::CheckArgs;
 use quorate_lab_report::Run;
 
-use crate::output::{print, print_results, shell_words};
+use crate::output::{print, print_results};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 

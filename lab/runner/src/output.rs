@@ -40,25 +40,3 @@ pub(crate) fn progress(text: &str) {
 pub(crate) fn warn(text: &str) {
     progress(&format!("warning: {text}"));
 }
-
-/// A command line that a POSIX shell splits into these words.
-pub(crate) fn shell_words(words: &[String]) -> String {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_./:=@,+".contains(c);
-    let quote = |word: &String| {
-        if !word.is_empty() && word.chars().all(is_plain) {
-            word.clone()
-        } else {
-            format!("'{}'", word.replace('\'', r"'\''"))
-        }
-    };
-    words.iter().map(quote).collect::<Vec<_>>().join(" ")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn words_are_quoted_only_where_needed() {
-        let words = ["a/b.yaml", "", "it's $HOME"].map(String::from);
-        assert_eq!(super::shell_words(&words), r"a/b.yaml '' 'it'\''s $HOME'");
-    }
-}

@@ -20,6 +20,7 @@ use anyhow::Result;
 use quorate_check::Budget;
 use quorate_history::{CheckResult, Verdict};
 use quorate_kind_clients::redactor::Redactor;
+use quorate_kind_clients::shell::shell_words;
 use quorate_lab_plan::{Plan, RunArgs, Step, Target, duration, schedule};
 use quorate_lab_report::Run;
 use quorate_lab_workloads::{Config, default_checkers};
@@ -30,7 +31,7 @@ use self::execution::{Recording, execute};
 use self::folder::OutputFolder;
 use self::interrupt::Interrupt;
 use crate::host::HostArgs;
-use crate::output::{print, print_results, progress, shell_words, warn};
+use crate::output::{print, print_results, progress, warn};
 use crate::simulate::simulate;
 use crate::source::{PlanSource, built_in};
 
