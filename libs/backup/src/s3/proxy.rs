@@ -62,6 +62,7 @@ impl ProxySettings {
 /// Whether an entry of `NO_PROXY` covers the store: `*`, a CIDR range, or a host or domain with an optional port.
 fn exempts(entry: &str, store: &Uri) -> bool {
     let host = store.host().unwrap_or_default().to_ascii_lowercase();
+    let host = host.trim_matches(['[', ']']);
     if let (Ok(range), Ok(address)) = (entry.parse::<IpNet>(), host.parse::<IpAddr>()) {
         return range.contains(&address);
     }
@@ -71,7 +72,10 @@ fn exempts(entry: &str, store: &Uri) -> bool {
         80
     };
     let port = format!(":{}", store.port_u16().unwrap_or(default_port));
-    let domain = entry.strip_suffix(&port).unwrap_or(entry);
+    let domain = entry
+        .strip_suffix(&port)
+        .unwrap_or(entry)
+        .trim_matches(['[', ']']);
     let domain = domain.trim_start_matches(['*', '.']).to_ascii_lowercase();
     entry == "*" || (!domain.is_empty() && format!(".{host}").ends_with(&format!(".{domain}")))
 }

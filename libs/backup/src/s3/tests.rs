@@ -112,6 +112,10 @@ fn no_proxy_exempts_hosts_domains_and_ranges() {
         ("s3.test:443", "s3.test:9000", false),
         ("127.0.0.0/24", "127.0.0.9", true),
         ("127.0.0.0/24", "127.0.1.9", false),
+        ("2001:db8::/32", "[2001:db8::1]", true),
+        ("2001:db8::/64", "[2001:db8:1::1]", false),
+        ("2001:db8::1", "[2001:db8::1]", true),
+        ("[2001:db8::1]:443", "[2001:db8::1]", true),
     ] {
         let route = route("proxy.test:3128", exceptions, host).unwrap();
         assert_eq!(
