@@ -12,6 +12,7 @@ mod hash_tag;
 pub mod hyperloglog;
 mod inline;
 mod number;
+pub mod options;
 mod parser;
 mod reply;
 pub mod sorted_set;

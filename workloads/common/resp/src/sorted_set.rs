@@ -4,20 +4,18 @@
 
 use std::ops::Range;
 
+use crate::options::{NOT_AN_INTEGER, SYNTAX, is};
 use crate::{Args, double, integer};
 
 /// An error is a Redis error line.
 type Result<T> = std::result::Result<T, &'static str>;
 
-const SYNTAX: &str = "ERR syntax error";
-
 fn arg_is(args: Args<'_>, at: usize, word: &str) -> bool {
-    args.get(at)
-        .is_some_and(|arg| arg.eq_ignore_ascii_case(word.as_bytes()))
+    args.get(at).is_some_and(|arg| is(arg, word))
 }
 
 fn index(text: &[u8]) -> Result<i64> {
-    integer(text).ok_or("ERR value is not an integer or out of range")
+    integer(text).ok_or(NOT_AN_INTEGER)
 }
 
 /// Resolves inclusive indexes, which count from the end if they are negative.

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use quorate_resp::options::Scan;
 use quorate_resp::{Reply, Version, double, glob};
 
-use super::keys::Scan;
 use super::{Call, CommandError, Done};
 use crate::collection::{Collection, ENCODED_OVERHEAD, Edit};
 use crate::keyspace::Key;
@@ -200,10 +200,10 @@ pub(super) fn random(call: &mut Call<'_>) -> Done {
 
 /// SSCAN and ZSCAN. The cursor is the number of positions that remain.
 pub(super) fn scan(call: &mut Call<'_>) -> Done {
-    let (scan, kind) = (Scan::read(call, 2)?, call.kind());
+    let (scan, kind) = (Scan::parse(call.command.name, call.args)?, call.kind());
     let found = call.read(&call.key(1), kind)?;
     let len = call.len(found);
-    let end = match scan.cursor.number() as usize {
+    let end = match scan.cursor as usize {
         0 => len,
         cursor => cursor.min(len),
     };

@@ -45,8 +45,6 @@ pub(crate) enum CommandError {
     ExpireTime(&'static str),
     #[error("ERR no such key")]
     NoSuchKey,
-    #[error("ERR invalid cursor")]
-    Cursor,
     #[error("ERR DB index is out of range")]
     Database,
     #[error("ERR source and destination objects are the same")]

@@ -1,8 +1,8 @@
 //! Redis hash commands: `HSET`, `HGET`, `HSCAN` and others.
 
+use quorate_resp::options::Scan;
 use quorate_resp::{Decimal, Version, double, glob, integer};
 
-use super::keys::Scan;
 use super::{Call, CommandError, Done, numbers};
 use crate::keyspace::Key;
 use crate::memory::{EntryAddr, Kind};
@@ -214,11 +214,11 @@ const MIN_SCAN_FIELDS: usize = 512;
 
 /// HSCAN. A field that exists throughout the scan is returned at least once.
 pub(super) fn hscan(call: &mut Call<'_>) -> Done {
-    let scan = Scan::read(call, 2)?;
+    let scan = Scan::parse(call.command.name, call.args)?;
     let key = call.key(1);
     let found = call.read(&key, Kind::Hash)?;
     let wanted = scan.count.max(MIN_SCAN_FIELDS + 1);
-    let from = u32::try_from(scan.cursor.number()).ok();
+    let from = u32::try_from(scan.cursor).ok();
     let (starts, next) = match found.zip(from) {
         Some((addr, from)) => call.keyspace.scan_fields(&key, addr, from, wanted),
         None => (Vec::new(), None),

@@ -1,5 +1,6 @@
 //! Redis keyspace commands: `DEL`, `SCAN`, `RENAME`, `FLUSHALL`, `OBJECT` and others.
 
+use quorate_resp::options::Scan;
 use quorate_resp::{glob, integer};
 
 use super::{Call, CommandError, Done};
@@ -79,53 +80,14 @@ pub(super) fn keys(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// The arguments of SCAN and its relatives.
-pub(super) struct Scan<'a> {
-    pub cursor: Cursor,
-    pub pattern: Option<&'a [u8]>,
-    pub count: usize,
-    kind: Option<&'a [u8]>,
-}
-
-impl<'a> Scan<'a> {
-    /// Parses them, starting at the cursor argument.
-    pub fn read(call: &Call<'a>, first: usize) -> Result<Self, CommandError> {
-        let cursor = std::str::from_utf8(call.arg(first))
-            .ok()
-            .and_then(|text| text.parse().ok());
-        let mut scan = Self {
-            cursor: Cursor::from_number(cursor.ok_or(CommandError::Cursor)?),
-            pattern: None,
-            count: 10,
-            kind: None,
-        };
-        for at in (first + 1..call.args.len()).step_by(2) {
-            if at + 1 == call.args.len() {
-                return Err(CommandError::Syntax);
-            }
-            if call.arg_is(at, "match") {
-                scan.pattern = Some(call.arg(at + 1));
-            } else if call.arg_is(at, "count") {
-                let count = usize::try_from(call.integer(at + 1)?).ok();
-                scan.count = count
-                    .filter(|count| *count > 0)
-                    .ok_or(CommandError::Syntax)?;
-            } else if call.arg_is(at, "type") && first == 1 {
-                scan.kind = Some(call.arg(at + 1));
-            } else {
-                return Err(CommandError::Syntax);
-            }
-        }
-        Ok(scan)
-    }
-}
-
 pub(super) fn scan(call: &mut Call<'_>) -> Done {
-    let scan = Scan::read(call, 1)?;
-    let (addrs, next) = call
-        .keyspace
-        .scan(call.session.database, scan.cursor, scan.count);
-    let visible = filter_visible(call, addrs, scan.pattern, scan.kind);
+    let scan = Scan::parse(call.command.name, call.args)?;
+    let (addrs, next) = call.keyspace.scan(
+        call.session.database,
+        Cursor::from_number(scan.cursor),
+        scan.count,
+    );
+    let visible = filter_visible(call, addrs, scan.pattern, scan.type_name);
     call.reply.array(2);
     call.reply.text(next.map_or(0, Cursor::number));
     reply_keys(call, &visible);

@@ -1,7 +1,9 @@
 //! The Cache's extensions to the Redis commands: `LEASE` and `FILL`, which let only one client recompute a missing value
 //! (stampede protection), and `HOTKEYS`.
 
-use super::expiry::{self, Unit};
+use quorate_resp::options::TimeUnit;
+
+use super::expiry::parse_expiry;
 use super::{Call, CommandError, Done};
 use crate::Millis;
 use crate::keyspace::LeaseResult;
@@ -61,8 +63,8 @@ pub(super) fn fill(call: &mut Call<'_>) -> Done {
     let expires = match call.args.len() {
         4 => None,
         6 => {
-            let unit = Unit::of(&call.arg(4).to_ascii_uppercase()).ok_or(CommandError::Syntax)?;
-            Some(expiry::parse_expiry(call, 5, unit)?)
+            let unit = TimeUnit::of_option(call.arg(4)).ok_or(CommandError::Syntax)?;
+            Some(parse_expiry(call, unit, call.arg(5))?)
         }
         _ => return Err(CommandError::Syntax.into()),
     };

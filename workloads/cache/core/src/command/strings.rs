@@ -1,8 +1,9 @@
 //! Redis string and bitmap commands: `GET`, `SET`, `APPEND`, `SETBIT` and others.
 
-use super::expiry::{self, Unit};
+use quorate_resp::options::{SetOptions, TimeUnit};
+
+use super::expiry::parse_expiry;
 use super::{Call, CommandError, Done};
-use crate::Millis;
 use crate::keyspace::MAX_VALUE_LEN;
 use crate::memory::Kind;
 
@@ -12,44 +13,10 @@ pub(super) fn get(call: &mut Call<'_>) -> Done {
     Ok(())
 }
 
-/// The options of SET and GETEX.
-#[derive(Default)]
-struct Options {
-    /// `Some(true)` for XX, `Some(false)` for NX.
-    exists: Option<bool>,
-    returns_old: bool,
-    keeps_expiry: bool,
-    persists: bool,
-    expires: Option<Millis>,
-}
-
-impl Options {
-    fn read(call: &mut Call<'_>, first: usize, is_set: bool) -> Result<Self, CommandError> {
-        let mut options = Self::default();
-        let mut at = first;
-        while at < call.args.len() {
-            let timed = options.expires.is_some() || options.keeps_expiry || options.persists;
-            let (mut buffer, given) = ([0; "KEEPTTL".len()], call.arg(at));
-            let word = buffer.get_mut(..given.len()).ok_or(CommandError::Syntax)?;
-            word.copy_from_slice(given);
-            word.make_ascii_uppercase();
-            match &word[..] {
-                b"NX" if is_set && options.exists.is_none() => options.exists = Some(false),
-                b"XX" if is_set && options.exists.is_none() => options.exists = Some(true),
-                b"GET" if is_set => options.returns_old = true,
-                b"KEEPTTL" if is_set && !timed => options.keeps_expiry = true,
-                b"PERSIST" if !is_set && !timed => options.persists = true,
-                word if !timed && at + 1 < call.args.len() => {
-                    let unit = Unit::of(word).ok_or(CommandError::Syntax)?;
-                    at += 1;
-                    options.expires = Some(expiry::parse_expiry(call, at, unit)?);
-                }
-                _ => return Err(CommandError::Syntax),
-            }
-            at += 1;
-        }
-        Ok(options)
-    }
+fn parse_options(call: &mut Call<'_>) -> Result<SetOptions, CommandError> {
+    SetOptions::parse(call.command.name, call.args, |unit, amount| {
+        parse_expiry(call, unit, amount)
+    })
 }
 
 pub(super) fn set(call: &mut Call<'_>) -> Done {
@@ -59,13 +26,13 @@ pub(super) fn set(call: &mut Call<'_>) -> Done {
         call.reply.ok();
         return Ok(());
     }
-    let options = Options::read(call, 3, true)?;
+    let options = parse_options(call)?;
     let found = match options.returns_old {
         true => call.read(&key, Kind::String)?,
         false => call.keyspace.lookup_metadata(&key),
     };
     let is_wanted = options
-        .exists
+        .must_exist
         .is_none_or(|exists| exists == found.is_some());
     if options.returns_old {
         call.reply_value(found);
@@ -79,19 +46,15 @@ pub(super) fn set(call: &mut Call<'_>) -> Done {
         let kept = kept.and_then(|addr| call.entry(addr).expires());
         match kept {
             Some(_) => call.keyspace.put_string(&key, value, kept)?,
-            None => call.keyspace.set(&key, value, options.expires)?,
+            None => call.keyspace.set(&key, value, options.expires_at_ms)?,
         };
     }
     Ok(())
 }
 
 pub(super) fn setex(call: &mut Call<'_>) -> Done {
-    let unit = if call.command.name == "setex" {
-        Unit::Seconds
-    } else {
-        Unit::Millis
-    };
-    let expires = expiry::parse_expiry(call, 2, unit)?;
+    let unit = TimeUnit::of_command(call.command.name);
+    let expires = parse_expiry(call, unit, call.arg(2))?;
     call.keyspace
         .set(&call.key(1), call.arg(3), Some(expires))?;
     call.reply.ok();
@@ -130,10 +93,12 @@ pub(super) fn getdel(call: &mut Call<'_>) -> Done {
 
 pub(super) fn getex(call: &mut Call<'_>) -> Done {
     let key = call.key(1);
-    let options = Options::read(call, 2, false)?;
+    let options = parse_options(call)?;
     let found = call.read(&key, Kind::String)?;
     call.reply_value(found);
-    let deletes = options.expires.is_some_and(|at| at <= call.keyspace.now);
+    let deletes = options
+        .expires_at_ms
+        .is_some_and(|at| at <= call.keyspace.now);
     let Some(addr) = found else {
         if deletes {
             call.keyspace.leases.invalidate(&key);
@@ -142,9 +107,10 @@ pub(super) fn getex(call: &mut Call<'_>) -> Done {
     };
     if deletes {
         call.keyspace.delete(addr);
-    } else if options.expires.is_some() || options.persists && call.entry(addr).expires().is_some()
+    } else if options.expires_at_ms.is_some()
+        || options.persists && call.entry(addr).expires().is_some()
     {
-        call.keyspace.expire(&key, addr, options.expires)?;
+        call.keyspace.expire(&key, addr, options.expires_at_ms)?;
     }
     Ok(())
 }

@@ -2,10 +2,11 @@
 
 use bytes::Bytes;
 use quorate_resp::Request;
+use quorate_resp::options::{ExpireCondition, TimeUnit};
 
 use super::call::{Call, get_page, integer, item, pairs, step, text, total};
 use super::executor::Executor;
-use super::failure::{Failure, Result, quoted};
+use super::failure::{Failure, Result};
 use super::sets::members;
 use crate::api::{DataType, Item, MAX_VALUE_BYTES, Operation};
 use crate::replica::KeyAccess;
@@ -43,46 +44,21 @@ pub fn type_of(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     Ok(())
 }
 
-/// The unit and the origin of a command's time, in milliseconds.
-fn time_base(call: &Call<'_>) -> (i64, i64) {
-    let is_absolute = call.name.ends_with("at") || call.name.ends_with("time");
-    (
-        if call.name.starts_with('p') { 1 } else { 1000 },
-        if is_absolute { 0 } else { call.now_ms },
-    )
-}
-
 pub fn invalid_expiry(call: &Call<'_>) -> Failure {
     format!("ERR invalid expire time in '{}' command", call.name).into()
 }
 
 /// `EXPIRE key time [NX | XX | GT | LT]`, `PEXPIRE`, `EXPIREAT` and `PEXPIREAT`
 pub fn expire(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let mut conditions = [false; 4];
-    for word in call.args.from(3).iter() {
-        let at = [b"nx", b"xx", b"gt", b"lt"]
-            .iter()
-            .position(|it| word.eq_ignore_ascii_case(*it));
-        conditions[at.ok_or_else(|| format!("ERR Unsupported option {}", quoted(word)))?] = true;
-    }
-    let [nx, xx, gt, lt] = conditions;
-    if nx && (xx || gt || lt) {
-        return Err("ERR NX and XX, GT or LT options at the same time are not compatible".into());
-    }
-    if gt && lt {
-        return Err("ERR GT and LT options at the same time are not compatible".into());
-    }
-    let (unit_ms, from_ms) = time_base(call);
-    let at_ms = integer(&call.args[2])?
-        .checked_mul(unit_ms)
-        .and_then(|it| it.checked_add(from_ms));
+    let condition = ExpireCondition::parse(call.args)?;
+    let at_ms = TimeUnit::of_command(call.name).to_unix_ms(integer(&call.args[2])?, call.now_ms);
     let at_ms = at_ms
         .ok_or_else(|| invalid_expiry(call))?
         .max(0)
         .unsigned_abs();
-    if conditions.contains(&true) {
+    if let Some(condition) = condition {
         let current = key.describe()?.and_then(|it| it.expires_at_ms);
-        if current.map_or(xx || gt, |it| nx || gt && at_ms <= it || lt && at_ms >= it) {
+        if condition.refuses(current, at_ms) {
             return call.count(0);
         }
     }
@@ -101,17 +77,12 @@ pub fn persist(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `TTL`, `PTTL`, `EXPIRETIME` and `PEXPIRETIME`, each with a key
 pub fn ttl(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (unit_ms, from_ms) = time_base(call);
+    let unit = TimeUnit::of_command(call.name);
     call.reply
         .integer(match key.describe()?.map(|it| it.expires_at_ms) {
             None => -2,
             Some(None) => -1,
-            Some(Some(at_ms)) => {
-                (i64::try_from(at_ms).unwrap_or(i64::MAX) - from_ms)
-                    .max(0)
-                    .saturating_add(unit_ms / 2)
-                    / unit_ms
-            }
+            Some(Some(at_ms)) => unit.amount(at_ms, call.now_ms),
         });
     Ok(())
 }

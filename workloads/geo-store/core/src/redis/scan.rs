@@ -1,10 +1,10 @@
 //! Commands that go through keys or elements in pages.
 
 use bytes::Bytes;
-use quorate_resp::Args;
 use quorate_resp::glob;
+use quorate_resp::options::Scan;
 
-use super::call::{Call, integer, pairs, step};
+use super::call::{Call, pairs, step};
 use super::executor::{Executor, Mode};
 use super::failure::{Failure, Result, SYNTAX, UNEXPECTED, check_reply_size};
 use super::keys::type_name;
@@ -12,41 +12,33 @@ use super::{database, sets};
 use crate::api::{Command, DataType, MAX_NAME_BYTES, Operation, Outcome};
 use crate::replica::{KeyAccess, cursor_bucket, cursor_generation};
 
-/// The default `COUNT`, as in Redis.
-const DEFAULT_COUNT: usize = 10;
 /// The most keys or elements that one request to the state machine asks for. `COUNT` is only a hint.
 const MAX_COUNT: usize = 1000;
 /// Each partition moves once. More restarts mean that the members have not all moved it yet.
 const MAX_RESTARTS: usize = 256;
 const INVALID_CURSOR: &str = "ERR invalid cursor";
 
-/// The arguments of a scan, from its cursor on.
-struct Options<'a> {
-    cursor: u64,
-    count: usize,
-    pattern: &'a [u8],
-    type_name: Option<&'a [u8]>,
-}
-
 /// `SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]`. The cursor is valid on every member.
 pub fn scan(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
-    let options = Options::parse(call.args.from(1), true)?;
+    let options = Scan::parse(call.name, call.args)?;
+    let pattern = check_pattern(options.pattern.unwrap_or(b"*"))?;
+    let count = options.count.min(MAX_COUNT);
     let mut cursor = u32::try_from(options.cursor)
         .ok()
         .filter(|it| cursor_bucket(*it) <= u16::MAX.into())
         .ok_or(INVALID_CURSOR)?;
     let (mut found, mut seen) = (Vec::new(), 0);
     loop {
-        for (key, data_type) in key_page(executor, &mut cursor, options.count - seen)? {
+        for (key, data_type) in key_page(executor, &mut cursor, count - seen)? {
             seen += 1;
             if options
                 .type_name
                 .is_none_or(|it| it.eq_ignore_ascii_case(type_name(data_type).as_bytes()))
             {
-                found.extend(matching(call, options.pattern, &key));
+                found.extend(matching(call, pattern, &key));
             }
         }
-        if cursor == 0 || seen >= options.count {
+        if cursor == 0 || seen >= count {
             return reply_page(call, cursor.into(), &found);
         }
     }
@@ -106,10 +98,9 @@ pub fn flush(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
 /// `SSCAN key cursor [MATCH pattern] [COUNT count]`, `HSCAN` and `ZSCAN`. Pages are large, so most
 /// scans need no cursor.
 pub fn collection(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let (options, cursors) = (
-        Options::parse(call.args.from(2), false)?,
-        &call.shared.cursors,
-    );
+    let options = Scan::parse(call.name, call.args)?;
+    let pattern = check_pattern(options.pattern.unwrap_or(b"*"))?;
+    let cursors = &call.shared.cursors;
     let after = match options.cursor {
         0 => None,
         cursor => Some(cursors.get(cursor).ok_or(
@@ -121,7 +112,7 @@ pub fn collection(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         .as_ref()
         .and_then(|it| it.next.as_ref())
         .map_or(0, |after| cursors.insert(after));
-    let is_match = |name: &Bytes| glob::matches(options.pattern, name);
+    let is_match = |name: &Bytes| glob::matches(pattern, name);
     let found: Vec<_> = if call.name == "sscan" {
         sets::members(page)?.into_iter().filter(is_match).collect()
     } else {
@@ -210,30 +201,4 @@ fn check_pattern(pattern: &[u8]) -> Result<&[u8]> {
         return Err(format!("ERR a pattern may have at most {MAX_NAME_BYTES} bytes").into());
     }
     Ok(pattern)
-}
-
-impl<'a> Options<'a> {
-    fn parse(args: Args<'a>, allows_type: bool) -> Result<Self> {
-        let cursor = str::from_utf8(&args[0]).ok().and_then(|it| it.parse().ok());
-        let mut options = Self {
-            cursor: cursor.ok_or(INVALID_CURSOR)?,
-            count: DEFAULT_COUNT,
-            pattern: b"*",
-            type_name: None,
-        };
-        let mut words = args.from(1).iter();
-        while let Some(word) = words.next() {
-            let value = words.next().ok_or(SYNTAX)?;
-            match &word.to_ascii_uppercase()[..] {
-                b"MATCH" => options.pattern = check_pattern(value)?,
-                b"TYPE" if allows_type => options.type_name = Some(value),
-                b"COUNT" => match usize::try_from(integer(value)?) {
-                    Ok(count @ 1..) => options.count = count.min(MAX_COUNT),
-                    _ => return Err(SYNTAX.into()),
-                },
-                _ => return Err(SYNTAX.into()),
-            }
-        }
-        Ok(options)
-    }
 }

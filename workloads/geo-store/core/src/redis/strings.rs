@@ -2,29 +2,16 @@
 
 use bytes::Bytes;
 use quorate_resp::double;
+use quorate_resp::options::{SetOptions, TimeUnit};
 
 use super::call::{Call, get_string, increment_by, integer, set_string, step, string};
 use super::executor::Executor;
-use super::failure::{Failure, Result, SYNTAX};
+use super::failure::{Failure, Result};
 use super::keys::invalid_expiry;
 use crate::api::{DataType, Operation, Outcome, Step};
 use crate::replica::{Decimal, KeyAccess};
 
 const NOT_A_FLOAT: &str = "ERR value is not a valid float";
-
-/// The options of `SET` and `GETEX`.
-#[derive(Default)]
-struct SetOptions {
-    /// `XX` or `NX`.
-    must_exist: Option<bool>,
-    /// `GET`.
-    returns_old: bool,
-    /// `KEEPTTL`.
-    keeps_expiry: bool,
-    /// `PERSIST`.
-    persists: bool,
-    expires_at_ms: Option<u64>,
-}
 
 fn read(key: &mut dyn KeyAccess) -> Result<Option<Bytes>> {
     string(key.steps(&[step(get_string())])?.pop())
@@ -61,7 +48,7 @@ pub fn getdel(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `GETEX key [EX seconds | PX milliseconds | EXAT time | PXAT time | PERSIST]`
 pub fn getex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let options = SetOptions::parse(call)?;
+    let options = parse_options(call)?;
     get(key, call)?;
     if options.persists || options.expires_at_ms.is_some() {
         key.count(Operation::Expire(options.expires_at_ms))?;
@@ -71,11 +58,11 @@ pub fn getex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
 
 /// `GETSET key value`
 pub fn getset(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    SetOptions {
+    let options = SetOptions {
         returns_old: true,
         ..SetOptions::default()
-    }
-    .apply(key, call)
+    };
+    set_with(options, key, call)
 }
 
 /// `SET key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT time | PXAT time | KEEPTTL]`
@@ -83,17 +70,17 @@ pub fn set(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     if call.args.len() == 3 && key.try_set(&call.args[2]).is_some() {
         return call.ok();
     }
-    SetOptions::parse(call)?.apply(key, call)
+    set_with(parse_options(call)?, key, call)
 }
 
 /// `SETEX key seconds value` and `PSETEX key milliseconds value`
 pub fn setex(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-    let option = if call.name == "setex" { b"EX" } else { b"PX" };
+    let unit = TimeUnit::of_command(call.name);
     let options = SetOptions {
-        expires_at_ms: Some(expiry(call, option, &call.args[2])?),
+        expires_at_ms: Some(expiry(call, unit, &call.args[2])?),
         ..SetOptions::default()
     };
-    key.steps(&options.steps(&call.args[3]))?;
+    key.steps(&set_steps(&options, &call.args[3]))?;
     call.ok()
 }
 
@@ -104,7 +91,7 @@ pub fn setnx(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         ..SetOptions::default()
     };
     call.count(
-        key.steps_if(&options.steps(&call.args[2]))?
+        key.steps_if(&set_steps(&options, &call.args[2]))?
             .is_some()
             .into(),
     )
@@ -116,7 +103,8 @@ pub fn mset(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
     if args.len().is_multiple_of(2) {
         return Err(Failure::arity(&args[0]));
     }
-    let command = |at: usize| call.command(&args[at], SetOptions::default().steps(&args[at + 1]));
+    let command =
+        |at: usize| call.command(&args[at], set_steps(&SetOptions::default(), &args[at + 1]));
     executor
         .keyspace
         .run_all((1..args.len()).step_by(2).map(command).collect())?;
@@ -184,82 +172,49 @@ fn decimal_sum(a: f64, b: f64) -> f64 {
 }
 
 /// The time of an option such as `EX`, whose amount must be positive.
-fn expiry(call: &Call<'_>, option: &[u8], amount: &[u8]) -> Result<u64> {
-    let unit_ms = if option.starts_with(b"P") { 1 } else { 1000 };
-    let from_ms = if option.ends_with(b"AT") {
-        0
-    } else {
-        call.now_ms
-    };
-    let amount_ms = integer(amount)?.checked_mul(unit_ms).filter(|it| *it > 0);
-    amount_ms
-        .and_then(|it| it.checked_add(from_ms))
-        .map(i64::unsigned_abs)
-        .ok_or_else(|| invalid_expiry(call))
+fn expiry(call: &Call<'_>, unit: TimeUnit, amount: &[u8]) -> Result<u64> {
+    let amount = integer(amount)?;
+    let at_ms = unit.to_unix_ms(amount, call.now_ms).filter(|_| amount > 0);
+    Ok(at_ms.ok_or_else(|| invalid_expiry(call))?.unsigned_abs())
 }
 
-impl SetOptions {
-    fn parse(call: &Call<'_>) -> Result<Self> {
-        let is_set = call.name == "set";
-        let (mut options, mut words) = (
-            Self::default(),
-            call.args.from(2 + usize::from(is_set)).iter(),
-        );
-        // The option and its argument. As in Redis, a syntax error takes precedence over an invalid time.
-        let mut timed: Option<(Vec<u8>, &[u8])> = None;
-        while let Some(word) = words.next() {
-            let word = word.to_ascii_uppercase();
-            let fits_timed = timed.as_ref().is_none_or(|(earlier, _)| *earlier == word)
-                && !options.keeps_expiry
-                && !options.persists;
-            match &word[..] {
-                b"NX" if is_set && options.must_exist != Some(true) => {
-                    options.must_exist = Some(false)
-                }
-                b"XX" if is_set && options.must_exist != Some(false) => {
-                    options.must_exist = Some(true)
-                }
-                b"GET" if is_set => options.returns_old = true,
-                b"KEEPTTL" if is_set && timed.is_none() => options.keeps_expiry = true,
-                b"PERSIST" if !is_set && timed.is_none() => options.persists = true,
-                b"EX" | b"PX" | b"EXAT" | b"PXAT" if fits_timed => {
-                    timed = Some((word, words.next().ok_or(SYNTAX)?))
-                }
-                _ => return Err(SYNTAX.into()),
-            }
-        }
-        options.expires_at_ms = timed
-            .map(|(word, amount)| expiry(call, &word, amount))
-            .transpose()?;
-        Ok(options)
-    }
+fn parse_options(call: &Call<'_>) -> Result<SetOptions> {
+    SetOptions::parse(call.name, call.args, |unit, amount| {
+        expiry(call, unit, amount)
+    })
+}
 
-    fn apply(mut self, key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
-        let old = if self.returns_old { read(key)? } else { None };
-        // Another type must be deleted, and its expiry with it.
-        if self.keeps_expiry
-            && let Some(found) = key
-                .describe()?
-                .filter(|it| it.data_type != DataType::LwwRegister)
-        {
-            (self.keeps_expiry, self.expires_at_ms) = (false, found.expires_at_ms);
-        }
-        let has_written = key.steps_if(&self.steps(&call.args[2]))?.is_some();
-        if has_written && !self.returns_old {
-            call.ok()
-        } else {
-            call.optional(old.as_deref())
-        }
+fn set_with(mut options: SetOptions, key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let old = if options.returns_old {
+        read(key)?
+    } else {
+        None
+    };
+    // Another type must be deleted, and its expiry with it.
+    if options.keeps_expiry
+        && let Some(found) = key
+            .describe()?
+            .filter(|it| it.data_type != DataType::LwwRegister)
+    {
+        (options.keeps_expiry, options.expires_at_ms) = (false, found.expires_at_ms);
     }
+    let has_written = key.steps_if(&set_steps(&options, &call.args[2]))?.is_some();
+    if has_written && !options.returns_old {
+        call.ok()
+    } else {
+        call.optional(old.as_deref())
+    }
+}
 
-    /// As in Redis, the value replaces a key of any type, and its expiry.
-    fn steps(&self, value: &[u8]) -> Vec<Step> {
-        let operations = [
-            self.must_exist.map(|exists| Operation::Require { exists }),
-            (!self.keeps_expiry).then_some(Operation::Delete),
-            Some(set_string(value)),
-            self.expires_at_ms.map(|at| Operation::Expire(Some(at))),
-        ];
-        operations.into_iter().flatten().map(step).collect()
-    }
+/// As in Redis, the value replaces a key of any type, and its expiry.
+fn set_steps(options: &SetOptions, value: &[u8]) -> Vec<Step> {
+    let operations = [
+        options
+            .must_exist
+            .map(|exists| Operation::Require { exists }),
+        (!options.keeps_expiry).then_some(Operation::Delete),
+        Some(set_string(value)),
+        options.expires_at_ms.map(|at| Operation::Expire(Some(at))),
+    ];
+    operations.into_iter().flatten().map(step).collect()
 }
