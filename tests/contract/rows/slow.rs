@@ -3,8 +3,9 @@
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_faults::{FaultFs, Injector, LocalInjector, restart_patch};
+use quorate_faults::{FaultFs, Injector, LocalInjector};
 use quorate_lab_plan::{Fault, FaultAction};
+use quorate_resource_client::restart_patch;
 use serde_json::{Value, json};
 
 use crate::contract::{Host, HostType, Kind, Resource, Row, Size, kinds, wait};

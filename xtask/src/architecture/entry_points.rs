@@ -1,5 +1,5 @@
-//! Architecture check: the `quorate` command links no server. Its package depends on the servers and the operator only for the
-//! entry points in `cli/src/bin`.
+//! Architecture check: the `quorate` command links no core, server or demo. Its package depends on
+//! them only for the entry points in `cli/src/bin`.
 
 use std::path::Path;
 

@@ -4,8 +4,8 @@ use std::fmt;
 
 use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
-    H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient,
-    NetPolicy, Plan, Planted, Requirements, ResourceClient, Sans, Server, Shell, Sim,
+    Formats, H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient,
+    NetPolicy, Plan, Planted, Requirements, ResourceClient, Sans, Server, SharedClient, Shell, Sim,
     StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
 };
 
@@ -46,6 +46,8 @@ pub enum Layer {
     Local,
     /// `clients/resources`
     ResourceClient,
+    /// The other crates in `clients/`, which the CLI, the console and the lab share.
+    SharedClient(String),
     /// `operator/manager`
     Manager,
     /// `libs/planted`: planted (deliberately injected) bugs, for any crate that the simulator runs.
@@ -58,6 +60,8 @@ pub enum Layer {
     Shell(String),
     /// `workloads/KIND/core`, and its stream operators if it has any
     Core(String),
+    /// `workloads/KIND/formats`: the types that its core and the CLI share
+    Formats(String),
     /// `workloads/KIND/files`: the file transfers that its server and the CLI share
     Files(String),
     /// `workloads/KIND/server`, and its Kubernetes backend or DynamoDB front end if it has one
@@ -74,9 +78,9 @@ pub enum Layer {
     LabPlan,
     /// `lab/sim`
     Sim,
-    /// The crates in `lab/` that need a checkout and cargo, and so are never shipped.
+    /// The crates in `xtask/` and `tests/` that need a checkout and cargo, and so are never shipped.
     Tooling(String),
-    /// The other crates in `lab/`, such as the demos and the test kit.
+    /// The other crates in `lab/`, and the test fixtures that build on them.
     Lab(String),
     /// `console`
     Console,
@@ -91,7 +95,6 @@ const SANS_IO: &[&str] = &[
     "store",
     "raft",
     "multi-raft-core",
-    "ring",
     "resp",
     "lua",
     "kafka",
@@ -108,14 +111,8 @@ const SHELLS: [&str; 5] = [
     "member-runtime",
 ];
 
-const LINKED_BY_CLI: [&str; 4] = [
-    "lab/demos",
-    "lab/faults",
-    "clients/kinds",
-    "clients/operations",
-];
 /// The crates of `lab/` that only the `quorate-lab` binary ships, besides the simulator.
-const LAB_BINARY_ONLY: [&str; 3] = ["lab/report", "lab/runner", "lab/workloads"];
+const LAB_BINARY_ONLY: [&str; 4] = ["lab/demos", "lab/report", "lab/runner", "lab/workloads"];
 
 impl Layer {
     /// The layer of a folder; `None` if the folder is unknown.
@@ -139,11 +136,13 @@ impl Layer {
             ["operator", "client"] => Client,
             ["operator", "local"] => Local,
             ["clients", "resources"] => ResourceClient,
+            ["clients", _] => SharedClient(folder.into()),
             ["operator", "manager"] => Manager,
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
             ["workloads", kind, "core" | "operators"] => Core(kind.into()),
+            ["workloads", kind, "formats"] => Formats(kind.into()),
             ["workloads", kind, "files"] => Files(kind.into()),
             ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
             ["net", "policy"] => NetPolicy,
@@ -154,7 +153,7 @@ impl Layer {
             ["lab", "plan"] => LabPlan,
             ["lab", "sim"] => Sim,
             ["xtask", _] | ["tests", "cluster"] => Tooling(folder.into()),
-            ["lab" | "clients", _] | ["tests", "testkit"] => Lab(folder.into()),
+            ["lab", _] | ["tests", "testkit"] => Lab(folder.into()),
             ["console"] => Console,
             ["cli"] => Cli,
             ["xtask"] => Xtask,
@@ -177,7 +176,7 @@ impl Layer {
                 matches!(self, Shell(_) | Server(_) | Cli)
             }
             Planted | Wire | StreamSql | EtcdProto | H2Authority | StatefulSetModel | History
-            | NetPolicy | Requirements => false,
+            | NetPolicy | Requirements | Formats(_) => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry | NetClient => matches!(used, Wire | Certificates),
@@ -188,47 +187,57 @@ impl Layer {
             Manager => reaches(&Client, used) || reaches(&Engine, used),
             Local => reaches(&Client, used) || reaches(&DryRun, used),
             ResourceClient => reaches(&Local, used),
+            // For its unit tests.
+            SharedClient(_) if *used == Lab("tests/testkit".into()) => true,
+            SharedClient(_) => {
+                matches!(used, SharedClient(_) | NetClient)
+                    || reaches(&KafkaDriver, used)
+                    || reaches(&ResourceClient, used)
+            }
             Sans(_) => matches!(used, Sans(_) | Wire),
-            Core(_) => used == self || matches!(used, Sans(_) | Wire | StreamSql),
+            Core(kind) => {
+                used == self
+                    || *used == Formats(kind.clone())
+                    || matches!(used, Sans(_) | Wire | StreamSql)
+            }
             KafkaDriver => matches!(used, Sans(_)) || reaches(&Certificates, used),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
-            Files(kind) => *used == Certificates || reaches(&Core(kind.clone()), used),
+            Files(kind) => *used == Formats(kind.clone()) || reaches(&Certificates, used),
             // One workload uses another by its protocol only.
             Server(kind) => {
-                matches!(used, Core(other) | Files(other) | Server(other) if other == kind)
+                matches!(used, Core(other) | Formats(other) | Files(other) | Server(other) if other == kind)
                     || matches!(used, StreamSql | KafkaDriver)
                     || reaches(&Shell(String::new()), used)
             }
-            Check => matches!(used, History),
-            LabPlan => reaches(&Check, used),
+            Check | LabPlan => matches!(used, History),
             Sim => {
-                matches!(used, Core(_) | Sans(_))
+                matches!(used, Core(_) | Formats(_) | Sans(_) | Check)
                     || reaches(&LabPlan, used)
                     || reaches(&DryRun, used)
             }
-            // The `quorate` command links these, and is built before everything else.
-            Lab(name) if LINKED_BY_CLI.contains(&name.as_str()) && used.is_entry_points_only() => {
-                false
-            }
+            // The `quorate` command links the injectors, and is built before everything else.
+            Lab(name) if name == "lab/faults" && used.is_entry_points_only() => false,
             Lab(_) => {
-                matches!(used, Lab(_) | Manager | NetClient | KafkaDriver)
+                matches!(used, Lab(_) | Manager)
                     || reaches(&Sim, used)
-                    || reaches(&ResourceClient, used)
+                    || reaches(&SharedClient(String::new()), used)
             }
             Tooling(_) => {
                 matches!(used, Tooling(_) | NetAgent | NetPolicy)
                     || Lab(String::new()).may_use(used)
             }
-            Console => !used.is_entry_points_only() && Lab(String::new()).may_use(used),
+            // It uses the lab only to inject faults.
+            Console => {
+                *used == LabPlan
+                    || *used == Lab("lab/faults".into())
+                    || reaches(&SharedClient(String::new()), used)
+            }
             Cli => {
                 used.is_entry_points_only()
                     || *used == Console
-                    || matches!(
-                        used,
-                        Lab(_) | Files(_) | Backup | NetClient | NetPolicy | KafkaDriver
-                    )
+                    || matches!(used, Lab(_) | Files(_) | Backup | NetPolicy)
                     || reaches(&Sim, used)
-                    || reaches(&ResourceClient, used)
+                    || reaches(&SharedClient(String::new()), used)
             }
         }
     }
@@ -248,13 +257,16 @@ impl Layer {
                 | DryRun
                 | Sans(_)
                 | Core(_)
+                | Formats(_)
         )
     }
 
     /// Whether the `cli` package may use this crate only in `src/bin` and in tests, not in the `quorate` command.
     pub fn is_entry_points_only(&self) -> bool {
-        matches!(self, Manager | NetAgent | Server(_) | Shell(_) | Sim)
-            || matches!(self, Lab(name) if LAB_BINARY_ONLY.contains(&name.as_str()))
+        matches!(
+            self,
+            Manager | NetAgent | Core(_) | Server(_) | Shell(_) | Check | Sim
+        ) || matches!(self, Lab(name) if LAB_BINARY_ONLY.contains(&name.as_str()))
     }
 
     /// Whether this is the package that holds the shipped binaries.
@@ -293,12 +305,13 @@ impl fmt::Display for Layer {
             Sans(name) => write!(f, "workloads/common/{name}, sans-io"),
             Shell(name) => write!(f, "workloads/common/{name}"),
             Core(kind) => write!(f, "workloads/{kind}/core"),
+            Formats(kind) => write!(f, "workloads/{kind}/formats"),
             Files(kind) => write!(f, "workloads/{kind}/files"),
             Server(kind) => write!(f, "workloads/{kind}/server"),
             NetPolicy => f.write_str("net/policy"),
             NetAgent => f.write_str("net/agent"),
             History | Check | Sim => write!(f, "lab/{}", format!("{self:?}").to_lowercase()),
-            Tooling(name) | Lab(name) => f.write_str(name),
+            Tooling(name) | Lab(name) | SharedClient(name) => f.write_str(name),
             LabPlan => f.write_str("lab/plan"),
             Console => f.write_str("console"),
             Cli => f.write_str("cli"),
