@@ -5,26 +5,16 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use maud::{Markup, html};
+use anyhow::Result;
 use quorate_faults::ActiveFault;
+use serde_json::Value;
 use tokio::time::{Instant, sleep_until};
-
-use crate::page::Page;
-use crate::params::Params;
-use crate::widgets::hidden_field;
-
-/// An election takes about a second, and should be seen step by step.
-const REFRESH_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The resource's UID, and the member.
 type Key = (String, String);
 
-fn key(page: &Page, member: &str) -> Key {
-    (
-        page.resource()["metadata"]["uid"].to_string(),
-        member.into(),
-    )
+fn key(resource: &Value, member: &str) -> Key {
+    (resource["metadata"]["uid"].to_string(), member.into())
 }
 
 struct Held {
@@ -38,9 +28,9 @@ pub(crate) struct ActiveFaults(RefCell<BTreeMap<Key, Held>>);
 
 impl ActiveFaults {
     /// Keeps a fault for `duration`, unless it is healed earlier.
-    pub(super) fn hold(
+    pub fn hold(
         self: &Rc<Self>,
-        page: &Page,
+        resource: &Value,
         member: &str,
         participle: &'static str,
         fault: Box<dyn ActiveFault>,
@@ -48,7 +38,7 @@ impl ActiveFaults {
     ) {
         let (faults, key, ends) = (
             Rc::clone(self),
-            key(page, member),
+            key(resource, member),
             Instant::now() + duration,
         );
         self.0.borrow_mut().insert(
@@ -69,16 +59,29 @@ impl ActiveFaults {
                 .is_some_and(|held| held.ends == ends);
             if is_due {
                 // A failed heal stays in the fault journal, which `quorate up` reverts and reports.
-                let _ = faults.heal(&key).await;
+                let _ = faults.heal_key(&key).await;
             }
         });
     }
 
-    pub(super) fn affects(&self, page: &Page, member: &str) -> bool {
-        self.0.borrow().contains_key(&key(page, member))
+    pub fn affects(&self, resource: &Value, member: &str) -> bool {
+        self.0.borrow().contains_key(&key(resource, member))
     }
 
-    async fn heal(&self, key: &Key) -> Result<()> {
+    /// The member, the participle and the remaining time of each fault of a resource.
+    pub fn of(&self, resource: &Value) -> Vec<(String, &'static str, Duration)> {
+        let (uid, _) = key(resource, "");
+        let faults = self.0.borrow();
+        let own = faults.iter().filter(|(key, _)| key.0 == uid);
+        own.map(|((_, member), held)| (member.clone(), held.participle, held.ends - Instant::now()))
+            .collect()
+    }
+
+    pub async fn heal(&self, resource: &Value, member: &str) -> Result<()> {
+        self.heal_key(&key(resource, member)).await
+    }
+
+    async fn heal_key(&self, key: &Key) -> Result<()> {
         let held = self.0.borrow_mut().remove(key);
         if let Some(held) = held {
             held.fault.heal().await?;
@@ -89,33 +92,6 @@ impl ActiveFaults {
     pub async fn heal_all(&self) {
         for held in self.0.take().into_values() {
             let _ = held.fault.heal().await;
-        }
-    }
-}
-
-pub(super) async fn heal(page: &Page, form: &Params) -> Result<String> {
-    let member = form.get("member").context("the request names no member")?;
-    page.context.faults.heal(&key(page, member)).await?;
-    Ok(format!("The fault of {member} has ended."))
-}
-
-/// A notice for each fault of this resource, with a button that ends it.
-pub(crate) fn active_faults(page: &Page) -> Markup {
-    let (faults, (uid, _)) = (page.context.faults.0.borrow(), key(page, ""));
-    let own = Vec::from_iter(faults.iter().filter(|(key, _)| key.0 == uid));
-    if !own.is_empty() {
-        page.refresh_every(REFRESH_INTERVAL);
-    }
-    html! {
-        @for ((_, member), held) in own {
-            form.notice.warn.fault method="post" action=(page.tab_link("action", &[])) data-dialog {
-                span {
-                    strong { (member) } " was " (held.participle) ". The fault ends in "
-                    (held.ends.duration_since(Instant::now()).as_secs() + 1) " s."
-                }
-                (hidden_field("member", member))
-                button.small name="do" value="heal" { "End it now" }
-            }
         }
     }
 }

@@ -7,15 +7,12 @@ use std::time::Duration;
 use quorate_client::Prometheus;
 use quorate_resource_client::ResourceClient;
 
-use crate::actions::ActiveFaults;
+use crate::active_faults::ActiveFaults;
 use crate::inventory::Inventory;
 use crate::memo::Memo;
 use crate::params::encode;
 use crate::token::Token;
 use crate::warnings;
-
-/// How long the host may take to answer before the connection counts as lost.
-pub(crate) const HOST_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(crate) struct Context {
     pub client: ResourceClient,

@@ -14,9 +14,10 @@ use serde_json::Value;
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
 
-use crate::context::HOST_TIMEOUT;
 use crate::health::Health;
 
+/// How long the host may take to answer before the connection counts as lost.
+pub(crate) const HOST_TIMEOUT: Duration = Duration::from_secs(5);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// After a refusal, which only an administrator can end.
 const REFUSED_RETRY_INTERVAL: Duration = Duration::from_secs(30);

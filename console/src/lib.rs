@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod actions;
+mod active_faults;
 mod assets;
 mod context;
 mod document;

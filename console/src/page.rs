@@ -18,8 +18,8 @@ use serde_json::Value;
 use tokio::sync::OnceCell;
 use tokio::time::timeout;
 
-use crate::context::{Context, HOST_TIMEOUT};
-use crate::inventory::custom_types;
+use crate::context::Context;
+use crate::inventory::{HOST_TIMEOUT, custom_types};
 use crate::params::{Params, link};
 
 pub(crate) use transport::status_of;

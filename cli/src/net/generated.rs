@@ -13,8 +13,15 @@ use crate::manifest::label;
 /// Where the documented installation puts the operator.
 const OPERATOR_NAMESPACE: &str = "quorate-system";
 
+/// Adds the generated objects to the manifests.
+pub(super) async fn with_generated(mut inventory: Inventory) -> Result<Inventory> {
+    let generated = objects(&inventory).await?;
+    inventory.manifests.extend(generated);
+    Ok(inventory)
+}
+
 /// The objects that the manifests do not already contain, as the output of `kubectl get` may.
-pub(super) async fn objects(inventory: &Inventory) -> Result<Vec<Value>> {
+async fn objects(inventory: &Inventory) -> Result<Vec<Value>> {
     let mut resources: Vec<Value> = (inventory
         .manifests
         .iter()

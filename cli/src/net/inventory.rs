@@ -4,7 +4,6 @@ use anyhow::Result;
 use quorate_resource_client::{Query, ResourceClient};
 use serde_json::{Value, json};
 
-use super::generated;
 use super::kinds::{Kind, NAMESPACE, metadata};
 
 pub(super) struct Inventory {
@@ -22,11 +21,11 @@ pub(super) struct Found {
 }
 
 impl Inventory {
-    pub async fn new(
+    pub fn new(
         mut manifests: Vec<Value>,
         client: Option<ResourceClient>,
         namespace: Option<String>,
-    ) -> Result<Self> {
+    ) -> Self {
         let of_client = client.as_ref().map(|client| client.namespace().to_owned());
         let namespace = of_client.or(namespace).unwrap_or_else(|| "default".into());
         for document in &mut manifests {
@@ -34,14 +33,11 @@ impl Inventory {
                 document["metadata"]["namespace"] = json!(namespace);
             }
         }
-        let mut inventory = Self {
+        Self {
             manifests,
             client,
             namespace,
-        };
-        let generated = generated::objects(&inventory).await?;
-        inventory.manifests.extend(generated);
-        Ok(inventory)
+        }
     }
 
     pub fn has_cluster(&self) -> bool {

@@ -36,7 +36,8 @@ pub(crate) async fn net(host: &HostArgs, args: NetArgs) -> Result<()> {
     } else {
         None
     };
-    let inventory = Inventory::new(manifest.documents, client, host.namespace.clone()).await?;
+    let inventory = Inventory::new(manifest.documents, client, host.namespace.clone());
+    let inventory = generated::with_generated(inventory).await?;
     let lines = answer(&inventory, &args.source, &args.destination).await?;
     print_line(printable(&lines.join("\n")));
     Ok(())

@@ -86,7 +86,8 @@ async fn explain(yaml: &str, connection: &str) -> String {
     assert_eq!(manifest.errors, [""; 0]);
     let (from, to) = connection.split_once(' ').unwrap();
     let lines = async {
-        let inventory = Inventory::new(manifest.documents, None, None).await?;
+        let inventory = Inventory::new(manifest.documents, None, None);
+        let inventory = generated::with_generated(inventory).await?;
         answer(&inventory, &from.parse().unwrap(), &to.parse().unwrap()).await
     };
     match lines.await {

@@ -9,25 +9,17 @@ use std::time::Duration;
 use futures::{SinkExt, TryStreamExt, future};
 use http::{Request, Response};
 use hyper::body::Bytes;
-use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::http_pool::HttpConnection;
-use crate::{ClientError, Member, ResourceClient};
+use crate::{ClientError, Member, MemberStream, ResourceClient};
 use tunnel::Tunnel;
 
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Below the idle timeout of common load balancers in front of an API server.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(20);
-
-/// A bidirectional byte stream.
-pub trait ByteStream: AsyncRead + AsyncWrite + Unpin + Send + Sync {}
-impl<T: AsyncRead + AsyncWrite + Unpin + Send + Sync> ByteStream for T {}
-
-/// A connection to a port of a pod.
-pub type MemberStream = Box<dyn ByteStream>;
 
 impl ResourceClient {
     /// Connects to a port. On Kubernetes, each connection is its own port-forward to the pod of

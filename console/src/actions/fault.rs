@@ -143,9 +143,13 @@ impl MemberFault {
         let (injector, fault) = self.prepare(page, &victim.name).await?;
         let active = injector.inject(&fault).await?;
         let duration = Duration::from_secs(seconds);
-        page.context
-            .faults
-            .hold(page, &victim.name, self.participle(), active, duration);
+        page.context.faults.hold(
+            page.resource(),
+            &victim.name,
+            self.participle(),
+            active,
+            duration,
+        );
         Ok(format!("{} was {}.", victim.name, self.participle()))
     }
 }
@@ -157,7 +161,7 @@ async fn victim<'a>(page: &'a Page, params: &Params) -> Result<&'a MemberRow> {
     let mut rows = page.statuses().await.iter();
     let row = rows.find(|row| row.name == name && row.pod.is_some());
     ensure!(
-        !page.context.faults.affects(page, name),
+        !page.context.faults.affects(page.resource(), name),
         "{name} already has a fault; end that one first"
     );
     row.with_context(|| format!("{} has no pod {name}", page.name()))

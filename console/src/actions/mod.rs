@@ -2,9 +2,9 @@
 //!
 //! The form quotes the state that the plan assumed. The action is refused if that state is gone.
 
-mod active_faults;
 mod change;
 mod fault;
+mod heal;
 
 use anyhow::{Context, Result, anyhow, ensure};
 use http::StatusCode;
@@ -22,8 +22,8 @@ use crate::widgets::{Tone, error_box, hidden_field, notice};
 use change::Change;
 use fault::MemberFault;
 
-pub(crate) use active_faults::{ActiveFaults, active_faults};
 pub(crate) use change::backup_destination;
+pub(crate) use heal::active_faults;
 
 const ROLLOUT_VERBS: [(RolloutVerb, &str); 3] = [
     (RolloutVerb::Promote, "Promote"),
@@ -82,7 +82,7 @@ pub(crate) async fn respond(page: &Page, form: Option<&Params>) -> Document {
             (Action::Fault(fault), None) => fault.plan(page).await,
             (Action::Fault(fault), Some(form)) => fault.inject(page, form).await.map(done),
             (Action::Heal, None) => Err(anyhow!("end a fault with its button on the overview")),
-            (Action::Heal, Some(form)) => active_faults::heal(page, form).await.map(done),
+            (Action::Heal, Some(form)) => heal::heal(page, form).await.map(done),
         }
     };
     let (status, content) = match content.await {

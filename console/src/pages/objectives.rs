@@ -20,7 +20,7 @@ use serde_json::{Value, json};
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use crate::context::HOST_TIMEOUT;
+use crate::inventory::HOST_TIMEOUT;
 use crate::page::Page;
 use crate::params::encode;
 use crate::runbooks;

@@ -9,8 +9,9 @@ use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
 
-use crate::cluster::{Cluster, Name, Pod, Protocol};
+use crate::cluster::Cluster;
 use crate::intervals::{self, Interval};
+use crate::pod::{Name, Pod, Protocol};
 use crate::policy::{Direction, Peer, Port, Rule};
 
 /// What one node must enforce on the first packet of a connection.
@@ -244,7 +245,7 @@ impl Compiler<'_> {
                 Peer::Pods(peer) => addresses.extend(
                     (self.owners.iter())
                         .filter(|owner| {
-                            peer.selects(self.cluster, namespace, owner.name, owner.pod)
+                            peer.selects(&self.cluster.namespaces, namespace, owner.name, owner.pod)
                         })
                         .map(|owner| (owner.address.to_bits(), owner.address.to_bits())),
                 ),

@@ -2,7 +2,8 @@
 
 use std::net::IpAddr;
 
-use crate::cluster::{Cluster, Name, Pod, Protocol};
+use crate::cluster::Cluster;
+use crate::pod::{Name, Pod, Protocol};
 use crate::policy::{Direction, Peer, Port};
 
 /// One end of a connection.
@@ -169,7 +170,7 @@ impl Connection<'_> {
         let match_one = |peer: &Peer| {
             let matches = match (peer, host, address) {
                 (Peer::Pods(peer), Host::Pod(name, pod), _) => {
-                    peer.selects(self.cluster, namespace, name, pod)
+                    peer.selects(&self.cluster.namespaces, namespace, name, pod)
                 }
                 (Peer::Pods(_), Host::Address(_), _) => false,
                 (Peer::Block(block), _, Some(&address)) => block.contains(address),

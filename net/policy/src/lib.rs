@@ -13,11 +13,13 @@ mod cluster;
 mod compile;
 mod explain;
 mod intervals;
+mod pod;
 mod policy;
 #[cfg(test)]
 mod tests;
 
-pub use cluster::{Cluster, Labels, Name, NamedPort, Pod, Protocol};
+pub use cluster::Cluster;
 pub use compile::{AllowRule, Endpoint, LocalPod, NodeRules, PortRange, Ports, SetId, compile};
 pub use explain::{Decision, Explanation, Host, RuleRef, explain};
+pub use pod::{Labels, Name, NamedPort, Pod, Protocol};
 pub use policy::{Direction, Policy};

@@ -1,5 +1,6 @@
 //! A NetworkPolicy, parsed, with the API server's defaults applied.
 
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
@@ -9,7 +10,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 use kube::core::{Selector, SelectorExt};
 
-use crate::cluster::{Cluster, Name, Pod, Protocol};
+use crate::pod::{Labels, Name, Pod, Protocol};
 
 /// The direction of a connection, seen from the pod that a policy selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, strum::Display)]
@@ -87,8 +88,14 @@ impl Policy {
 
 impl PodPeer {
     /// Whether this peer of a policy in `namespace` selects the pod.
-    pub fn selects(&self, cluster: &Cluster, namespace: &str, name: &Name, pod: &Pod) -> bool {
-        let in_namespace = match (&self.namespaces, cluster.namespaces.get(&name.namespace)) {
+    pub fn selects(
+        &self,
+        namespaces: &BTreeMap<String, Labels>,
+        namespace: &str,
+        name: &Name,
+        pod: &Pod,
+    ) -> bool {
+        let in_namespace = match (&self.namespaces, namespaces.get(&name.namespace)) {
             (None, _) => name.namespace == namespace,
             (Some(selector), Some(labels)) => selector.matches(labels),
             // A pod can be seen before its namespace. `NotIn` must not match the missing labels.

@@ -5,8 +5,8 @@ use quorate_plan::{AnyKind, Env, Rejected, Stage};
 use serde_json::Value;
 
 use crate::changes::{RenderedObjects, diff_objects, render_objects};
-use crate::dry_run::{DryRunResult, FinalState};
 use crate::planned_action::{ActionKind, PlannedAction};
+use crate::result::{DryRunResult, FinalState};
 
 pub(crate) fn dry_run(
     kind: &dyn AnyKind,

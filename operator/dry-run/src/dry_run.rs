@@ -3,14 +3,14 @@
 use jiff::Timestamp;
 use quorate_engine::{Expectations, Key, ReconcileOutcome, reconcile};
 use quorate_plan::{AnyKind, Env, ROLLOUT, Rejected, RolloutVerb, StoredObjects};
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::changes::{ObjectDiff, diff_objects};
+use crate::changes::diff_objects;
 use crate::fake_cluster::{FakeCluster, InitialState};
 use crate::host::FakeHost;
-use crate::planned_action::{ActionKind, PlannedAction};
+use crate::planned_action::ActionKind;
 use crate::pods::block_on;
+use crate::result::{DryRunResult, FinalState};
 
 /// Reconciles without a change that count as steady. After `QUICK_ROUNDS`, time advances faster to cover long waits.
 const IDLE_ROUNDS: u32 = 30;
@@ -18,30 +18,6 @@ const QUICK_ROUNDS: u32 = 10;
 
 /// An upper bound that no resource reaches.
 const MAX_ROUNDS: u32 = 5000;
-
-/// The predicted result of applying a resource.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct DryRunResult {
-    /// The objects that are created or changed, in apply order.
-    pub objects: Vec<ObjectDiff>,
-    /// The actions, in order.
-    #[serde(rename = "acts")]
-    pub actions: Vec<PlannedAction>,
-    /// The steady state at the end.
-    #[serde(rename = "ending")]
-    pub final_state: FinalState,
-}
-
-/// The state of the resource at the end of a dry run.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
-pub struct FinalState {
-    /// Whether it is Ready, and neither progressing nor degraded.
-    pub is_ready: bool,
-    /// The message of the most relevant condition.
-    pub message: String,
-}
 
 /// Predicts what the operator will do for this resource, assuming no new failures.
 ///
@@ -178,6 +154,7 @@ mod tests {
     use quorate_plan::{ErrorBudget, Observed};
 
     use super::*;
+    use crate::planned_action::PlannedAction;
 
     fn env() -> Env {
         Env {

@@ -11,13 +11,15 @@ mod host;
 mod kubernetes;
 mod planned_action;
 mod pods;
+mod result;
 mod server_defaults;
 mod services;
 
 pub use api::{FakeApi, set_of};
 pub use changes::ObjectDiff;
-pub use dry_run::{DryRunResult, FinalState, dry_run};
+pub use dry_run::dry_run;
 pub use fake_cluster::InitialState;
 pub use kubernetes::{LiveState, OperatorSettings, dry_run_on_kubernetes};
 pub use planned_action::{ActionKind, PlannedAction};
 pub use pods::{block_on, pod_status, version};
+pub use result::{DryRunResult, FinalState};

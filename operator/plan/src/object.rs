@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use strum::{EnumDiscriminants, IntoStaticStr};
 
-use crate::{APPLICATION_TYPES, Action, PrometheusRule, Unstructured};
+use crate::{APPLICATION_TYPES, Action, ObjectType, PrometheusRule, Unstructured};
 
 /// An object that the operator owns. Variants are in apply order: what a pod mounts or runs as exists before its StatefulSet.
 #[derive(Clone, Debug, PartialEq, Serialize, IntoStaticStr, EnumDiscriminants)]
@@ -99,5 +99,17 @@ impl Object {
     /// Its position in the apply order.
     pub fn order(&self) -> u8 {
         ObjectDiscriminants::from(self) as u8
+    }
+}
+
+impl ObjectType {
+    /// An object of this type. `body` has its `spec` and `status`.
+    pub fn object(&'static self, metadata: ObjectMeta, mut body: Value) -> Object {
+        Object::Unstructured(Unstructured {
+            object_type: self,
+            metadata,
+            spec: body["spec"].take(),
+            status: body["status"].take(),
+        })
     }
 }

@@ -5,8 +5,6 @@ use kube::core::ObjectMeta;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::Object;
-
 /// The API names of a type of object.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -58,16 +56,6 @@ impl ObjectType {
             .split_once('/')
             .unwrap_or(("", self.api_version))
     }
-
-    /// An object of this type. `body` has its `spec` and `status`.
-    pub fn object(&'static self, metadata: ObjectMeta, mut body: Value) -> Object {
-        Object::Unstructured(Unstructured {
-            object_type: self,
-            metadata,
-            spec: body["spec"].take(),
-            status: body["status"].take(),
-        })
-    }
 }
 
 /// An object of one of the [`APPLICATION_TYPES`].
@@ -76,7 +64,7 @@ pub struct Unstructured {
     #[serde(flatten)]
     pub(crate) object_type: &'static ObjectType,
     pub(crate) metadata: ObjectMeta,
-    spec: Value,
+    pub(crate) spec: Value,
     #[serde(skip_serializing_if = "Value::is_null")]
-    status: Value,
+    pub(crate) status: Value,
 }

@@ -8,8 +8,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_geo_store_core::api::{Command, Item, Operation, Outcome, Value};
 
-use super::keys::{get, step, text};
-use super::migration::key_name;
+use super::keys::{get, key_name, step, text};
 
 const FIRST: &str = "first";
 /// A time to live that outlasts the run.

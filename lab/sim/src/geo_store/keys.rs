@@ -7,8 +7,6 @@ use fastrand::Rng;
 use quorate_check::geo_store::{CounterAmounts, Field, MAX_INCREMENTS, Tag, Tags, Update};
 use quorate_geo_store_core::api::{Command, Context, DataType, Item, Operation, Step, Value};
 
-use super::migration::key_name;
-
 use DataType::*;
 
 /// The types that hold values themselves.
@@ -285,4 +283,13 @@ pub fn step(path: &[Bytes], operation: Operation) -> Step {
 
 pub fn text(value: impl ToString) -> Bytes {
     value.to_string().into()
+}
+
+/// The name of a numbered key. Every other one has a hash tag.
+pub fn key_name(prefix: &str, number: usize) -> Bytes {
+    if number.is_multiple_of(2) {
+        text(format!("{{tag-{}}}{prefix}-{number}", number % 3))
+    } else {
+        text(format!("{prefix}-{number}"))
+    }
 }

@@ -1,34 +1,10 @@
 //! The migration to hash tags. In half of the runs the members allow it while the faults last, so
 //! the usual checks cover the keys that move.
 
-use bytes::Bytes;
 use quorate_geo_store_core::api::Command;
 use quorate_geo_store_core::node::PartitionSet;
 
-use super::keys::text;
 use super::state::{GeoStore, World};
-
-/// The name of a numbered key. Every other one has a hash tag.
-pub fn key_name(prefix: &str, number: usize) -> Bytes {
-    if number.is_multiple_of(2) {
-        text(format!("{{tag-{}}}{prefix}-{number}", number % 3))
-    } else {
-        text(format!("{prefix}-{number}"))
-    }
-}
-
-/// How far the migration of a run has come.
-#[derive(Default)]
-pub struct Migration {
-    /// Whether some member has moved keys.
-    has_started: bool,
-    /// Whether some member has seen it complete.
-    is_complete: bool,
-    /// The operations on keys that move, if they may have run in the source.
-    early: Vec<usize>,
-    /// Whether a disk was lost or restored between the two.
-    has_lost_disk: bool,
-}
 
 impl GeoStore {
     /// The partition of a command at the end of the run.

@@ -1,8 +1,6 @@
 //! Redis clients. A script adds a tag to a sorted set, and must see the tags that its levels promise.
 //! Other commands write the untyped keys, whose convergence is checked.
 
-use std::collections::BTreeMap;
-
 use quorate_geo_store_core::api::{Command, Outcome, ReadLevel, Request, WriteLevel};
 use quorate_geo_store_core::redis::Pipeline;
 
@@ -24,15 +22,6 @@ const COMMANDS: [&str; 12] = [
     "pexpireat",
     "rename any-0",
 ];
-
-/// The tags of one run.
-#[derive(Default)]
-pub struct RedisTags {
-    /// The acknowledged ones, each with its region, or `None` if a majority of regions has it.
-    acknowledged: Vec<(u64, Option<usize>)>,
-    /// By client: its tag, and how many were acknowledged before it was sent.
-    pending: BTreeMap<usize, (u64, usize)>,
-}
 
 impl World {
     /// Draws a request, in a quarter of the runs.

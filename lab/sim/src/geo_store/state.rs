@@ -14,9 +14,7 @@ use quorate_store::MapStore;
 use super::expiry::ExpiringSets;
 use super::keys::Key;
 use super::machine::{Disk, Machine};
-use super::migration::Migration;
 use super::parameters::Parameters;
-use super::redis::RedisTags;
 use crate::queue::Time;
 
 pub(super) type World = crate::harness::World<GeoStore>;
@@ -175,6 +173,28 @@ pub enum Event {
     LoadTopology { at: usize },
     /// A full disk has space again.
     FreeSpace { at: usize },
+}
+
+/// How far the migration of a run has come.
+#[derive(Default)]
+pub struct Migration {
+    /// Whether some member has moved keys.
+    pub has_started: bool,
+    /// Whether some member has seen it complete.
+    pub is_complete: bool,
+    /// The operations on keys that move, if they may have run in the source.
+    pub early: Vec<usize>,
+    /// Whether a disk was lost or restored between the two.
+    pub has_lost_disk: bool,
+}
+
+/// The Redis tags of one run.
+#[derive(Default)]
+pub struct RedisTags {
+    /// The acknowledged ones, each with its region, or `None` if a majority of regions has it.
+    pub acknowledged: Vec<(u64, Option<usize>)>,
+    /// By client: its tag, and how many were acknowledged before it was sent.
+    pub pending: BTreeMap<usize, (u64, usize)>,
 }
 
 impl GeoStore {

@@ -1,7 +1,7 @@
 //! Result types of arithmetic.
 
 use super::coercion::{cast, common_type, digits};
-use super::{CallError, Checked, temporal};
+use super::{CallError, Checked};
 use crate::expr::Expr;
 use crate::function::Function;
 use crate::types::{DataType, MAX_DECIMAL_PRECISION};
@@ -16,7 +16,7 @@ pub(super) fn binary(function: Function, args: &[Expr]) -> Checked {
     };
     let Some(common) = common_type(&left.data_type, &right.data_type).filter(DataType::is_numeric)
     else {
-        return temporal::arithmetic(function, left, right);
+        return Err(CallError::Arguments);
     };
     let Some(((p1, s1), (p2, s2))) = digits(&left.data_type).zip(digits(&right.data_type)) else {
         return Ok(Expr::call(

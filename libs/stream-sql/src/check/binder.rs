@@ -2,6 +2,7 @@
 
 use super::aggregate::{self, Aggregation};
 use super::coercion::{cast, is_castable};
+use super::ranking::{Ranking, SortExpr};
 use super::scalar::resolve;
 use super::scope::Scope;
 use crate::error::{Position, Result};
@@ -14,20 +15,6 @@ use crate::types::DataType;
 
 /// The placeholder column of `ROW_NUMBER()`.
 pub(crate) const ROW_NUMBER: usize = usize::MAX;
-
-#[derive(Clone, PartialEq)]
-pub(crate) struct SortExpr {
-    pub expr: Expr,
-    pub descending: bool,
-    pub nulls_first: bool,
-}
-
-/// The `OVER` clause of `ROW_NUMBER()`.
-#[derive(Clone, PartialEq)]
-pub(crate) struct Ranking {
-    pub partition: Vec<Expr>,
-    pub order: Vec<SortExpr>,
-}
 
 /// A call such as `TUMBLE(ts, size)` in `GROUP BY`. The last three input columns hold its window.
 pub(crate) struct GroupWindow {

@@ -5,12 +5,14 @@ mod arithmetic;
 mod binder;
 pub(crate) mod coercion;
 mod nested;
+mod ranking;
 mod scalar;
 mod scope;
 mod temporal;
 
 pub(crate) use aggregate::Aggregation;
-pub(crate) use binder::{Binder, GroupWindow, ROW_NUMBER, Ranking, SortExpr};
+pub(crate) use binder::{Binder, GroupWindow, ROW_NUMBER};
+pub(crate) use ranking::{Ranking, SortExpr};
 pub(crate) use scalar::resolve;
 pub(crate) use scope::Scope;
 

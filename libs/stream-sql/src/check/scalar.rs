@@ -57,11 +57,11 @@ fn call(name: &str, args: &[Expr]) -> Checked {
         ("LEAST", [first, ..]) if !first.data_type.is_nested() => choose(F::Least, args),
         ("+", [number]) if number.data_type.is_numeric() => Ok(number.clone()),
         ("-", [_]) => arithmetic::unary(F::Negate, args),
-        ("+", _) => arithmetic::binary(F::Add, args),
-        ("-", _) => arithmetic::binary(F::Subtract, args),
-        ("*", _) => arithmetic::binary(F::Multiply, args),
-        ("/", _) => arithmetic::binary(F::Divide, args),
-        ("%" | "MOD", _) => arithmetic::binary(F::Modulo, args),
+        ("+", _) => operator(F::Add, args),
+        ("-", _) => operator(F::Subtract, args),
+        ("*", _) => operator(F::Multiply, args),
+        ("/", _) => operator(F::Divide, args),
+        ("%" | "MOD", _) => operator(F::Modulo, args),
         ("ABS", _) => arithmetic::unary(F::Abs, args),
         ("SIGN", _) => arithmetic::unary(F::Sign, args),
         ("FLOOR", [_]) => arithmetic::unary(F::Floor, args),
@@ -256,4 +256,12 @@ fn case(mut args: Vec<Expr>) -> Checked {
         branch[branch.len() - 1] = result;
     }
     Ok(Expr::call(F::Case, args, data_type))
+}
+
+/// An arithmetic operator on two numbers, or else on times and intervals.
+fn operator(function: F, args: &[Expr]) -> Checked {
+    arithmetic::binary(function, args).or_else(|error| match args {
+        [left, right] => temporal::arithmetic(function, left, right),
+        _ => Err(error),
+    })
 }

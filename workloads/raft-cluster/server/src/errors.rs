@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use prometheus::{IntCounterVec, Opts};
 use quorate_server_base::metrics::Registry;
 
-use crate::replica::lock;
+use crate::mutex::lock;
 
 /// An operation is logged at most this often, because most are retried at once.
 const LOG_INTERVAL: Duration = Duration::from_secs(10);

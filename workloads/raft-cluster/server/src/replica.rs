@@ -1,6 +1,6 @@
 //! The state machine and its store, with the hooks that keep watches and caches current.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use quorate_multi_raft::GroupAccess;
@@ -14,6 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::GROUP;
 use crate::errors::Errors;
+use crate::mutex::lock;
 use crate::watches::Watches;
 
 /// What the state thread shares with both APIs.
@@ -208,9 +209,4 @@ impl Read for ObservedStore {
     ) -> Result<(), StateError> {
         self.store.scan_reverse(start, end, visit)
     }
-}
-
-/// Locks a mutex, also after another thread has panicked.
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -12,7 +12,7 @@ use tokio::sync::{Notify, Semaphore, watch};
 use tokio::task::spawn_blocking;
 
 use crate::GROUP;
-use crate::replica::lock;
+use crate::mutex::lock;
 
 /// The limit on a member's watchers.
 pub const MAX_WATCHERS: usize = 500_000;

@@ -18,6 +18,7 @@ mod resp_value;
 mod rss;
 mod server;
 mod server_commands;
+mod snapshot_state;
 mod snapshots;
 mod stale_reads;
 #[cfg(test)]

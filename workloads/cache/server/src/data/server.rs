@@ -13,7 +13,7 @@ use tokio::sync::watch;
 
 use super::clients::Clients;
 use super::external_memory::{CONNECTIONS_DIVISOR, ExternalMemory, IDLE_CONNECTION_BYTES};
-use super::snapshots::Snapshots;
+use super::snapshot_state::Snapshots;
 use super::{Limits, Metrics, Report};
 use crate::backends::Backends;
 use crate::cluster::NodeDriver;

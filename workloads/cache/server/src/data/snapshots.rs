@@ -2,15 +2,15 @@
 
 use std::cell::RefCell;
 use std::rc::Rc;
-use std::task::{Context, Waker};
+use std::task::Waker;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use quorate_cache_core::Snapshot;
 use quorate_server_base::health::Heartbeat;
 use tokio::sync::{mpsc, oneshot};
 
 use super::server::Server;
+use super::snapshot_state::{Phase, Snapshots};
 use super::{REPORT_INTERVAL, now};
 
 /// The keys that are encoded between two requests of clients.
@@ -21,35 +21,6 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 const WRITER_BYTES: usize = 3 << 20;
 
 type Step = Box<dyn FnOnce(&mut Server) + Send>;
-
-#[derive(Default)]
-enum Phase {
-    #[default]
-    Loading,
-    Serving,
-    /// The last snapshot has begun, so no more writes may be acknowledged.
-    Stopping,
-}
-
-/// The state of persistence on the data thread.
-#[derive(Default)]
-pub struct Snapshots {
-    phase: Phase,
-    /// The snapshot in progress, and the time of its latest chunk.
-    current: Option<(Snapshot, Instant)>,
-    /// Writes wait while a snapshot lags by this much.
-    max_unsaved_bytes: usize,
-    /// Memory that stays free, so that a snapshot evicts no keys.
-    pub reserved_bytes: usize,
-    waiting: Vec<Waker>,
-}
-
-impl Snapshots {
-    /// Wakes `cx` when writes may continue.
-    pub fn wake_later(&mut self, cx: &Context<'_>) {
-        self.waiting.push(cx.waker().clone());
-    }
-}
 
 impl Server {
     #[inline]

@@ -9,7 +9,7 @@ use quorate_server_base::fault_hooks::unix_time;
 use tokio::sync::Semaphore;
 
 use super::Result;
-use super::scripts::ScriptCache;
+use super::script_cache::ScriptCache;
 use crate::handle::{Handle, Protocol};
 
 /// The most commands that run on a thread of their own, because they span members. Further ones wait.

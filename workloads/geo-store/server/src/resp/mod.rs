@@ -3,6 +3,7 @@
 
 mod client;
 mod connection;
+mod script_cache;
 mod scripts;
 mod session;
 #[cfg(test)]

@@ -3,9 +3,6 @@
 //! A connection pool can send `SCRIPT LOAD` and `EVALSHA` to different members, so loaded scripts
 //! are stored as keys. Each member caches those that it has seen.
 
-use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-
 use bytes::Bytes;
 use quorate_geo_store_core::redis::database::SCRIPTS;
 use quorate_geo_store_core::redis::{NO_SCRIPT, check_script, script_sha};
@@ -15,42 +12,10 @@ use super::Result;
 use super::client::Client;
 use super::connection::unknown_subcommand;
 
-/// The cache is emptied at this size.
-const MAX_BYTES: usize = 4 << 20;
-const ENTRY_OVERHEAD_BYTES: usize = 160;
-
-#[derive(Default)]
-struct Sources {
-    by_sha: HashMap<Vec<u8>, Bytes>,
-    bytes: usize,
-}
-
-/// The scripts that a member has seen recently.
-#[derive(Default)]
-pub struct ScriptCache(Mutex<Sources>);
-
-impl ScriptCache {
-    pub fn insert(&self, source: &[u8]) -> Bytes {
-        let (sha, source) = (script_sha(source), Bytes::copy_from_slice(source));
-        let mut sources = self.lock();
-        if sources.bytes > MAX_BYTES {
-            *sources = Sources::default();
-        }
-        if sources.by_sha.insert(sha.into(), source.clone()).is_none() {
-            sources.bytes += source.len() + ENTRY_OVERHEAD_BYTES;
-        }
-        source
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Sources> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 async fn find(client: &Client, sha: &[u8]) -> Result<Option<Bytes>> {
     let (cache, sha) = (&client.resources.scripts, sha.to_ascii_lowercase());
-    if let Some(source) = cache.lock().by_sha.get(&sha) {
-        return Ok(Some(source.clone()));
+    if let Some(source) = cache.get(&sha) {
+        return Ok(Some(source));
     }
     let reply = client.call(SCRIPTS, &[b"get", &sha]).await?;
     // A null reply has no second line.
@@ -103,7 +68,7 @@ pub async fn script(client: &Client, args: Args<'_>, output: &mut Vec<u8>) -> Re
             client
                 .call(SCRIPTS, &[b"flushdb", args.get(2).unwrap_or(b"sync")])
                 .await?;
-            *client.resources.scripts.lock() = Sources::default();
+            client.resources.scripts.clear();
             reply.ok();
         }
         _ => return Err(unknown_subcommand(args, "SCRIPT LOAD, EXISTS and FLUSH")),

@@ -10,7 +10,7 @@ use ring::pbkdf2::{self, PBKDF2_HMAC_SHA256};
 use ring::rand::{SecureRandom, SystemRandom};
 use tokio::sync::Semaphore;
 
-use crate::replica::lock;
+use crate::mutex::lock;
 
 const ITERATIONS: NonZeroU32 = NonZeroU32::new(100_000).expect("it is not zero");
 const MAX_VERIFIED: usize = 32_768;

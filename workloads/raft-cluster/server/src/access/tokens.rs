@@ -13,7 +13,7 @@ use bytes::Bytes;
 use ring::hmac;
 
 use super::Identity;
-use crate::replica::lock;
+use crate::mutex::lock;
 
 /// Tokens beyond this number are not extended.
 const MAX_EXTENDED: usize = 100_000;

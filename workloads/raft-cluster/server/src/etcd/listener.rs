@@ -41,7 +41,7 @@ use super::encoding::CHUNK_BYTES;
 use super::methods::METHODS;
 use super::server::{MAX_STREAMS, Server};
 use super::{gateway, grpc};
-use crate::replica::lock;
+use crate::mutex::lock;
 
 /// An HTTP/1 watch has no other way to find out that its client is gone.
 const TCP_KEEPALIVE: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use quorate_stream_sql::{Function as F, Value};
 use serde_json::value::RawValue;
 
-use super::strings::check_size;
+use super::size::check_size;
 use super::{Result, int, string, text};
 
 /// Bounds the recursion of `JSON_QUERY`.

@@ -6,6 +6,7 @@ pub(crate) mod decimal;
 mod json;
 mod numbers;
 mod patterns;
+mod size;
 mod strings;
 mod url;
 

@@ -7,7 +7,8 @@ use quorate_stream_sql::time::{Pattern, parse_jdbc_timestamp};
 use quorate_stream_sql::{DataType, Function as F, Value};
 use regex_lite::{NoExpand, Regex};
 
-use super::strings::{check_size, collect_parts};
+use super::size::check_size;
+use super::strings::collect_parts;
 use super::{Result, cast, int, map, string, text};
 
 // These patterns are literals, so the script bounds their number.

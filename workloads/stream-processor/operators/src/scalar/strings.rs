@@ -4,10 +4,9 @@ use base64::Engine;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use quorate_stream_sql::{Function as F, Value};
 
+use super::size::check_size;
 use super::{EvalError, Result, int, string, text, url};
 
-/// Bounds the functions whose result can be far longer than their arguments.
-const MAX_RESULT_BYTES: usize = 16 << 20;
 /// Bounds the parts of a split text, each of which takes about 64 bytes even if it is empty.
 const MAX_PARTS: usize = 500_000;
 
@@ -147,16 +146,6 @@ pub(super) fn collect_parts<'a>(parts: impl Iterator<Item = &'a str>) -> Result<
         )));
     }
     Ok(parts)
-}
-
-pub(super) fn check_size(bytes: usize) -> Result<()> {
-    if bytes > MAX_RESULT_BYTES {
-        return Err(EvalError(format!(
-            "a string function's result would exceed {} MiB",
-            MAX_RESULT_BYTES >> 20
-        )));
-    }
-    Ok(())
 }
 
 /// Splits after a number of characters, which is clamped to the text.

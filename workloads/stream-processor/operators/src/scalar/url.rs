@@ -3,7 +3,7 @@
 use std::fmt::Write;
 
 use super::Result;
-use super::strings::check_size;
+use super::size::check_size;
 
 /// Java takes a URL as malformed if it has no handler for the scheme.
 const SCHEMES: [&str; 4] = ["http", "https", "ftp", "file"];
