@@ -38,48 +38,19 @@ struct Layout {
 impl Layout {
     fn new(nodes: &[Node], node_height: usize) -> Self {
         let columns = columns(nodes);
-        let mut last_column = columns.clone();
-        for (node, column) in nodes.iter().zip(&columns) {
-            for input in &node.inputs {
-                last_column[*input] = last_column[*input].max(column - 1);
-            }
-        }
-        let height_in = |column: usize, node: usize| {
-            ROW_GAP
-                + if columns[node] == column {
-                    node_height
-                } else {
-                    0
-                }
-        };
-        let occupants = |column: usize| {
-            let is_present = |node: &usize| (columns[*node]..=last_column[*node]).contains(&column);
-            Vec::from_iter((0..nodes.len()).filter(is_present))
-        };
-        let column_height = |column: usize| -> usize {
-            let occupants = occupants(column).into_iter();
-            occupants.map(|node| height_in(column, node)).sum()
-        };
-        let count = columns.iter().max().map_or(0, |last| last + 1);
-        let height = (0..count).map(column_height).max().unwrap_or(0);
-
+        let cells = cells(nodes, &columns, node_height);
+        let height = cells.iter().map(|it| total_height(it)).max().unwrap_or(0);
         let mut centres = BTreeMap::new();
-        for column in 0..count {
-            let mut occupants = occupants(column);
+        for (column, mut cells) in cells.into_iter().enumerate() {
             // Ordering by the mean height of the inputs avoids most crossings.
-            occupants.sort_by_cached_key(|node| {
-                let sources = if columns[*node] == column {
-                    &nodes[*node].inputs[..]
-                } else {
-                    std::slice::from_ref(node)
-                };
-                let heights = sources.iter().map(|it| centres[&(column - 1, *it)]);
-                heights.sum::<usize>().checked_div(sources.len())
+            cells.sort_by_cached_key(|cell| {
+                let heights = cell.sources.iter().map(|it| centres[&(column - 1, *it)]);
+                heights.sum::<usize>().checked_div(cell.sources.len())
             });
-            let mut top = (height - column_height(column)) / 2;
-            for node in occupants {
-                centres.insert((column, node), top + height_in(column, node) / 2);
-                top += height_in(column, node);
+            let mut top = (height - total_height(&cells)) / 2;
+            for cell in cells {
+                centres.insert((column, cell.node), top + cell.height / 2);
+                top += cell.height;
             }
         }
         Self {
@@ -108,6 +79,45 @@ impl Layout {
         }
         path
     }
+}
+
+/// The room that a node takes in one column: its box, or its edges on their way to a later column.
+struct Cell {
+    node: usize,
+    height: usize,
+    /// The nodes whose cells lead here. Each has a cell in the previous column.
+    sources: Vec<usize>,
+}
+
+fn total_height(cells: &[Cell]) -> usize {
+    cells.iter().map(|cell| cell.height).sum()
+}
+
+/// The cells of each column.
+fn cells(nodes: &[Node], columns: &[usize], node_height: usize) -> Vec<Vec<Cell>> {
+    let mut last_column = columns.to_vec();
+    for (node, column) in nodes.iter().zip(columns) {
+        for input in &node.inputs {
+            last_column[*input] = last_column[*input].max(column - 1);
+        }
+    }
+    let count = columns.iter().max().map_or(0, |last| last + 1);
+    let mut cells: Vec<Vec<Cell>> = (0..count).map(|_| Vec::new()).collect();
+    for (node, &column) in columns.iter().enumerate() {
+        cells[column].push(Cell {
+            node,
+            height: ROW_GAP + node_height,
+            sources: nodes[node].inputs.clone(),
+        });
+        for crossed in &mut cells[column + 1..=last_column[node]] {
+            crossed.push(Cell {
+                node,
+                height: ROW_GAP,
+                sources: vec![node],
+            });
+        }
+    }
+    cells
 }
 
 fn columns(nodes: &[Node]) -> Vec<usize> {

@@ -1,4 +1,7 @@
 //! Date and time functions.
+//!
+//! At run time a timestamp and an `Interval` count microseconds, a date counts days, and an
+//! `IntervalMonths` counts months. Seconds and milliseconds occur only in arguments and results.
 
 use super::coercion::cast;
 use super::{CallError, Checked, arithmetic, constant};
@@ -9,6 +12,14 @@ use crate::time::{DAY, DEFAULT_PATTERN, Pattern, SECOND};
 use crate::types::DataType;
 
 const INSTANT: DataType = DataType::TimestampLtz(3);
+const MICROS_PER_MILLI: i64 = 1000;
+
+/// The unit of an argument that is a Unix time.
+#[derive(Clone, Copy)]
+enum EpochUnit {
+    Seconds,
+    Millis,
+}
 
 pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
     let now = Expr::call(Function::Now, Vec::new(), INSTANT);
@@ -17,9 +28,8 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
             .then(|| cast(&now, &data_type))
             .ok_or(CallError::Arguments)
     };
-    let unix_time = |seconds| from_epoch(Function::Multiply, seconds, 1000);
-    let instant =
-        |number, millis_per_unit| from_epoch(Function::FromEpoch, number, millis_per_unit);
+    let unix_time = |seconds| from_epoch(Function::Multiply, seconds, EpochUnit::Seconds);
+    let instant = |number, unit| from_epoch(Function::FromEpoch, number, unit);
     Ok(match (name, args) {
         ("NOW" | "CURRENT_TIMESTAMP" | "CURRENT_ROW_TIMESTAMP" | "PROCTIME", _) => clock(INSTANT)?,
         ("LOCALTIMESTAMP", _) => clock(DataType::Timestamp(3))?,
@@ -27,71 +37,19 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
         ("CURRENT_TIME" | "LOCALTIME", _) => clock(DataType::Time(0))?,
         ("EXTRACT", [unit, time]) => extract(constant(unit, "unit")?, time)?,
         ("FLOOR" | "CEIL", [unit, time]) if time.data_type != DataType::String => {
-            let unit = time_unit(constant(unit, "unit")?).filter(|unit| {
-                !matches!(
-                    unit,
-                    TimeUnit::Week | TimeUnit::DayOfWeek | TimeUnit::DayOfYear
-                )
-            });
-            let unit = unit.ok_or_else(|| {
-                CallError::Other(format!(
-                    "{name} supports YEAR, QUARTER, MONTH, DAY, HOUR, MINUTE and SECOND"
-                ))
-            })?;
-            let function = if name == "FLOOR" {
-                Function::FloorTime(unit)
-            } else {
-                Function::CeilTime(unit)
-            };
-            on_timestamp(function, time, None)?
+            round(name, unit, time)?
         }
         ("TIMESTAMPADD", [unit, count, time]) if count.data_type.is_integer() => {
-            let (length, interval) = unit_length(unit)?;
-            let needs_time =
-                interval == DataType::Interval && length < DAY && time.data_type == DataType::Date;
-            let time = if needs_time {
-                timestamp(time)?
-            } else {
-                time.clone()
-            };
-            arithmetic(
-                Function::Add,
-                &time,
-                &scale(Function::Multiply, count.clone(), length, interval),
-            )?
+            timestamp_add(unit, count, time)?
         }
-        ("TIMESTAMPDIFF", [unit, from, to]) => {
-            let ((length, interval), from, to) =
-                (unit_length(unit)?, timestamp(from)?, timestamp(to)?);
-            let distance = match interval {
-                DataType::Interval => {
-                    Expr::call(Function::Subtract, vec![to, from], DataType::BigInt)
-                }
-                _ => Expr::call(Function::MonthsBetween, vec![from, to], DataType::BigInt),
-            };
-            scale(Function::Divide, distance, length, DataType::Int)
-        }
+        ("TIMESTAMPDIFF", [unit, from, to]) => timestamp_diff(unit, from, to)?,
         ("DATE_FORMAT", [time, pattern]) => format(timestamp(time)?, pattern)?,
         ("FROM_UNIXTIME", [seconds]) => {
             format(unix_time(seconds)?, &Expr::string(DEFAULT_PATTERN))?
         }
         ("FROM_UNIXTIME", [seconds, pattern]) => format(unix_time(seconds)?, pattern)?,
         ("UNIX_TIMESTAMP", []) => extract("EPOCH", &now)?,
-        ("UNIX_TIMESTAMP", [text, ..]) => {
-            let time = parse(Function::LeadingTimestamp, Function::LeadingTimestamp, args)?;
-            // Flink returns the smallest BIGINT for a text that does not match.
-            let seconds = Expr::call(
-                Function::Coalesce,
-                vec![extract("EPOCH", &time)?, Expr::bigint(i64::MIN)],
-                DataType::BigInt,
-            );
-            let is_null = Expr::predicate(Function::IsNull, vec![text.clone()]);
-            Expr::call(
-                Function::Case,
-                vec![is_null, Expr::null(DataType::BigInt), seconds],
-                DataType::BigInt,
-            )
-        }
+        ("UNIX_TIMESTAMP", [text, ..]) => unix_timestamp(text, args)?,
         ("TO_TIMESTAMP", _) => parse(Function::TryCast, Function::ToTimestamp, args)?,
         ("TO_DATE", _) => cast(
             &parse(Function::TryCast, Function::LeadingTimestamp, args)?,
@@ -101,10 +59,10 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
             &parse(Function::TryCast, Function::ToTimestamp, args)?,
             &INSTANT,
         ),
-        ("TO_TIMESTAMP_LTZ", [millis]) => instant(millis, 1)?,
+        ("TO_TIMESTAMP_LTZ", [millis]) => instant(millis, EpochUnit::Millis)?,
         ("TO_TIMESTAMP_LTZ", [number, precision]) => match precision.as_int() {
-            Some(0) => instant(number, 1000)?,
-            Some(3) => instant(number, 1)?,
+            Some(0) => instant(number, EpochUnit::Seconds)?,
+            Some(3) => instant(number, EpochUnit::Millis)?,
             _ => {
                 return Err(CallError::Other(
                     "the precision must be 0 (seconds) or 3 (milliseconds)".to_owned(),
@@ -120,6 +78,67 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
         (_, [time]) => extract(name, time)?,
         _ => return Err(CallError::Arguments),
     })
+}
+
+fn round(name: &str, unit: &Expr, time: &Expr) -> Checked {
+    let unit = time_unit(constant(unit, "unit")?).filter(|unit| {
+        !matches!(
+            unit,
+            TimeUnit::Week | TimeUnit::DayOfWeek | TimeUnit::DayOfYear
+        )
+    });
+    let unit = unit.ok_or_else(|| {
+        CallError::Other(format!(
+            "{name} supports YEAR, QUARTER, MONTH, DAY, HOUR, MINUTE and SECOND"
+        ))
+    })?;
+    let function = if name == "FLOOR" {
+        Function::FloorTime(unit)
+    } else {
+        Function::CeilTime(unit)
+    };
+    on_timestamp(function, time, None)
+}
+
+fn timestamp_add(unit: &Expr, count: &Expr, time: &Expr) -> Checked {
+    let (length, interval) = unit_length(unit)?;
+    let needs_time =
+        interval == DataType::Interval && length < DAY && time.data_type == DataType::Date;
+    let time = if needs_time {
+        timestamp(time)?
+    } else {
+        time.clone()
+    };
+    arithmetic(
+        Function::Add,
+        &time,
+        &scale(Function::Multiply, count.clone(), length, interval),
+    )
+}
+
+fn timestamp_diff(unit: &Expr, from: &Expr, to: &Expr) -> Checked {
+    let ((length, interval), from, to) = (unit_length(unit)?, timestamp(from)?, timestamp(to)?);
+    let distance = match interval {
+        DataType::Interval => Expr::call(Function::Subtract, vec![to, from], DataType::BigInt),
+        _ => Expr::call(Function::MonthsBetween, vec![from, to], DataType::BigInt),
+    };
+    Ok(scale(Function::Divide, distance, length, DataType::Int))
+}
+
+fn unix_timestamp(text: &Expr, args: &[Expr]) -> Checked {
+    let time = parse(Function::LeadingTimestamp, Function::LeadingTimestamp, args)?;
+    // Flink returns the smallest BIGINT for a text that does not match.
+    let seconds = Expr::call(
+        Function::Coalesce,
+        vec![extract("EPOCH", &time)?, Expr::bigint(i64::MIN)],
+        DataType::BigInt,
+    );
+    let is_null = Expr::predicate(Function::IsNull, vec![text.clone()]);
+    Ok(Expr::call(
+        Function::Case,
+        vec![is_null, Expr::null(DataType::BigInt), seconds],
+        DataType::BigInt,
+    ))
 }
 
 /// Arithmetic with an interval.
@@ -204,6 +223,7 @@ fn unknown_unit(name: &str) -> CallError {
     CallError::Other(format!("the unit {name} is not supported"))
 }
 
+/// The length in microseconds for an `Interval`, and in months for an `IntervalMonths`.
 fn unit_length(unit: &Expr) -> Checked<(i64, DataType)> {
     let name = constant(unit, "unit")?;
     interval_unit(name).ok_or_else(|| unknown_unit(name))
@@ -231,12 +251,16 @@ fn extract(name: &str, time: &Expr) -> Checked {
 }
 
 /// `function` multiplies an integer into microseconds.
-fn from_epoch(function: Function, number: &Expr, millis_per_unit: i64) -> Checked {
+fn from_epoch(function: Function, number: &Expr, unit: EpochUnit) -> Checked {
+    let millis_per_unit = match unit {
+        EpochUnit::Seconds => 1000,
+        EpochUnit::Millis => 1,
+    };
     if number.data_type.is_integer() {
         return Ok(scale(
             function,
             number.clone(),
-            millis_per_unit * 1000,
+            millis_per_unit * MICROS_PER_MILLI,
             INSTANT,
         ));
     }
@@ -247,7 +271,11 @@ fn from_epoch(function: Function, number: &Expr, millis_per_unit: i64) -> Checke
         Function::Multiply,
         &[number.clone(), Expr::bigint(millis_per_unit)],
     )?;
-    from_epoch(function, &cast(&millis, &DataType::BigInt), 1)
+    from_epoch(
+        function,
+        &cast(&millis, &DataType::BigInt),
+        EpochUnit::Millis,
+    )
 }
 
 fn checked_pattern(pattern: &Expr) -> Checked {

@@ -88,8 +88,8 @@ impl LiveChecker {
 
     /// Stops the live consumer.
     pub fn stop_consumer(&self) {
-        let follower = self.observations().consumer.take();
-        if let Some(mut child) = follower {
+        let consumer = self.observations().consumer.take();
+        if let Some(mut child) = consumer {
             let _ = child.kill();
             let _ = child.wait();
         }
@@ -124,13 +124,15 @@ impl LiveChecker {
             next as u64 == written,
             "{next} of {written} records are read"
         );
-        let (placed, followed) = (seen.acknowledged, seen.consumed);
+        let (acknowledged, consumed) = (seen.acknowledged, seen.consumed);
         ensure!(
-            placed > 0 && followed > 0,
-            "too few observations: {placed} acknowledged offsets and {followed} live reads"
+            acknowledged > 0 && consumed > 0,
+            "too few observations: {acknowledged} acknowledged offsets and {consumed} live reads"
         );
         Ok(format!(
-            "all {written} records are there, once and in order: {placed} checked against acknowledged offsets, {followed} against a live consumer"
+            "all {written} records are there, once and in order: \
+             {acknowledged} checked against acknowledged offsets, \
+             {consumed} against a live consumer"
         ))
     }
 

@@ -62,6 +62,7 @@ impl UndoLog {
 impl Keyspace {
     /// Starts to record writes.
     pub fn begin_undo(&mut self) {
+        assert!(!self.undo.is_active, "scripts do not nest");
         (self.undo.is_active, self.defers_eviction) = (true, true);
         self.undo.mark = self.journal.mark();
         self.undo.limit = self.script_limit();
@@ -80,8 +81,11 @@ impl Keyspace {
     /// Takes back the writes since [`Self::begin_undo`]. Replicas never see them.
     pub fn roll_back(&mut self) {
         let mut undo = std::mem::replace(&mut self.undo, UndoLog::new());
+        assert!(undo.is_active, "the journal's mark is from this script");
         self.journal.truncate(undo.mark);
         let was_enabled = self.journal.pause();
+        // The inverse changes must apply exactly, as a primary's changes do on a replica: no key
+        // expires or is evicted meanwhile, and the memory budget refuses nothing.
         let was_replica = std::mem::replace(&mut self.is_replica, true);
         let mut lost = Vec::new();
         let log: Vec<_> = frames(undo.log.bytes()).collect();

@@ -1,16 +1,17 @@
 //! Connects a CommitLog broker to the rest of its cluster: routes peer messages, publishes new metadata and runs the heartbeat.
 
+use std::ops::Range;
 use std::sync::Arc;
 
+use quorate_kafka::Request;
 use quorate_kafka::apis::Quorum;
-use quorate_kafka::{ErrorCode, Request};
 
 use super::{Broker, ControllerCallback, Outcomes, apis};
 use crate::Millis;
 use crate::clients::RequestContext;
 use crate::cluster::{
     AllocateProducerIds, ClusterMetadata, Command, ControllerHint, Envelope, Message, Outcome,
-    PRODUCER_ID_BLOCK_SIZE, ReplicaFailed,
+    ReplicaFailed,
 };
 use crate::internal_apis::{PauseRequest, PauseResponse};
 use crate::lifecycle::BrokerLifecycle;
@@ -95,10 +96,14 @@ impl Broker {
     /// Tells all live brokers the state of the metadata group, which this broker leads.
     pub fn publish_quorum(&mut self, quorum: &Quorum) {
         let metadata = self.lifecycle.metadata();
+        if !metadata.has_level_5() {
+            // An older broker does not know `Message::Quorum`.
+            return;
+        }
         for to in metadata
             .brokers
             .keys()
-            .filter(|one| metadata.has_level_5() && metadata.is_live(**one))
+            .filter(|one| metadata.is_live(**one))
         {
             self.channel.send(*to, Message::Quorum(quorum.clone()));
         }
@@ -144,13 +149,13 @@ impl Broker {
         then: Box<dyn FnOnce(Arc<ClusterMetadata>) + Send>,
         now: Millis,
     ) {
-        // Every controller knows this command, and its effect shows whether the metadata is as new.
+        // The barrier is a write that every released controller knows; its ids are discarded.
+        // `next_producer` only grows, so metadata that is past the block includes every command
+        // that was committed before this call.
         let barrier = Command::AllocateProducerIds(AllocateProducerIds {});
         let then = |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
             let metadata = broker.cluster_metadata();
-            let mut outcomes = outcomes.into_iter().flatten();
-            if outcomes.any(|it| it.error == ErrorCode::NONE && it.number < metadata.next_producer)
-            {
+            if allocated_ids(outcomes).is_some_and(|ids| ids.start < metadata.next_producer) {
                 then(Arc::clone(metadata));
             }
         };
@@ -167,13 +172,8 @@ impl Broker {
     /// Gets a block of producer ids for the transaction coordinator.
     pub(super) fn allocate_transactional_ids(&mut self, now: Millis) {
         let then = |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, _| {
-            let outcome = outcomes
-                .into_iter()
-                .flatten()
-                .find(|one| one.error == ErrorCode::NONE);
-            broker.transactions.end_allocation(
-                outcome.map_or(0..0, |one| one.number..one.number + PRODUCER_ID_BLOCK_SIZE),
-            );
+            let ids = allocated_ids(outcomes).unwrap_or(0..0);
+            broker.transactions.end_allocation(ids);
         };
         self.call_controller(
             vec![Command::AllocateProducerIds(AllocateProducerIds {})],
@@ -254,8 +254,7 @@ impl Broker {
             });
             let then = move |broker: &mut Broker, outcomes: Option<Vec<Outcome>>, now| {
                 let outcome = outcomes.and_then(|mut outcomes| outcomes.pop());
-                let may_reset = outcome
-                    .is_some_and(|outcome| outcome.error == ErrorCode::NONE && outcome.number > 0);
+                let may_reset = outcome.is_some_and(|outcome| outcome.has_changed_partition());
                 if may_reset && broker.replicas.reset_replica(id, now) {
                     broker.reconcile_replicas(now);
                 }
@@ -263,4 +262,8 @@ impl Broker {
             self.call_controller(vec![report], now, Box::new(then));
         }
     }
+}
+
+fn allocated_ids(outcomes: Option<Vec<Outcome>>) -> Option<Range<i64>> {
+    outcomes?.iter().find_map(Outcome::producer_ids)
 }

@@ -1,5 +1,13 @@
 //! The broker's group coordinator: consumer group membership and committed offsets. It serves the groups whose
 //! `__consumer_offsets` partition this broker leads, and stores their state there through the replica manager.
+//!
+//! # Invariants
+//! 1. **A group is served only from a loaded partition.** Loading waits until the high watermark
+//!    covers all earlier epochs, so it finds every offset that a former coordinator acknowledged.
+//! 2. **The memory belongs to one leader epoch.** A new epoch discards it even if this broker leads
+//!    again, because another may have led in between.
+//! 3. **An offset is visible only once its record is committed**, and a transaction's offset only
+//!    after its marker. Membership does not depend on a commit: see `group_store`.
 
 mod consumer_protocol;
 mod delete_offsets;

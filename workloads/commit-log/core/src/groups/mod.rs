@@ -6,6 +6,10 @@
 //! CompletingRebalance --(the leader sends the assignments)--> Stable
 //! ```
 //! Each rebalance raises the generation. Requests with another generation are rejected.
+//!
+//! # Invariants
+//! A JoinGroup waits only in `PreparingRebalance`, and a SyncGroup only in `CompletingRebalance`.
+//! Leaving the state answers them, so no request is answered with a later generation's result.
 
 mod describe;
 mod member;
@@ -276,6 +280,10 @@ impl Group {
         if until > now && (is_first || !are_all) {
             return Replies::new();
         }
+        assert!(
+            self.members.values().all(|it| it.pending_sync.is_none()),
+            "the start of a rebalance has answered every SyncGroup"
+        );
         // Static members stay even if they did not rejoin.
         self.members
             .retain(|_, member| member.pending_join.is_some() || member.instance.is_some());
@@ -392,6 +400,10 @@ impl Group {
                 let response = sync_error(ErrorCode::REBALANCE_IN_PROGRESS);
                 return Vec::from_iter(earlier.map(|call| Reply::Sync(call, response)));
             }
+            assert!(
+                self.members.values().all(|it| it.pending_join.is_none()),
+                "the start of a generation has answered every JoinGroup"
+            );
             self.state = GroupState::Stable;
             self.members
                 .values_mut()

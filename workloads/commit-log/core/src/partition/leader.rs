@@ -190,12 +190,14 @@ impl LeaderState {
         };
         let is_further = reached > self.high_watermark;
         let has_flushed = |broker: &i32| {
-            *broker == self.broker_id
-                || self.followers.get(broker).and_then(|it| it.flushed) >= reached
+            if *broker == self.broker_id {
+                return Some(own) >= reached;
+            }
+            self.followers.get(broker).and_then(|it| it.flushed) >= reached
         };
         assert!(
             !is_further || self.isr.iter().chain(&self.proposed).all(has_flushed),
-            "every follower that may be in the ISR has the records below the high watermark"
+            "every replica that may be in the ISR has the records below the high watermark"
         );
         self.high_watermark = self.high_watermark.max(reached);
         is_further
@@ -294,7 +296,9 @@ impl LeaderState {
         let new = new_isr.keys().filter(|one| !self.isr.contains(one));
         self.proposed.extend(new);
         assert!(
-            self.isr.is_subset(&self.candidates) && self.isr.is_disjoint(&self.proposed),
+            self.isr.is_subset(&self.candidates)
+                && self.isr.is_disjoint(&self.proposed)
+                && self.isr.is_disjoint(&self.joining),
             "a follower joins the ISR only through the controller"
         );
         Some((self.revision, new_isr))

@@ -1,4 +1,15 @@
 //! A partition replica on this broker: its log, its role as leader or follower, and its delayed operations.
+//!
+//! # Invariants
+//! 1. **The high watermark covers only what every electable replica has.** That includes followers
+//!    whose joining is proposed, because the controller may commit the proposal at any time.
+//! 2. **It never falls within a leader epoch.** A new leader has none until its ISR has reported.
+//! 3. **A follower counts only while its log is a prefix of the leader's.** Otherwise it truncates
+//!    first (KIP-101). Data and positions of another leader epoch are ignored.
+//! 4. **The ISR changes only through the controller.** The leader proposes, and awaits the metadata.
+//! 5. **Only a leader with a usable log acknowledges.** Any other replica fails its delayed writes.
+//!
+//! `committed_end` is not monotonic: an unclean election can truncate committed records.
 
 mod append;
 mod browse;

@@ -42,9 +42,8 @@ impl Shard {
         while let Some(name) = self.next_due(context.now) {
             self.set_timer(&name, context.now + RETRY_INTERVAL);
             let committed = self.committed(context);
-            let Some(known) = self.transactions.get_mut(&name) else {
-                return;
-            };
+            let known = self.transactions.get_mut(&name);
+            let known = known.expect("a timer is removed with its transactional id");
             context.outputs.extend(known.held.drain(..));
             match known.metadata.state {
                 _ if known.written > committed => {}

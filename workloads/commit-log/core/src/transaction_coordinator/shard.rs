@@ -188,6 +188,12 @@ impl Shard {
                 .remove(&(std::mem::replace(&mut known.due, due), name.to_owned()));
             self.timers.insert((due, name.to_owned()));
         }
+        // Without a timer, an open transaction would block its partitions' readers forever.
+        assert_eq!(
+            self.timers.len(),
+            self.transactions.len(),
+            "every transactional id has one timer"
+        );
     }
 
     /// A transaction whose timer has expired.

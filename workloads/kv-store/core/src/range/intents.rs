@@ -6,7 +6,7 @@ use super::layout::{Result, Space, encode, transaction_key};
 use super::request::{Decide, Prepare};
 use super::response::{Decided, Outcome, Prepared};
 use super::state::{Commit, Intent, TransactionId, TransactionRecord};
-use super::writer::RangeWriter;
+use super::writer::{Checked, RangeWriter};
 use crate::planted::planted;
 
 impl RangeWriter<'_, '_, '_> {
@@ -15,8 +15,8 @@ impl RangeWriter<'_, '_, '_> {
         let count = operations.partition_point(|op| op.key < self.state.descriptor.end);
         operations.truncate(count);
         let records = match self.check(&operations)? {
-            Ok(records) => records,
-            Err(outcome) => return Ok(outcome),
+            Checked::Passed(records) => records,
+            Checked::Refused(outcome) => return Ok(outcome),
         };
         self.state.version += 1;
         let commit = Commit {

@@ -1,4 +1,9 @@
 //! Writes to a range's records, which keep its size, indexes and backup up to date.
+//!
+//! # Invariants
+//! - A key's versions increase. They come from one counter for the whole range.
+//! - `state.bytes` and the index rows cover exactly the stored records.
+//! - A backup's row holds a key's record from before the first write that the backup excludes.
 
 use bytes::Bytes;
 use prost::Message;
@@ -19,8 +24,12 @@ pub(super) struct RangeWriter<'t, 'a, 'b> {
     pub now_ms: u64,
 }
 
-/// The current records of a batch's keys, or the reason why the batch cannot proceed.
-type Checked = std::result::Result<Vec<Option<Record>>, Outcome>;
+/// Whether a batch may proceed. A refusal is a response, whereas an error is a storage failure.
+pub(super) enum Checked {
+    /// The current record of each key.
+    Passed(Vec<Option<Record>>),
+    Refused(Outcome),
+}
 
 impl RangeWriter<'_, '_, '_> {
     pub fn get<M: Message + Default>(&self, row: &[u8]) -> Result<Option<M>> {
@@ -69,8 +78,8 @@ impl RangeWriter<'_, '_, '_> {
             return Ok(Outcome::SpansRanges(()));
         }
         let records = match self.check(&operations)? {
-            Ok(records) => records,
-            Err(outcome) => return Ok(outcome),
+            Checked::Passed(records) => records,
+            Checked::Refused(outcome) => return Ok(outcome),
         };
         self.state.version += 1;
         for (Operation { key, mutation, .. }, old) in operations.into_iter().zip(records) {
@@ -82,14 +91,15 @@ impl RangeWriter<'_, '_, '_> {
         Ok(Outcome::Committed(self.state.version))
     }
 
+    /// Requires sorted, distinct keys that no transaction has locked, at the expected versions.
     pub fn check(&self, operations: &[Operation]) -> Result<Checked> {
         if !operations.is_sorted_by(|a, b| a.key < b.key) {
-            return Ok(Err(Outcome::Rejected(())));
+            return Ok(Checked::Refused(Outcome::Rejected(())));
         }
         let mut records = Vec::with_capacity(operations.len());
         for (index, operation) in (0..).zip(operations) {
             if self.intent(&operation.key)?.is_some() {
-                return Ok(Err(Outcome::Locked(operation.key.clone())));
+                return Ok(Checked::Refused(Outcome::Locked(operation.key.clone())));
             }
             let record = self.record(&operation.key)?;
             let live = record.as_ref().filter(|record| record.value.is_some());
@@ -98,14 +108,13 @@ impl RangeWriter<'_, '_, '_> {
                 .if_version
                 .is_some_and(|expected| expected != version)
             {
-                return Ok(Err(Outcome::ConditionFailed(ConditionFailed {
-                    index,
-                    version,
-                })));
+                return Ok(Checked::Refused(Outcome::ConditionFailed(
+                    ConditionFailed { index, version },
+                )));
             }
             records.push(record);
         }
-        Ok(Ok(records))
+        Ok(Checked::Passed(records))
     }
 
     /// A strong write is stamped above the value that it replaces, whatever the clock says.
@@ -133,9 +142,14 @@ impl RangeWriter<'_, '_, '_> {
         record.map_or(self.state.stamp_floor, |record| record.stamp)
     }
 
+    /// Commits eventual writes, and counts those that a higher stamp has superseded.
+    ///
+    /// The higher stamp wins. An equal stamp is the same write again, so a fold can be repeated.
     pub fn fold(&mut self, entries: Vec<Entry>) -> Result<Outcome> {
         let mut superseded = 0;
         for Entry { key, mut record } in entries {
+            // The range may have split since the proposal. A prepared transaction has checked a
+            // locked key's version, which must therefore not change.
             if !keys::is_mixed(&key)
                 || !self.state.descriptor.contains(&key)
                 || self.intent(&key)?.is_some()
@@ -173,6 +187,7 @@ impl RangeWriter<'_, '_, '_> {
             }
         }
         if new.value.is_none() {
+            // Only a key that takes eventual writes needs a tombstone, to supersede late ones.
             if !keys::is_mixed(key) {
                 return Ok(());
             }

@@ -37,15 +37,24 @@ struct WatchStream {
     watchers: BTreeMap<WatchId, Watcher>,
     next_id: WatchId,
     ticks: tokio::time::Interval,
-    /// Progress is reported once all watchers are synced, so that it never overtakes an event.
-    is_progress_requested: bool,
-    is_progress_due: bool,
+    progress: PendingProgress,
     /// See [`super::horizon`].
     horizon: Receiver<u64>,
-    has_horizon_moved: bool,
     /// The revision of the users and roles by which the watchers are authorized.
     auth_revision: u64,
     out: Vec<u8>,
+}
+
+/// The reasons to report progress. They wait until all watchers are synced, because a client that
+/// resumed from a report that had overtaken an event would miss that event.
+#[derive(Default)]
+struct PendingProgress {
+    /// The client asked for one report about the whole stream.
+    is_requested: bool,
+    /// The interval has passed, for idle watchers with `progress_notify`.
+    is_due: bool,
+    /// For any watcher that is behind the horizon.
+    has_horizon_moved: bool,
 }
 
 struct Watcher {
@@ -71,10 +80,8 @@ pub async fn watch(call: Call, requests: Chunks) -> Result<Response> {
         watchers: BTreeMap::new(),
         next_id: 0,
         ticks,
-        is_progress_requested: false,
-        is_progress_due: false,
+        progress: PendingProgress::default(),
         horizon: call.server.replica.watches.horizon(),
-        has_horizon_moved: false,
         auth_revision: 0,
         out: Vec::new(),
         call,
@@ -104,8 +111,8 @@ impl WatchStream {
             }
             tokio::select! {
                 biased;
-                _ = self.ticks.tick() => self.is_progress_due = true,
-                Ok(()) = self.horizon.changed() => self.has_horizon_moved = true,
+                _ = self.ticks.tick() => self.progress.is_due = true,
+                Ok(()) = self.horizon.changed() => self.progress.has_horizon_moved = true,
                 () = self.subscription.changed() => {}
                 Some(request) = self.requests.next() => self.handle(&request?)?,
             }
@@ -118,7 +125,7 @@ impl WatchStream {
             Some(RequestUnion::CancelRequest(request)) => {
                 self.cancel(request.watch_id, WatchResponse::default())?
             }
-            Some(RequestUnion::ProgressRequest(_)) => self.is_progress_requested = true,
+            Some(RequestUnion::ProgressRequest(_)) => self.progress.is_requested = true,
             None => {}
         }
         Ok(())
@@ -306,20 +313,25 @@ impl WatchStream {
 
     fn report_progress(&mut self, revision: u64) {
         let mut ids = Vec::new();
-        if std::mem::take(&mut self.is_progress_requested)
+        let pending = std::mem::take(&mut self.progress);
+        // A watcher may start at a future revision, and must not be told a lower one.
+        if pending.is_requested
             && !self.watchers.is_empty()
             && self.watchers.values().all(|it| it.position <= revision)
         {
             ids.push(NO_WATCH);
         }
-        let is_due = std::mem::take(&mut self.is_progress_due);
-        if std::mem::take(&mut self.has_horizon_moved) || is_due {
+        if pending.has_horizon_moved || pending.is_due {
             let horizon = revision.min(*self.horizon.borrow());
             for (id, watcher) in &mut self.watchers {
-                let is_idle = is_due && !std::mem::take(&mut watcher.had_events);
+                let is_idle = pending.is_due && !watcher.had_events;
+                if pending.is_due {
+                    watcher.had_events = false;
+                }
                 let is_wanted =
                     is_idle && watcher.request.progress_notify && watcher.position <= revision;
                 if is_wanted || watcher.position < horizon {
+                    assert!(watcher.position <= revision, "progress never goes back");
                     watcher.position = revision;
                     ids.push(*id);
                 }

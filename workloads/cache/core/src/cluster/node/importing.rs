@@ -1,5 +1,10 @@
 //! The target side of a Cache slot migration. The snapshot and concurrent writes are appended to this shard's replication stream,
 //! so its replicas get them too. The slots are served only after the map commits the migration.
+//!
+//! # Invariants
+//! - Messages apply in order and once. A gap, silence or a new source starts a new stream.
+//! - A message is acknowledged only when every failover candidate of this shard has it. The source
+//!   commits on the last acknowledgement, so a failover here then loses no migrated key.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -83,6 +88,12 @@ impl Importing {
         if let Payload::Snapshot(frames) | Payload::Frames(frames) = payload {
             import(&frames, &mut replication.backlog, data)?;
         }
+        assert!(
+            self.unacked
+                .back()
+                .is_none_or(|(next, _)| *next == self.next),
+            "the unacknowledged messages are consecutive and of one stream"
+        );
         self.next += 1;
         self.has_applied = true;
         self.unacked
@@ -111,6 +122,10 @@ impl Importing {
             // The time that it took to apply the messages is not silence.
             self.last_heard = Some(now);
         }
+        assert!(
+            self.stream_id > IMPORT_STREAM_ID_BASE,
+            "an import's stream id matches no replication stream"
+        );
         let stream = if self.last_heard.is_none_or(|at| now >= at + timeout) {
             self.restart();
             self.last_heard = Some(now);

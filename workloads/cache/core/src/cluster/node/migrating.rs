@@ -48,10 +48,11 @@ impl Migrating {
         let target = map.shard(migration.to);
         let is_importer =
             |target: &Shard| target.epoch == to_epoch && target.primary.as_ref() == Some(from);
-        let serves =
+        // A restart would serve the slots again, which is unsafe once a commit is requested.
+        let must_continue =
             |migrating: &Self| migrating.to.stream_id >= stream_id || migrating.may_be_committed();
         let is_expected_importer = migration.id == migration_id && target.is_some_and(is_importer);
-        if !is_expected_importer || before.as_ref().is_some_and(serves) {
+        if !is_expected_importer || before.as_ref().is_some_and(must_continue) {
             return before;
         }
         Some(Self {
@@ -106,6 +107,7 @@ impl Migrating {
                     Step::None
                 };
             }
+            // Writes up to the stop are in the backlog, and the target must acknowledge them all.
             if lag > 0 {
                 return Step::None;
             }
@@ -116,6 +118,10 @@ impl Migrating {
         {
             return Step::None;
         }
+        assert!(
+            self.stopped_serving,
+            "the source stops serving the slots before the target can own them"
+        );
         self.commit_requested = Some(context.now);
         let to_epoch = self.to_epoch;
         Step::Commit { to_epoch }

@@ -7,7 +7,7 @@ use quorate_kafka::apis::{InitProducerIdRequest, InitProducerIdResponse};
 use crate::Millis;
 use crate::broker::{Broker, Outcomes};
 use crate::clients::RequestContext;
-use crate::cluster::{AllocateProducerIds, Command, PRODUCER_ID_BLOCK_SIZE};
+use crate::cluster::{AllocateProducerIds, Command};
 
 /// Handles InitProducerId.
 pub fn init_producer_id(
@@ -26,9 +26,9 @@ pub fn init_producer_id(
     }
     let then = move |broker: &mut Broker, mut outcomes: Outcomes| {
         let outcome = outcomes.next_back();
-        if let Some(outcome) = outcome.filter(|outcome| outcome.error == ErrorCode::NONE) {
+        if let Some(ids) = outcome.and_then(|it| it.producer_ids()) {
             // A concurrent request may have fetched a block too. The rest of that one is discarded.
-            broker.producer_ids = outcome.number..outcome.number + PRODUCER_ID_BLOCK_SIZE;
+            broker.producer_ids = ids;
         }
         let next = broker.producer_ids.next();
         next.map_or(failure(ErrorCode::COORDINATOR_NOT_AVAILABLE), success)

@@ -1,6 +1,10 @@
 //! The result of a command that changes CommitLog's cluster metadata: success or a Kafka error.
 
+use std::ops::Range;
+
 use quorate_kafka::ErrorCode;
+
+use super::PRODUCER_ID_BLOCK_SIZE;
 
 quorate_kafka::message! {
     /// The result of a command.
@@ -11,6 +15,18 @@ quorate_kafka::message! {
         message: Option<String>,
         /// The first allocated producer id, or the partition's new revision.
         number: i64,
+    }
+}
+
+impl Outcome {
+    /// The block that an `AllocateProducerIds` got.
+    pub fn producer_ids(&self) -> Option<Range<i64>> {
+        (self.error == ErrorCode::NONE).then(|| self.number..self.number + PRODUCER_ID_BLOCK_SIZE)
+    }
+
+    /// Whether a command for one partition gave it a new revision.
+    pub fn has_changed_partition(&self) -> bool {
+        self.error == ErrorCode::NONE && self.number > 0
     }
 }
 

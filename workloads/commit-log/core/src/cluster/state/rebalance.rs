@@ -12,7 +12,8 @@ const MAX_MOVES: usize = 32;
 type Counts = BTreeMap<i32, i64>;
 
 impl ClusterMetadata {
-    /// Whether the controller has recorded that all brokers support feature level 5.
+    /// Whether the controller has recorded that all brokers support feature level 5: automatic
+    /// rebalancing, relayed requests, and the messages about the quorum and external addresses.
     pub fn has_level_5(&self) -> bool {
         self.rebalance.brokers > 0
     }

@@ -1,4 +1,10 @@
 //! Hopping windows that share one pane per slide, so that a row is aggregated once.
+//!
+//! # Invariant
+//! Every stored pane has a timer, at the last millisecond of the next window that contains it. A
+//! new pane sets the timer of its first open window. A window that fires deletes its oldest pane,
+//! which no later window contains, and sets the next window's timer if other panes remain. So every
+//! pane is deleted in the end, and an idle key has neither panes nor timers.
 
 use quorate_stream_sql::{Row, Time, Window};
 
@@ -42,7 +48,12 @@ impl KeyedOperator for HoppingWindows {
         .next() else {
             return store.reject_late(0, change.row);
         };
-        let id = with_ints(key, &[align(time, slide, offset)]);
+        let start = align(time, slide, offset);
+        assert!(
+            (first.start..first.end).contains(&start),
+            "the window whose timer a pane sets contains that pane"
+        );
+        let id = with_ints(key, &[start]);
         let mut pane = Pane::open(&id, first, key, &self.aggregates, store)?;
         self.aggregates
             .apply(&mut pane.accumulator, &change, &id, store)?;
@@ -59,7 +70,8 @@ impl KeyedOperator for HoppingWindows {
             bounds,
             accumulator: self.aggregates.empty(),
         };
-        let (oldest, mut has_next) = (with_ints(key, &[bounds.start]), false);
+        let oldest = with_ints(key, &[bounds.start]);
+        let mut has_later_pane = false;
         store.for_each(
             Space::Panes,
             &oldest,
@@ -71,12 +83,12 @@ impl KeyedOperator for HoppingWindows {
                 if id == oldest {
                     store.delete(Space::Panes, id);
                 } else {
-                    has_next = true;
+                    has_later_pane = true;
                 }
                 Ok(())
             },
         )?;
-        if has_next {
+        if has_later_pane {
             store.set_timer(time + self.slide, key);
         }
         window.emit(key, &self.aggregates, store)
