@@ -1,21 +1,16 @@
 //! The rows of the table, in the order of the manual.
 
-mod lost_volume;
-mod restore;
-
-mod full_disk;
-
-mod outage;
-mod slow;
-
-mod password;
-
-mod endpoint;
-mod tls;
-
 mod basic;
 mod drain;
+mod endpoint;
+mod full_disk;
+mod lost_volume;
 mod orphan;
+mod outage;
+mod password;
+mod restore;
+mod slow;
+mod tls;
 
 use super::Row;
 
@@ -23,23 +18,18 @@ pub static ROWS: &[Row] = &[
     basic::ROW,
     lost_volume::ROW,
     restore::ROW,
-    //
     full_disk::RESERVE,
     full_disk::NO_SPACE,
-    //
     outage::ROW,
     slow::CPU,
     slow::DISK,
-    //
     password::CHANGE,
     password::CAP,
     password::TURN_ON,
-    //
     tls::TURN_ON,
     tls::ISSUER,
     tls::INTERRUPTED,
     endpoint::ROW,
-    //
     drain::ROW,
     drain::BOUND_VOLUMES,
     orphan::ROW,

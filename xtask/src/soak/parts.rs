@@ -19,8 +19,14 @@ pub struct Part {
 impl Part {
     /// How long it may run on two cores. A part that exceeds this hangs or should be split.
     pub fn timeout(&self) -> Duration {
-        // A first release build takes over an hour, and cannot be split.
-        Duration::from_mins(if self.name == INSTALL { 180 } else { 40 })
+        Duration::from_mins(match self.name {
+            // A first release build takes over an hour, and cannot be split.
+            INSTALL => 180,
+            // Each cell has its own timeouts, and can be run alone.
+            "contract" => 180,
+            "contract-kubernetes" => 480,
+            _ => 40,
+        })
     }
 }
 
@@ -606,6 +612,28 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "clients_outlive_their_port_forwards",
                 ],
+            ),
+        ],
+    },
+    Part {
+        name: "contract",
+        about: "the contract table for every kind, on processes",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--ignored", "--nocapture", "the_contract_holds"],
+            ),
+        ],
+    },
+    Part {
+        name: "contract-kubernetes",
+        about: "the contract table for every kind, with the kubelet's default sync period",
+        steps: &[
+            BINARIES,
+            Cargo(
+                KUBERNETES,
+                &["--ignored", "--nocapture", "the_contract_holds"],
             ),
         ],
     },
