@@ -149,6 +149,7 @@ mod tests {
     mod kubernetes;
     mod kv_store;
     mod stream_processor;
+    mod tls;
 
     use quorate_plan::testing::all;
     use quorate_plan::{ErrorBudget, Observed};

@@ -147,7 +147,8 @@ impl Transition<'_> {
 
     fn lacks_tls_mode(&self, status: &Status) -> bool {
         let version = status.current_version.as_deref().map(version_numbers);
-        self.involves_plaintext() && version.is_some_and(|it| it[..] < TLS_MODE_SINCE[..])
+        self.involves_plaintext()
+            && version.is_some_and(|it| !it.is_empty() && it[..] < TLS_MODE_SINCE[..])
     }
 
     /// Whether one restart makes the change, because an overlap is needless or impossible.

@@ -1,0 +1,91 @@
+//! Changes of `spec.tls` that the contract table cannot set up.
+
+use super::*;
+
+type Running = (Value, InitialState);
+
+fn kind() -> &'static dyn AnyKind {
+    all()
+        .find(|kind| kind.names().kind == "RaftCluster")
+        .unwrap()
+}
+
+/// The resource with a new spec and its old status.
+fn edited(status: &Value, spec: &Value) -> Value {
+    let generation = status["observedGeneration"].as_i64().unwrap_or(0) + 1;
+    let mut next = resource(kind(), &[3], generation);
+    next["spec"] = spec.clone();
+    next["status"] = status.clone();
+    next
+}
+
+fn create(spec: &Value) -> Running {
+    apply((Value::Null, InitialState::default()), spec)
+}
+
+fn apply((status, state): Running, spec: &Value) -> Running {
+    settled(kind(), edited(&status, spec), state)
+}
+
+#[test]
+fn each_phase_goes_through_the_canary_steps() {
+    let (status, state) = create(&json!({}));
+    let steps = json!([{ "members": 1, "pause": true }]);
+    let spec = json!({ "tls": { "issuer": "Operator" }, "rollout": { "steps": steps } });
+    let result = of(kind(), edited(&status, &spec), state);
+    assert!(result.final_state.is_ready, "{result:?}");
+    assert_eq!(targets(&result, &ActionKind::Restart).len(), 9);
+    let pauses = result
+        .actions
+        .iter()
+        .filter(|it| it.kind == ActionKind::AwaitApproval);
+    assert_eq!(pauses.count(), 3);
+}
+
+#[test]
+fn old_members_are_upgraded_first() {
+    let mut spec = json!({ "image": "old", "version": "0.4.0" });
+    let (before, state) = create(&spec);
+    spec["tls"] = json!({ "issuer": "Operator" });
+    let (status, state) = apply((before, state), &spec);
+    assert!(status.to_string().contains("update spec.image"), "{status}");
+    assert!(!json!(state.observed.pods).to_string().contains("tls-mode"));
+
+    spec["image"] = json!("new");
+    spec["version"] = json!("0.5.0");
+    let result = of(kind(), edited(&status, &spec), state);
+    assert!(result.final_state.is_ready, "{result:?}");
+    assert_eq!(targets(&result, &ActionKind::Restart).len(), 12);
+}
+
+#[test]
+fn a_missing_record_restarts_nothing() {
+    let first = json!({ "tls": { "issuer": "Operator" } });
+    let second = json!({ "tls": { "certManager": { "issuerRef": { "name": "a" } } } });
+    for (spec, secret) in [(&first, "a-rcl-tls"), (&second, "a-rcl-tls-alt")] {
+        let (mut status, state) = apply(create(&first), spec);
+        assert_eq!(status["tls"].take()["active"]["secretName"], secret);
+        let result = of(kind(), edited(&status, spec), state);
+        assert!(
+            result.final_state.is_ready && result.actions.is_empty(),
+            "{result:?}"
+        );
+    }
+}
+
+#[test]
+fn a_setting_that_needs_tls_is_refused_until_plaintext_has_ended() {
+    let tls = json!({ "issuer": "Operator" });
+    let spec =
+        json!({ "tls": tls, "auth": { "secretName": "a" }, "etcd": { "clientCaSecretName": "b" } });
+    let plain = create(&json!({}));
+    let error = kind().validate(&edited(&plain.0, &spec), &env()).err();
+    assert!(
+        error
+            .unwrap()
+            .to_string()
+            .contains("still accept plaintext")
+    );
+    let (status, _) = apply(plain, &json!({ "tls": tls }));
+    assert!(kind().validate(&edited(&status, &spec), &env()).is_ok());
+}
