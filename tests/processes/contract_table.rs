@@ -12,7 +12,7 @@ use crate::contract::{Host, HostType};
 use crate::local_host::LocalHost;
 
 #[test]
-fn a_sample_of_the_contract_holds() -> Result<()> {
+fn the_sample_holds() -> Result<()> {
     run_all(&sample(HostType::Processes), run)
 }
 
