@@ -10,7 +10,8 @@ use quorate_plan::{AnyKind, Env, Rejected};
 use serde_json::{Value, json};
 
 use crate::changes::{diff_objects, render_objects};
-use crate::dry_run::{DryRunResult, dry_run};
+use crate::dry_run::dry_run;
+use crate::result::DryRunResult;
 
 pub use live_state::LiveState;
 pub use settings::OperatorSettings;
