@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorate_multi_raft_core::{Identity, Input, RecoverError, Recovered, StateMachine, recover};
+use quorate_multi_raft_core::{Identity, RecoverError, Recovered, StateMachine, recover};
 use quorate_server_base::metrics::Registry;
 use quorate_store::{Disk, StateStore};
 use tokio::net::TcpListener;
@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::budget::RequestBudget;
 use crate::driver::{Driver, Inbox};
-use crate::events::{Event, Events};
+use crate::events::Events;
 use crate::fatal::Fatal;
 use crate::handle::{Call, Handle};
 use crate::metrics::Metrics;

@@ -46,4 +46,12 @@ impl KeyedOperator for GroupAggregate {
     fn has_details(&self) -> bool {
         self.0.has_details()
     }
+
+    fn emits_at_timers(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }

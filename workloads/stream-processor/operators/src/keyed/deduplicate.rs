@@ -79,4 +79,12 @@ impl KeyedOperator for Deduplicate {
         let stored = store.record(0, key)?.or(store.get(Space::Buffer, key)?);
         Ok(Vec::from_iter(decode_stored_row(stored)?))
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }

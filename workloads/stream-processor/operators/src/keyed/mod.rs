@@ -30,19 +30,13 @@ pub(crate) trait KeyedOperator: Send + Sync {
     fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>>;
 
     /// Whether records own details, which expire with them.
-    fn has_details(&self) -> bool {
-        false
-    }
+    fn has_details(&self) -> bool;
 
     /// Whether a row's results wait for a timer at their own time.
-    fn emits_at_timers(&self) -> bool {
-        false
-    }
+    fn emits_at_timers(&self) -> bool;
 
     /// Whether the clock fires the timers instead of the watermark.
-    fn uses_processing_time(&self) -> bool {
-        false
-    }
+    fn uses_processing_time(&self) -> bool;
 }
 
 pub(crate) fn build(node: &Node, inputs: &[&Node]) -> Box<dyn KeyedOperator> {

@@ -153,4 +153,8 @@ impl KeyedOperator for TopRows {
     fn has_details(&self) -> bool {
         self.retractable
     }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }

@@ -38,6 +38,18 @@ impl KeyedOperator for Normalize {
     fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
         Ok(Vec::from_iter(decode_stored_row(store.record(0, key)?)?))
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn emits_at_timers(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }
 
 /// Keeps all rows of a sink's key, and emits the newest. After a shuffle by another key, the new
@@ -95,5 +107,13 @@ impl KeyedOperator for Materialize {
 
     fn has_details(&self) -> bool {
         true
+    }
+
+    fn emits_at_timers(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
     }
 }

@@ -110,4 +110,12 @@ impl KeyedOperator for IntervalJoin {
     fn uses_processing_time(&self) -> bool {
         self.times[LEFT] == Time::Processing
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn emits_at_timers(&self) -> bool {
+        false
+    }
 }

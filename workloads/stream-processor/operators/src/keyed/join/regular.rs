@@ -107,6 +107,18 @@ impl KeyedOperator for RegularJoin {
         }
         Ok(rows)
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn emits_at_timers(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }
 
 fn decode_counts(mut stored: &[u8]) -> Result<(i64, i64)> {

@@ -125,4 +125,12 @@ impl KeyedOperator for TemporalJoin {
         rows.extend(self.matcher.buffered_rows(key, limit, store)?);
         Ok(rows)
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }

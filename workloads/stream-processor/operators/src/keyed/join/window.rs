@@ -83,4 +83,12 @@ impl KeyedOperator for WindowJoin {
     fn lookup(&self, key: &[u8], limit: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
         self.matcher.buffered_rows(key, limit, store)
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
+
+    fn uses_processing_time(&self) -> bool {
+        false
+    }
 }

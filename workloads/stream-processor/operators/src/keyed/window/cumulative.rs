@@ -86,4 +86,8 @@ impl KeyedOperator for CumulativeWindows {
     fn uses_processing_time(&self) -> bool {
         self.time == Time::Processing
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
 }

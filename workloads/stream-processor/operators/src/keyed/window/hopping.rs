@@ -105,4 +105,8 @@ impl KeyedOperator for HoppingWindows {
     fn uses_processing_time(&self) -> bool {
         self.time == Time::Processing
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
 }

@@ -67,4 +67,8 @@ impl KeyedOperator for SeparateWindows {
     fn uses_processing_time(&self) -> bool {
         matches!(self.windowing, Windowing::Assign(Time::Processing, _))
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
 }

@@ -138,4 +138,8 @@ impl KeyedOperator for Sessions {
     fn uses_processing_time(&self) -> bool {
         self.time == Time::Processing
     }
+
+    fn has_details(&self) -> bool {
+        false
+    }
 }
