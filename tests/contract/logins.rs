@@ -29,6 +29,9 @@ impl Resource<'_> {
             if let Some(port) = client.binding.get("redis-port") {
                 results.push(redis(SocketAddr::new(ip, port.parse()?), password));
             }
+            if let Some(port) = member.port("etcd") {
+                results.push(etcd(SocketAddr::new(ip, port), password));
+            }
             if let Some(port) = member.port("dynamodb") {
                 results.push(dynamodb(SocketAddr::new(ip, port), password));
             }
@@ -77,4 +80,43 @@ fn dynamodb(address: SocketAddr, password: Option<&str>) -> Result<()> {
     let reply = String::from_utf8_lossy(&output.stdout);
     ensure!(reply.contains("TableNames"), "{reply}");
     Ok(())
+}
+
+/// Logs in as `root`, and reads a key with the token.
+fn etcd(address: SocketAddr, password: Option<&str>) -> Result<()> {
+    let call = |method: &str, token: &str, message: &[u8]| {
+        let mut body = tempfile::NamedTempFile::new()?;
+        body.write_all(&[&[0, 0, 0, 0, u8::try_from(message.len())?], message].concat())?;
+        let output = Command::new("curl")
+            .args([
+                "-s",
+                "--noproxy",
+                "*",
+                "-m",
+                "30",
+                "--http2-prior-knowledge",
+            ])
+            .args([
+                "-H",
+                "content-type: application/grpc",
+                "-H",
+                &format!("token:{token}"),
+            ])
+            .args(["--data-binary", &format!("@{}", body.path().display())])
+            .arg(format!("http://{address}/etcdserverpb.{method}"))
+            .output()?;
+        ensure!(!output.stdout.is_empty(), "{method} was refused");
+        anyhow::Ok(output.stdout)
+    };
+    let mut token = String::new();
+    if let Some(password) = password {
+        let request = format!(
+            "\n\x04root\x12{}{password}",
+            char::from(u8::try_from(password.len())?)
+        );
+        let reply = call("Auth/Authenticate", "", request.as_bytes())?;
+        // The token follows the frame's prefix and the response header.
+        token = String::from_utf8(reply[9 + usize::from(reply[6])..].to_vec())?;
+    }
+    call("KV/Range", &token, b"\n\x01k").map(drop)
 }
