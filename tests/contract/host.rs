@@ -83,8 +83,14 @@ impl Host {
         self.runtime.block_on(future)
     }
 
-    /// Applies a resource, a Secret or a ConfigMap.
+    /// Applies a resource, a Secret or a ConfigMap, and on Kubernetes any object.
     pub fn apply(&self, document: &Value) -> Result<()> {
+        if self.is_kubernetes() && self.api.writable_type(document).is_err() {
+            let file = tempfile::NamedTempFile::new()?;
+            std::fs::write(&file, document.to_string())?;
+            let path = file.path().to_string_lossy();
+            return self.kubectl(&["apply", "-f", &path]).map(drop);
+        }
         self.block_on(self.api.apply(&self.api.with_default_namespace(document)?))?;
         Ok(())
     }

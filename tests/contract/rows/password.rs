@@ -21,7 +21,7 @@ pub const CHANGE: Row = Row {
 
 pub const CAP: Row = Row {
     name: "password-cap",
-    sample: &["RateLimiter"],
+    sample: &[],
     run: cap,
     ..CHANGE
 };

@@ -21,7 +21,7 @@ pub const TURN_ON: Row = Row {
 
 pub const ISSUER: Row = Row {
     name: "tls-issuer",
-    sample: &["RaftCluster"],
+    sample: &[],
     run: change_issuer,
     ..TURN_ON
 };
@@ -29,7 +29,7 @@ pub const ISSUER: Row = Row {
 pub const INTERRUPTED: Row = Row {
     name: "tls-interrupted",
     hosts: &[Processes],
-    sample: &["Cache"],
+    sample: &[],
     run: interrupt,
     ..TURN_ON
 };

@@ -22,7 +22,7 @@ pub const RESERVE: Row = Row {
 
 pub const NO_SPACE: Row = Row {
     name: "disk-full",
-    sample: &["RateLimiter"],
+    sample: &[],
     run: no_space,
     ..RESERVE
 };
