@@ -102,7 +102,10 @@ impl<'a> Client<'a> {
             .binding
             .get("password")
             .map(|it| format!("Bearer {it}"));
-        let headers = Vec::from_iter(bearer.as_deref().map(|it| ("authorization", it)));
+        let mut headers = Vec::from_iter(bearer.as_deref().map(|it| ("authorization", it)));
+        if body.starts_with('{') {
+            headers.push(("content-type", "application/json"));
+        }
         for _ in 0..MAX_REDIRECTS {
             let name = self.server_name(member);
             let trust = self.binding.get("ca.crt").map(|ca| (ca.as_bytes(), &*name));
