@@ -10,6 +10,7 @@ use quorate_store::Read;
 
 use super::message::{BarrierMessage, Dots, Message};
 use super::peer::Peer;
+use super::progress::Phase;
 use super::state::Node;
 use crate::causal::{Actor, Dot, Partition, VersionVector, is_running};
 use crate::replica::ReplicaError;
@@ -24,32 +25,6 @@ const MAX_REMOTE_ACTORS: usize = 256;
 pub(super) enum Scope {
     Region,
     Global,
-}
-
-#[derive(Clone, Copy, Default)]
-enum Phase {
-    #[default]
-    Idle,
-    Requested {
-        id: u64,
-        at: Duration,
-    },
-    CatchingUp {
-        id: u64,
-        at: Duration,
-    },
-}
-
-/// The barriers of one scope with one peer. One is in progress at a time.
-#[derive(Default)]
-pub(super) struct Barrier {
-    phase: Phase,
-    /// A request waits for a barrier with a higher ID.
-    wanted_after: Option<u64>,
-    /// The ID of the last complete barrier.
-    passed: u64,
-    /// The last response.
-    versions: BTreeMap<Partition, VersionVector>,
 }
 
 impl Peer {

@@ -21,44 +21,16 @@ use super::message::{Dots, Envelope, Message, MigrationReport};
 use super::peer::Peer;
 use super::pending::Accepted;
 use super::placement::PartitionSet;
+use super::progress::Import;
 use super::state::Node;
 use crate::api::{Error, ReadLevel, Request};
-use crate::causal::{Partition, VersionVector};
+use crate::causal::Partition;
 use crate::replica::{Elsewhere, KeyHash, ReplicaError};
 
 /// A member starts the move of sources with about this many anti-entropy pages at a time.
 const START_PAGES: u64 = 16;
 /// A member that lags by many sources moves about this many bytes per fsync.
 const MAX_FOLLOW_BYTES: u64 = 64 << 20;
-
-/// A member's progress. The sets hold sources, unless they say otherwise.
-#[derive(Default)]
-pub(super) struct Migration {
-    /// See [`Node::allow_migration`].
-    is_allowed: bool,
-    /// Those that it served when it moved them, so that it had their acknowledged writes.
-    pub served: PartitionSet,
-    /// Those that had moved when the last report round took its version vectors.
-    reported: PartitionSet,
-    imported: PartitionSet,
-    settled: PartitionSet,
-    pub migrated: PartitionSet,
-    /// The partitions that it did not own during a transit. It lacks the keys that moved there.
-    incomplete: PartitionSet,
-    /// The bytes that it has moved since the last fsync.
-    pub moved_bytes: u64,
-}
-
-/// The progress of taking over the rows that one peer has moved.
-#[derive(Default)]
-pub(super) struct Import {
-    /// The sources for which that is complete.
-    done: PartitionSet,
-    /// The sources that [`Import::targets`] will complete.
-    next: PartitionSet,
-    /// The peer's versions of the owned partitions that this member has not reached yet.
-    pub targets: Vec<(Partition, VersionVector)>,
-}
 
 impl Peer {
     fn migration(&self, field: fn(&MigrationReport) -> u64) -> PartitionSet {

@@ -38,6 +38,7 @@ mod partition;
 mod peer;
 mod pending;
 mod placement;
+mod progress;
 mod read_repair;
 mod regions;
 mod reports;

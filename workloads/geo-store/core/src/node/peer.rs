@@ -4,11 +4,10 @@ use std::time::Duration;
 
 use quorate_replication::HintQueue;
 
-use super::barrier::Barrier;
 use super::io::MemberId;
 use super::message::Report;
-use super::migration::Import;
 use super::placement::PartitionSet;
+use super::progress::{Barrier, Import};
 use crate::causal::{Actor, Partition, VersionVector};
 
 /// A peer whose last report is older is unreachable.

@@ -10,9 +10,8 @@ use quorate_replication::Quorum;
 
 use super::io::RequestId;
 use super::placement::PartitionSet;
-use super::regions::RegionWrite;
 use crate::api::{Request, Response, WriteLevel};
-use crate::causal::Partition;
+use crate::causal::{Partition, VersionVector};
 use crate::replica::ReadSet;
 
 /// A request's key, and its position among the requests for that key.
@@ -125,4 +124,16 @@ impl Pending {
         }
         true
     }
+}
+
+/// A write that waits for other regions, or for the new replicas of keys that have moved.
+#[derive(Debug)]
+pub(super) struct RegionWrite {
+    pub origin: Origin,
+    pub response: Response,
+    pub regions: usize,
+    pub level: WriteLevel,
+    /// Its updates and those that it may have observed, so that a retry without effect waits too.
+    pub versions: Vec<(Partition, VersionVector)>,
+    pub at: Duration,
 }

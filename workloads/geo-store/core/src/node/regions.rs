@@ -1,30 +1,16 @@
 //! The consistency levels that span regions. A region counts once a majority of its replicas do.
 
-use std::time::Duration;
-
 use quorate_replication::majority;
 use quorate_store::Read;
 
 use super::barrier::Scope;
 use super::peer::Peer;
-use super::pending::{Accepted, Origin};
+use super::pending::{Accepted, Origin, RegionWrite};
 use super::placement::PartitionSet;
 use super::state::Node;
 use crate::api::{Error, ReadLevel, Request, Response, WriteLevel};
 use crate::causal::{Partition, VersionVector};
 use crate::planted::planted;
-
-/// A write that waits for other regions, or for the new replicas of keys that have moved.
-#[derive(Debug)]
-pub(super) struct RegionWrite {
-    origin: Origin,
-    response: Response,
-    regions: usize,
-    level: WriteLevel,
-    /// Its updates and those that it may have observed, so that a retry without effect waits too.
-    versions: Vec<(Partition, VersionVector)>,
-    at: Duration,
-}
 
 impl<S: Read> Node<S> {
     fn regions(&self) -> impl Iterator<Item = &str> {

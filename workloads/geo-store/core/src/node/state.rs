@@ -10,11 +10,11 @@ use quorate_wire::geo_store::Topology;
 
 use super::io::{Config, Counters, Effect, MemberId, Now};
 use super::message::{self, Dots, Message, Rows};
-use super::migration::Migration;
 use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
 use super::pending::Pending;
 use super::placement::{PartitionSet, Placement};
+use super::progress::Migration;
 use crate::causal::{Actor, Partition, VersionVector};
 use crate::redis;
 use crate::replica::{KeyRange, Replica, ReplicaError};

@@ -1,4 +1,4 @@
-//! One call from either transport: admission, authentication and its requests to the Raft group.
+//! One call from either transport: its authentication and its requests to the Raft group.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -6,18 +6,16 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::stream::BoxStream;
-use futures::{FutureExt, StreamExt};
 use http::header::AUTHORIZATION;
-use http::{HeaderMap, HeaderValue, StatusCode};
+use http::{HeaderMap, HeaderValue};
 use quorate_etcd_proto::{Empty, EtcdError, ResponseHeader};
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft_core::{Outcome, Refused, Reply, Request};
 use quorate_raft_cluster_core::{Op, OpResponse, Output};
-use quorate_server_base::trace::{Span, SpanKind, TraceContext};
+use quorate_server_base::trace::TraceContext;
 use tonic::Code;
 
 use super::error::{Error, Result};
-use super::methods::{Handler, Kind, Method, Needs};
 use super::server::{Availability, Server};
 use crate::access::{Identity, Rights, mark_if};
 
@@ -51,8 +49,8 @@ pub struct Call {
     identity: Result<Identity, EtcdError>,
     /// Whether the member knew any user when it authenticated the client.
     knew_users: bool,
-    token: Option<HeaderValue>,
-    trace: Option<TraceContext>,
+    pub(super) token: Option<HeaderValue>,
+    pub(super) trace: Option<TraceContext>,
     /// Whether the client prefers an error to waiting on a member without a leader.
     requires_leader: bool,
 }
@@ -77,97 +75,8 @@ impl Call {
         call
     }
 
-    /// Runs a method, and records its metrics and its span.
-    pub async fn run(
-        self,
-        method: &'static Method,
-        input: impl Future<Output = Result<Input>>,
-    ) -> Result<Response> {
-        let (server, started) = (self.server.clone(), Instant::now());
-        let mut span = Span::start(self.trace, &method.path[1..], SpanKind::Server);
-        let result = span.scope(Box::pin(self.admit(method, input))).await;
-        let error = result.as_ref().err();
-        let (code, status) = (
-            error.map(|it| it.0.code()),
-            error.map_or(StatusCode::OK, Error::http_status),
-        );
-        span.set("rpc.system", "grpc");
-        span.set("rpc.grpc.status_code", code.unwrap_or(Code::Ok) as i64);
-        if status.is_server_error() {
-            span.fail(status);
-        }
-        server.metrics.count(method, code);
-        if method.kind == Kind::Unary {
-            // As on the HTTP API, overload and a full disk count against the availability objective.
-            let status = if code == Some(Code::ResourceExhausted) {
-                StatusCode::SERVICE_UNAVAILABLE
-            } else {
-                status
-            };
-            server.requests.observe(
-                "etcd",
-                &http::Method::POST,
-                method.path,
-                status,
-                started.elapsed(),
-            );
-        }
-        result
-    }
-
-    async fn admit(
-        mut self,
-        method: &'static Method,
-        input: impl Future<Output = Result<Input>>,
-    ) -> Result<Response> {
-        let is_short = method.kind == Kind::Unary;
-        let permits = if is_short {
-            &self.server.call_permits
-        } else {
-            &self.server.stream_permits
-        };
-        let permit = permits
-            .clone()
-            .try_acquire_owned()
-            .or(Err(EtcdError::TooManyRequests))?;
-        let input = input.await?;
-        if self.token.is_some()
-            || method.needs == Needs::Root
-            || !self.server.is_initialized.load(Relaxed)
-        {
-            Box::pin(self.prepare(method.needs)).await?;
-        }
-        let interrupted = (!is_short).then(|| self.interrupted().boxed());
-        let handled = match (&method.handler, input) {
-            (Handler::Message(handle), Input::Message(message)) => handle(self, message),
-            (Handler::Stream(handle), Input::Stream(requests)) => handle(self, requests),
-            _ => unreachable!("a transport reads the input that the handler takes"),
-        };
-        let Some(mut interrupted) = interrupted else {
-            return handled.await;
-        };
-        let response = tokio::select! {
-            biased;
-            error = &mut interrupted => return Err(error),
-            response = handled => response?,
-        };
-        let Response::Stream(mut chunks) = response else {
-            return Ok(response);
-        };
-        // Both transports stop at the first error.
-        Ok(Response::Stream(Box::pin(futures::stream::poll_fn(
-            move |cx| {
-                let _held = &permit;
-                match interrupted.poll_unpin(cx) {
-                    std::task::Poll::Ready(error) => Some(Err(error)).into(),
-                    std::task::Poll::Pending => chunks.poll_next_unpin(cx),
-                }
-            },
-        ))))
-    }
-
     /// Initializes the store on its first use, and authenticates the client.
-    async fn prepare(&mut self, needs: Needs) -> Result<()> {
+    pub(super) async fn prepare(&mut self, needs_root: bool) -> Result<()> {
         let server = self.server.clone();
         if !server.is_initialized.load(Relaxed) {
             // After a crash the state is older than what this member has served. Without a quorum it
@@ -199,14 +108,14 @@ impl Call {
             self.identity = holder.ok_or(EtcdError::InvalidAuthToken);
         }
         self.knew_users = server.access.has_users();
-        if needs == Needs::Root {
+        if needs_root {
             self.current_rights().await?.check_root()?;
         }
         Ok(())
     }
 
     /// Completes when a stream or a waiting call should move to another member.
-    fn interrupted(&self) -> impl Future<Output = Error> + use<> {
+    pub(super) fn interrupted(&self) -> impl Future<Output = Error> + use<> {
         let (mut changes, requires_leader) =
             (self.server.availability.subscribe(), self.requires_leader);
         async move {

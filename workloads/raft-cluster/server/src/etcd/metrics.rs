@@ -4,8 +4,6 @@ use prometheus::{IntCounterVec, IntGauge, Opts};
 use quorate_server_base::metrics::{Registry, register};
 use tonic::Code;
 
-use super::methods::Method;
-
 pub struct Metrics {
     handled: IntCounterVec,
     pub watchers: IntGauge,
@@ -28,14 +26,9 @@ impl Metrics {
         })
     }
 
-    pub fn count(&self, method: &Method, error: Option<Code>) {
-        let (code, (service, name)) = (error.map(|code| format!("{code:?}")), method.names());
-        let labels = [
-            code.as_deref().unwrap_or("OK"),
-            name,
-            service,
-            method.kind.grpc_type(),
-        ];
+    pub fn count(&self, (service, name): (&str, &str), grpc_type: &str, error: Option<Code>) {
+        let code = error.map(|code| format!("{code:?}"));
+        let labels = [code.as_deref().unwrap_or("OK"), name, service, grpc_type];
         self.handled.with_label_values(&labels).inc();
     }
 }

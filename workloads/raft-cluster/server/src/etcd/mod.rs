@@ -6,6 +6,7 @@
 mod auth;
 mod call;
 mod cluster;
+mod dispatch;
 mod election;
 mod encoding;
 mod error;
