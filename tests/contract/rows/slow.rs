@@ -58,9 +58,11 @@ fn slow_disk(host: &mut Host, kind: &'static Kind) -> Result<()> {
 
 fn check_under(resource: Resource<'_>, action: FaultAction) -> Result<()> {
     let host = resource.host;
+    let backup = json!({ "volume": { "claimName": "backups" } });
     let spec = match resource.kind.name {
         "RateLimiter" | "WebApp" => json!({}),
-        _ => json!({ "backup": { "volume": { "claimName": "backups" } } }),
+        "Cache" => json!({ "backup": backup, "persistence": {} }),
+        _ => json!({ "backup": backup }),
     };
     resource.create(Size::Replicated, &spec)?;
     let injector = LocalInjector::new(host.api.clone(), &resource.get()?)?;

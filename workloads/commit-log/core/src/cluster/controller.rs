@@ -24,6 +24,12 @@ const MAX_QUEUED_REQUESTS: usize = 100_000;
 const STABLE_SESSION_TIMEOUTS: u32 = 4;
 /// Preferred leader elections per round. Each makes clients refresh their metadata.
 const MAX_PREFERRED_ELECTIONS: usize = 100;
+/// A metadata commit that takes this long shows that the brokers' disks are slow.
+const SLOW_COMMIT: Duration = Duration::from_millis(100);
+/// An upper bound on the fsyncs that create a log and list it in its topic's manifest.
+const SYNCS_PER_NEW_LOG: u32 = 16;
+/// The longest time for which new logs delay the fencing of a broker, which may be dead.
+const MAX_FENCING_DELAY: Duration = Duration::from_secs(20);
 
 /// An input to the controller. Its events are messages from brokers.
 pub type Input = metadata::Input<ClusterMetadata, Envelope>;
@@ -37,6 +43,7 @@ type Requester = (i32, i64, i64);
 #[derive(Debug, Default)]
 struct Proposal {
     proposal_id: u64,
+    proposed_at: Duration,
     requesters: Vec<(Requester, usize)>,
 }
 
@@ -62,6 +69,10 @@ pub struct Controller {
     one_way_commands: Vec<Command>,
     proposal: Option<Proposal>,
     last_proposal_id: u64,
+    /// How long the last proposal took.
+    commit_latency: Duration,
+    /// Until when brokers may be busy creating logs.
+    creating_logs_until: Duration,
     next: Duration,
 }
 
@@ -71,6 +82,11 @@ impl metadata::Controller for Controller {
     type Output = (i32, Message);
 
     fn step(&mut self, input: Input, now: Duration, out: &mut Vec<Effect>) {
+        if let Some(proposal) = &self.proposal
+            && matches!(input, Input::State(_) | Input::Proposed { .. })
+        {
+            self.commit_latency = now.saturating_sub(proposal.proposed_at);
+        }
         match input {
             Input::Tick | Input::Members(_) | Input::Read { .. } => {}
             Input::Leader(name) => self.set_leader(name.as_deref().and_then(broker_id), now),
@@ -107,6 +123,8 @@ impl Controller {
             one_way_commands: Vec::new(),
             proposal: None,
             last_proposal_id: 0,
+            commit_latency: Duration::ZERO,
+            creating_logs_until: Duration::ZERO,
             next: now,
         }
     }
@@ -137,6 +155,7 @@ impl Controller {
         if state.version <= self.state.version {
             return;
         }
+        self.allow_for_new_logs(&state, now);
         self.state = state;
         let is_healthy = self.state.is_fully_replicated();
         self.stable_since = is_healthy.then(|| self.stable_since.unwrap_or(now));
@@ -145,6 +164,21 @@ impl Controller {
                 send(*broker, Message::Metadata(Arc::clone(&self.state)), out);
             }
         }
+    }
+
+    /// Brokers send no heartbeat while they create logs. On slow disks that outlasts the session, so
+    /// every new topic would fence all of its replicas.
+    fn allow_for_new_logs(&mut self, next: &ClusterMetadata, now: Duration) {
+        if !self.is_active() || self.commit_latency < SLOW_COMMIT {
+            return;
+        }
+        let partitions = |state: &ClusterMetadata| -> usize {
+            state.topics.values().map(|it| it.partitions.len()).sum()
+        };
+        let added = partitions(next).saturating_sub(partitions(&self.state));
+        let time = self.commit_latency * SYNCS_PER_NEW_LOG * added as u32;
+        let until = self.creating_logs_until.max(now) + time;
+        self.creating_logs_until = until.min(now + MAX_FENCING_DELAY);
     }
 
     fn handle_message(&mut self, envelope: Envelope, now: Duration, out: &mut Vec<Effect>) {
@@ -267,6 +301,7 @@ impl Controller {
         let (proposal_id, level) = (self.last_proposal_id, level_of(&commands));
         self.proposal = Some(Proposal {
             proposal_id,
+            proposed_at: now,
             requesters,
         });
         let (id, command) = (proposal_id, MetadataMachine::encode(&commands));
@@ -300,6 +335,11 @@ impl Controller {
             let is_silent = now > since + self.session_timeout;
             let presence = BrokerSession { broker, session };
             match (is_silent, member.is_fenced) {
+                (true, false)
+                    if now < self.creating_logs_until && now < since + MAX_FENCING_DELAY =>
+                {
+                    None
+                }
                 (true, false) => Some(Command::Fence(presence)),
                 (false, true) if last_heartbeat.is_some() => Some(Command::Unfence(presence)),
                 _ => None,
