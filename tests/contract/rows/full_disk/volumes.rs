@@ -100,8 +100,10 @@ fn fill(path: &Path, left_bytes: u64) -> Result<()> {
         .create(true)
         .append(true)
         .open(path.join(FILLER))?;
+    let mut bytes = u64::MAX;
     loop {
-        let bytes = free(path)?.saturating_sub(left_bytes);
+        // A retry must not take the space of a ballast that the failed attempt has released.
+        bytes = bytes.min(free(path)?.saturating_sub(left_bytes));
         if bytes == 0 {
             return Ok(());
         }
