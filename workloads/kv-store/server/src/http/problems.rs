@@ -57,7 +57,7 @@ pub fn problem(error: Error) -> ApiError {
         Error::Busy(cause) => busy(&cause),
         Error::OverBound(_) => busy(&error.to_string()),
         Error::ReadOnly => {
-            let detail = "A replica's disk is nearly full. Nothing was done; raise storage.size.";
+            let detail = "A replica's disk is nearly full. Nothing was done; delete keys or raise storage.size.";
             ApiError::new(
                 StatusCode::SERVICE_UNAVAILABLE,
                 "disk-full",
