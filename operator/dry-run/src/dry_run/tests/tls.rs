@@ -89,3 +89,20 @@ fn a_setting_that_needs_tls_is_refused_until_plaintext_has_ended() {
     let (status, _) = apply(plain, &json!({ "tls": tls }));
     assert!(kind().validate(&edited(&status, &spec), &env()).is_ok());
 }
+
+#[test]
+fn an_aborted_canary_reverts_the_change() {
+    let (status, state) = create(&json!({}));
+    let steps = json!([{ "members": 1, "pause": true }]);
+    let spec = json!({ "tls": { "issuer": "Operator" }, "rollout": { "steps": steps } });
+    let mut next = edited(&status, &spec);
+    next["metadata"]["annotations"][ROLLOUT] = json!("abort 2100-01-01T00:00:00Z");
+    let (status, state) = settled(kind(), next, state);
+    assert_eq!(status["rollout"]["progress"]["phase"], "RolledBack");
+    assert_eq!(status["tls"], json!({}), "{status}");
+    assert!(
+        !json!(state.observed.pods)
+            .to_string()
+            .contains("QUORATE_TLS_DIR")
+    );
+}
