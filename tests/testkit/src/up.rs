@@ -279,6 +279,7 @@ pub fn condition<'a>(resource: &'a Value, kind: &str) -> Option<(&'a str, &'a st
 
 fn is_ready(resource: &Value) -> bool {
     condition(resource, "Ready").is_some_and(|(status, ..)| status == "True")
+        && condition(resource, "Unconfirmed").is_none()
 }
 
 /// The conditions on one line, for error messages.
