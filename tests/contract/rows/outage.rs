@@ -74,7 +74,7 @@ fn check_broker(resource: Resource<'_>, broker: Resource<'_>) -> Result<()> {
     let client = resource.client()?;
     wait("the job reads its topic", || client.write("key"))?;
     let hung = Hung::first(broker, 1)?;
-    wait_outage(resource, &["ConnectorFailed"], broker.name)?;
+    wait_outage(resource, &["ConnectorFailed"], "the broker at")?;
     drop(hung);
     resource.wait_settled()?;
     resource.host.delete(broker.kind.name, broker.name)?;

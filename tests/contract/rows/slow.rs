@@ -60,8 +60,8 @@ fn check_under(resource: Resource<'_>, action: FaultAction) -> Result<()> {
     let host = resource.host;
     let backup = json!({ "volume": { "claimName": "backups" } });
     let spec = match resource.kind.name {
-        "RateLimiter" | "WebApp" => json!({}),
-        "Cache" => json!({ "backup": backup, "persistence": {} }),
+        // Only a standalone Cache has backups.
+        "Cache" | "RateLimiter" | "WebApp" => json!({}),
         _ => json!({ "backup": backup }),
     };
     resource.create(Size::Replicated, &spec)?;

@@ -222,8 +222,6 @@ impl Consumer {
             let kind = match self.fetches.get(&(leader, FetchKind::LongPoll)) {
                 Some(poll) if poll.offsets.contains_key(index) => continue,
                 Some(poll) if poll.task.is_running() => FetchKind::Backlog,
-                // A retry as the other kind would forget since when the leader has been failing.
-                Some(poll) if poll.task.last_error().is_some() => FetchKind::LongPoll,
                 _ if reader.has_fetched_all() => FetchKind::LongPoll,
                 _ => FetchKind::Backlog,
             };
