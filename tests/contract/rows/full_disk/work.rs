@@ -128,7 +128,8 @@ impl<'a> Work<'a> {
                 ensure!(dynamodb(client, "DeleteItem", item)?.contains("bulk-0"));
                 dynamodb(client, "DeleteTable", json!({})).map(drop)
             }
-            _ => bulk_keys().try_for_each(|key| client.delete(&key)),
+            // Leadership moves to the first member that has space again.
+            _ => bulk_keys().try_for_each(|key| wait("a key is deleted", || client.delete(&key))),
         }
     }
 
