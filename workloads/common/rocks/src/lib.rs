@@ -70,7 +70,7 @@ impl RocksStore {
                 .map_err(state_error)?;
         }
         // A compaction that is due would begin at once, and fill the disk again at every start.
-        let is_paused = space::is_short(path)?;
+        let is_paused = space::is_short(path, options.max_flush_bytes())?;
         tuned.set_disable_auto_compactions(is_paused);
         let recovery_point = options
             .write_ahead_log
@@ -87,7 +87,7 @@ impl RocksStore {
         write_options.disable_wal(!options.write_ahead_log);
         let db = Arc::new(db);
         Ok(RocksStore {
-            space: StoreSpace::new(Arc::clone(&db), is_paused),
+            space: StoreSpace::new(Arc::clone(&db), options.max_flush_bytes(), is_paused),
             db,
             write_options,
             get_options: ReadOptions::default(),

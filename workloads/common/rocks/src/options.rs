@@ -16,6 +16,7 @@ const DELETION_RATIO: f64 = 0.5;
 const MEMTABLE_FILTER_RATIO: f64 = 0.02;
 /// The largest size of the level below L0, in memtables.
 const BASE_LEVEL_MEMTABLES: u64 = 8;
+const MEMTABLES: u8 = 3;
 /// Bounds the input of one compaction, and with it the free space that it needs.
 pub(crate) const MAX_COMPACTION_BYTES: u64 = 256 << 20;
 
@@ -45,6 +46,11 @@ impl Default for RocksOptions {
 }
 
 impl RocksOptions {
+    /// The size of all memtables when they are full.
+    pub(crate) fn max_flush_bytes(&self) -> u64 {
+        u64::from(MEMTABLES) * self.write_buffer_bytes as u64
+    }
+
     pub(crate) fn to_rocksdb(&self) -> Options {
         let mut table = BlockBasedOptions::default();
         let mut cache = LruCacheOptions::default();
@@ -66,7 +72,7 @@ impl RocksOptions {
         options.set_block_based_table_factory(&table);
         options.set_compression_type(DBCompressionType::Lz4);
         options.set_write_buffer_size(self.write_buffer_bytes);
-        options.set_max_write_buffer_number(3);
+        options.set_max_write_buffer_number(MEMTABLES.into());
         options.add_compact_on_deletion_collector_factory(
             DELETION_WINDOW,
             DELETION_TRIGGER,

@@ -1,5 +1,5 @@
 //! The disk space of a RocksDB store. A compaction writes its output before it deletes its input,
-//! so it may run only if that output fits.
+//! so it may run only if that output fits beside the flushes that happen meanwhile.
 
 use std::io;
 use std::path::Path;
@@ -26,24 +26,26 @@ const MIN_GARBAGE_BYTES: u64 = 4 << 20;
 const KEY_TRAILER_BYTES: usize = 8;
 
 /// Whether a closed store's compactions might not fit.
-pub(crate) fn is_short(path: &Path) -> io::Result<bool> {
+pub(crate) fn is_short(path: &Path, max_flush_bytes: u64) -> io::Result<bool> {
     let disk = RealFs::open(path)?;
-    Ok(disk.available()? < disk.size(Path::new(""))?.min(MAX_OUTPUT_BYTES))
+    Ok(disk.available()? < disk.size(Path::new(""))?.min(MAX_OUTPUT_BYTES) + max_flush_bytes)
 }
 
 /// Measures and reclaims a store's disk space. It keeps the store open.
 #[derive(Clone, Debug)]
 pub struct StoreSpace {
     db: Arc<DB>,
+    max_flush_bytes: u64,
     is_paused: Arc<AtomicBool>,
     /// The last sequence number at which a scan found no garbage.
     clean_at: Arc<AtomicU64>,
 }
 
 impl StoreSpace {
-    pub(crate) fn new(db: Arc<DB>, is_paused: bool) -> Self {
+    pub(crate) fn new(db: Arc<DB>, max_flush_bytes: u64, is_paused: bool) -> Self {
         Self {
             db,
+            max_flush_bytes,
             is_paused: Arc::new(is_paused.into()),
             clean_at: Arc::default(),
         }
@@ -97,6 +99,8 @@ impl StoreSpace {
     /// that needs more than `free_bytes`.
     pub fn reclaim(&self, free_bytes: u64) -> Result<(), StateError> {
         let room = free_bytes.saturating_sub(self.memtable_bytes());
+        // A store that is almost all garbage is compacted even within the space of the ballast.
+        let room = room.saturating_sub(self.max_flush_bytes).max(room / 4);
         if self.any_compaction_fits(free_bytes) || self.live_data_fits(room)? {
             self.db.flush().map_err(state_error)?;
             let mut options = CompactOptions::default();
@@ -109,7 +113,7 @@ impl StoreSpace {
     }
 
     fn any_compaction_fits(&self, free_bytes: u64) -> bool {
-        self.bytes().min(MAX_OUTPUT_BYTES) <= free_bytes
+        self.bytes().min(MAX_OUTPUT_BYTES) + self.max_flush_bytes <= free_bytes
     }
 
     fn property(&self, name: &PropName) -> u64 {

@@ -79,16 +79,18 @@ fn a_full_disk_takes_deletes_and_little_data_until_it_has_room() {
     cluster.write(2, WriteLevel::All, Operation::Delete);
     assert!(!cluster.has_key(0));
 
-    // The delete is queued behind more data than the member takes.
+    // After more data than the member takes, anti-entropy still brings a delete.
     let large: &str = "v".repeat(100 << 10).leak();
     for _ in 0..25 {
         cluster.write(0, WriteLevel::Quorum, set(large));
     }
-    cluster.write(0, WriteLevel::Quorum, Operation::Delete);
     assert!(cluster.has_key(2));
+    cluster.lose_deltas_to_member_2();
+    cluster.write(0, WriteLevel::Quorum, Operation::Delete);
     cluster.wait(35_000);
     assert!(!cluster.has_key(2));
 
+    cluster.is_lost = |_, _| false;
     cluster.write(0, WriteLevel::Quorum, set("v"));
     cluster.read(0, ReadLevel::Quorum, Describe);
     for (is_full, wait_ms) in [(true, 35_000), (false, 2000)] {
