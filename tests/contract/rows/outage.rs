@@ -78,7 +78,10 @@ fn check_broker(resource: Resource<'_>, broker: Resource<'_>) -> Result<()> {
     drop(hung);
     resource.wait_settled()?;
     resource.host.delete(broker.kind.name, broker.name)?;
-    wait_outage(resource, &["DependencyUnavailable"], broker.name)
+    wait_outage(resource, &["ConnectorFailed"], "the broker at")?;
+    let new = Resource::new(resource.host, resource.kind, "new");
+    new.host.apply(&new.manifest(Size::Sole, &json!({})))?;
+    wait_outage(new, &["DependencyUnavailable"], broker.name)
 }
 
 fn check_role(queue: Resource<'_>) -> Result<()> {
