@@ -227,7 +227,10 @@ fn the_scale_subresource_and_the_columns_point_at_fields_that_exist() {
         for path in paths.filter(|path| !path.starts_with(".metadata")) {
             let steps = path.split(['.', '[']).skip(1);
             let fields = steps.take_while(|step| !step.starts_with('?'));
-            let node = fields.fold(&schema, |node, step| &node["properties"][step]);
+            let node = fields.fold(&schema, |node, step| match step {
+                "0]" => &node["items"],
+                _ => &node["properties"][step],
+            });
             assert!(node.is_object(), "{path} names no field");
         }
     }

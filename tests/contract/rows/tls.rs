@@ -46,9 +46,12 @@ fn operator_issuer() -> Value {
 fn own_issuer(store: Resource<'_>) -> Result<Value> {
     let member = store.members()?.remove(0);
     let (_, peers) = member.host.split_once('.').context("no subdomain")?;
+    let service = peers.replace("-peers.", "-client.");
     let names = vec![
         format!("*.{peers}.cluster.local"),
-        peers.replace("-peers.", "-client."),
+        // A StreamProcessor connects to this name.
+        format!("{service}.cluster.local"),
+        service,
     ];
     let name = format!("{}-certificate", store.name);
     let authority = Authority::new(&name)?;
