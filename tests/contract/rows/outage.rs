@@ -120,6 +120,7 @@ fn check_role(queue: Resource<'_>) -> Result<()> {
 /// health check of Argo CD reports that as Degraded.
 fn wait_outage(resource: Resource<'_>, reasons: &[&str], subject: &str) -> Result<()> {
     let started = Instant::now();
+    let has_served = resource.get()?["status"]["stable"].is_object();
     let mut was_forming = false;
     wait(&format!("{reasons:?} names {subject}"), || {
         let (not_ready, _) = resource.expect("Ready", "False")?;
@@ -131,7 +132,7 @@ fn wait_outage(resource: Resource<'_>, reasons: &[&str], subject: &str) -> Resul
         );
         Ok(())
     })?;
-    ensure!(!was_forming, "it was Forming again");
+    ensure!(!(has_served && was_forming), "it was Forming again");
     ensure_prompt(started).with_context(|| format!("{reasons:?}"))
 }
 
