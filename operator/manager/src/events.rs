@@ -11,8 +11,8 @@ use kube::{Api, Client, Error};
 use quorate_plan::Event;
 use serde_json::json;
 
-/// The API takes notes of 1024 bytes; a character has four at most.
-const MAX_NOTE_CHARS: usize = 1024 / 4;
+/// The API server refuses a longer note.
+const MAX_NOTE_BYTES: usize = 1024;
 
 /// The event recorder of this operator instance.
 #[derive(Clone)]
@@ -45,7 +45,7 @@ impl Reporter {
     }
 
     fn event(&self, about: &ObjectReference, event: &Event, now: Timestamp) -> KubeEvent {
-        let note: String = event.message.chars().take(MAX_NOTE_CHARS).collect();
+        let note = event.message[..event.message.floor_char_boundary(MAX_NOTE_BYTES)].to_owned();
         let mut kube_event = KubeEvent {
             action: Some("Reconcile".to_owned()),
             event_time: Some(MicroTime(now)),

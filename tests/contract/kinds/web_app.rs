@@ -1,4 +1,4 @@
-//! WebApp: a file server with an empty folder.
+//! WebApp: a file server without an index page.
 
 use serde_json::{Value, json};
 
@@ -16,7 +16,7 @@ pub const KIND: Kind = Kind {
 fn spec(host: &Host, size: Size) -> Value {
     let server = if host.is_kubernetes() {
         // As process 1, httpd would ignore SIGTERM.
-        "trap exit TERM; httpd -f -p $PORT -h /tmp & wait"
+        "trap exit TERM; httpd -f -p $PORT -h /usr/share & wait"
     } else {
         "exec python3 -m http.server --bind $HOST --directory /nonexistent $PORT"
     };
