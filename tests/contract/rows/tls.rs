@@ -47,12 +47,21 @@ fn own_issuer(store: Resource<'_>) -> Result<Value> {
     let member = store.members()?.remove(0);
     let (_, peers) = member.host.split_once('.').context("no subdomain")?;
     let service = peers.replace("-peers.", "-client.");
-    let names = vec![
+    let mut names = vec![
         format!("*.{peers}.cluster.local"),
         // A StreamProcessor connects to this name.
         format!("{service}.cluster.local"),
         service,
     ];
+    // Without cluster DNS, brokers advertise their addresses.
+    if !store.host.is_kubernetes() {
+        names.extend(
+            store
+                .members()?
+                .iter()
+                .filter_map(|it| Some(it.ip?.to_string())),
+        );
+    }
     let name = format!("{}-certificate", store.name);
     let authority = Authority::new(&name)?;
     let secret = authority.secret_with_names(&name, names, &[&authority])?;
