@@ -33,7 +33,7 @@ pub(crate) fn render(snapshot: &Snapshot) -> String {
         name(resource)
     );
     for (title, value) in facts {
-        screen += &format!("{:<15}{}\n", format!("{title}:"), indented(&value));
+        screen += &format!("{:<14} {}\n", format!("{title}:"), indented(&value));
     }
     screen + "\n" + &members(&snapshot.members)
 }
