@@ -126,10 +126,7 @@ pub fn start_rest(
 ) -> Result<()> {
     let folder = paths.node(node);
     let config = folder.join("kubelet.json");
-    write(
-        &config,
-        kubelet(paths, node, options).to_string(),
-    )?;
+    write(&config, kubelet(paths, node, options).to_string())?;
     write(&folder.join("resolv.conf"), "")?;
     let net = format!("--net={}", network::namespace(node).display());
     let mount = format!("--mount=/proc/{}/ns/mnt", runtime.as_raw_nonzero());

@@ -448,7 +448,8 @@ fn producers_reach_the_free_space_reserve_before_offset_commits_do() {
     for (free_mib, produces, commits) in [
         (129, true, true),
         (128, false, true),
-        (96, false, false),
+        (41, false, true),
+        (40, false, false),
         (129, true, true),
     ] {
         lab.disk.set_available(free_mib << 20);
