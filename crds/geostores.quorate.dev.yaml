@@ -41,6 +41,10 @@ spec:
       name: Backup
       priority: 1
       type: date
+    - jsonPath: .status.endpoints.service[0]
+      name: Service
+      priority: 1
+      type: string
     - jsonPath: .status.endpoints.client
       name: Endpoints
       priority: 1
@@ -193,6 +197,15 @@ spec:
                   rule: >-
                     isQuantity(self) && quantity(self).compareTo(quantity('1Mi')) >= 0 &&
                     quantity(self).compareTo(quantity('1Ti')) <= 0
+              clientOverlapSeconds:
+                description: |-
+                  The longest time for which a replaced password, anonymous access or plaintext access stays valid while bound
+                  clients move over. With 0 it ends at once. Defaults to 3600.
+                format: int32
+                maximum: 2592000.0
+                minimum: 0.0
+                nullable: true
+                type: integer
               divergenceObjectiveMs:
                 default: 5000
                 description: |-
@@ -503,7 +516,9 @@ spec:
                   rule: "!has(self.enabled) || self.enabled || !has(self.clients) && !has(self.egress)"
               paused:
                 default: false
-                description: If true, the operator makes no changes but still updates the status.
+                description: >-
+                  If true, the operator makes no changes but still updates the status, and passes
+                  a changed password on to clients.
                 type: boolean
               podOverrides:
                 description: |-
@@ -833,6 +848,15 @@ spec:
                   resource is Ready.
                 nullable: true
                 properties:
+                  acceptChanges:
+                    description: |-
+                      The spec fields that may keep less data than they did in the backup's resource. A refused
+                      restore names them.
+                    items:
+                      maxLength: 64
+                      type: string
+                    maxItems: 32
+                    type: array
                   name:
                     description: The backup's name, from `quorate backup list`.
                     maxLength: 100
@@ -1118,9 +1142,7 @@ spec:
                     has(self.storageClassName) == has(oldSelf.storageClassName) &&
                     (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               storeId:
-                description: >-
-                  Names a multi-cluster store in each cluster. It can be set only at creation, as
-                  can `tls`.
+                description: Names a multi-cluster store in each cluster. It can be set only at creation.
                 maxLength: 63
                 nullable: true
                 type: string
@@ -1223,8 +1245,6 @@ spec:
                   rule: >-
                     (!has(self.secretName) || !has(self.altNames) && !has(self.lifetimeSeconds)) &&
                     (has(self.issuer) || !has(self.caLifetimeSeconds))
-                - message: "tls.issuer cannot be set or removed on a resource that has TLS, because its CA would change: create a new resource"
-                  rule: has(self.issuer) == has(oldSelf.issuer)
               tracing:
                 description: OpenTelemetry trace export. Off if absent.
                 nullable: true
@@ -1297,8 +1317,6 @@ spec:
               rule: >-
                 has(self.storeId) == has(oldSelf.storeId) && (!has(self.storeId) ||
                 self.storeId == oldSelf.storeId)
-            - message: "tls cannot be switched on or off on an existing store: create a new store and copy the data (tls.secretName may change)"
-              rule: has(self.tls) == has(oldSelf.tls)
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -1313,9 +1331,15 @@ spec:
                   none; its own UID is the cluster ID then. After a rebuild, it is the new cluster ID.
                 nullable: true
                 type: string
+              adoptedUid:
+                description: |-
+                  The UID of the earlier resource whose running pods it adopted. Its pods and claims keep that
+                  UID in their labels.
+                nullable: true
+                type: string
               appliedSpec:
                 description: |-
-                  The last applied spec, as JSON, if it differs from `stableSpec`. Backups and certificate renewal follow it while
+                  The last applied spec, as JSON, if it differs from `stableSpec`. Bindings, backups and certificate renewal follow it while
                   the spec is invalid.
                 nullable: true
                 type: string
@@ -1398,6 +1422,10 @@ spec:
                     description: Why a later change of `spec.restoreFrom` was refused.
                     nullable: true
                     type: string
+                  restoreWarning:
+                    description: What the restore could not check.
+                    nullable: true
+                    type: string
                   restoredFrom:
                     description: The backup that the resource started from.
                     nullable: true
@@ -1465,7 +1493,10 @@ spec:
                 type: string
               conditions:
                 default: []
-                description: "`Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true."
+                description: |-
+                  `Ready`, `Progressing` and `Degraded`. `Stalled` and `Reconciling` follow kstatus, and are present only while true.
+                  So are `DataReset`, `PasswordOverlap` and `AnonymousAccess`.
+                  So is `Unconfirmed`: a symptom, such as a missed poll, that is too recent to count as a failure.
                 items:
                   description: >-
                     Condition contains details for one aspect of the current state of this API
@@ -1519,6 +1550,52 @@ spec:
                 description: The lowest version that a member reports.
                 nullable: true
                 type: string
+              data:
+                description: The identity of the data, for members that store it without a Raft group.
+                nullable: true
+                properties:
+                  reset:
+                    description: The latest loss of data, until `quorate backup release` acknowledges it.
+                    nullable: true
+                    properties:
+                      heldBackups:
+                        description: >-
+                          The last backups of the earlier data, oldest first. Retention does not delete
+                          them.
+                        items:
+                          type: string
+                        type: array
+                      id:
+                        description: |-
+                          When the operator noticed it. The annotation `quorate.dev/release-backups` with this value
+                          acknowledges it.
+                        type: string
+                      members:
+                        description: The pods that lost their volumes.
+                        items:
+                          type: string
+                        type: array
+                    required:
+                    - id
+                    - members
+                    type: object
+                  volumes:
+                    additionalProperties:
+                      description: What tells a volume from its replacement.
+                      properties:
+                        claimUid:
+                          description: The UID of its claim. It decides only if the member reports no `id`.
+                          type: string
+                        id:
+                          description: The identity that the member wrote to the empty volume.
+                          nullable: true
+                          type: string
+                      required:
+                      - claimUid
+                      type: object
+                    description: The volumes that are known to hold the data, by pod.
+                    type: object
+                type: object
               diverged:
                 description: Whether `divergence` exceeds `spec.divergenceObjectiveMs`.
                 nullable: true
@@ -1543,7 +1620,14 @@ spec:
                 properties:
                   client:
                     default: []
-                    description: "The client URL of each member, by IP address. Certificates hold DNS names instead: see `tls.secretName`."
+                    description: "The client URL of each member, by IP address. On Kubernetes, certificates do not cover these: use `service`."
+                    items:
+                      type: string
+                    type: array
+                  service:
+                    description: >-
+                      The stable URL of each client Service, which the certificate covers. Under
+                      `quorate up` it is that of the first member.
                     items:
                       type: string
                     type: array
@@ -1562,6 +1646,13 @@ spec:
                 - Active
                 nullable: true
                 type: string
+              imagesWithoutOverlap:
+                description: |-
+                  The images that ran under an operator before 0.5.0. Their pods do not mount that Secret, because adding it would
+                  restart them.
+                items:
+                  type: string
+                type: array
               initialized:
                 description: >-
                   Whether the store has served. From then on, an empty member copies its data
@@ -1569,7 +1660,7 @@ spec:
                 type: boolean
               insecure:
                 default: false
-                description: Whether any member has a listener that should use TLS but has no certificates.
+                description: Whether any member accepts plaintext on a port other than the health port.
                 type: boolean
               members:
                 default: []
@@ -1631,6 +1722,29 @@ spec:
                 x-kubernetes-list-map-keys:
                 - name
                 x-kubernetes-list-type: map
+              moves:
+                description: |-
+                  The restarts, planned or made, that should end the condition `Colocated`. Each member gets
+                  at most one.
+                items:
+                  description: A restart that lets the scheduler place a member again.
+                  properties:
+                    notBefore:
+                      description: The earliest time of the deletion.
+                      format: date-time
+                      type: string
+                    pod:
+                      description: The pod name.
+                      type: string
+                    uid:
+                      description: The UID of the pod to delete.
+                      type: string
+                  required:
+                  - notBefore
+                  - pod
+                  - uid
+                  type: object
+                type: array
               observedGeneration:
                 description: >-
                   The generation that this status describes. On Kubernetes it is -1 until the
@@ -1638,6 +1752,27 @@ spec:
                 format: int64
                 nullable: true
                 type: integer
+              overlap:
+                description: The Secret that keeps bound clients working while a password changes.
+                nullable: true
+                properties:
+                  anonymousBindings:
+                    default: false
+                    description: >-
+                      Whether bindings still have no credentials, because some members cannot check
+                      them yet.
+                    type: boolean
+                  revision:
+                    description: Increases with each change of its content.
+                    format: int64
+                    type: integer
+                  secretName:
+                    description: Its name.
+                    type: string
+                required:
+                - revision
+                - secretName
+                type: object
               previousSpec:
                 description: "The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores."
                 nullable: true
@@ -1868,6 +2003,98 @@ spec:
                 description: Digest of each pool's pod template at the stable revision.
                 items:
                   type: string
+                type: array
+              tls:
+                description: The certificates in use, and the progress of a change to `spec.tls`.
+                nullable: true
+                properties:
+                  active:
+                    description: What members and bindings connect with. Absent for plaintext.
+                    nullable: true
+                    properties:
+                      secretName:
+                        description: The Secret with the certificate.
+                        type: string
+                      spec:
+                        description: The `spec.tls` that asked for it, as JSON.
+                        type: string
+                    required:
+                    - secretName
+                    - spec
+                    type: object
+                  phase:
+                    description: A phase of turning TLS on or off, or of changing the issuer.
+                    enum:
+                    - Preparing
+                    - Accepting
+                    - Switching
+                    - Closing
+                    nullable: true
+                    type: string
+                  standby:
+                    description: "The other side of a change: the next until `Switching`, then the previous. Absent for plaintext."
+                    nullable: true
+                    properties:
+                      secretName:
+                        description: The Secret with the certificate.
+                        type: string
+                      spec:
+                        description: The `spec.tls` that asked for it, as JSON.
+                        type: string
+                    required:
+                    - secretName
+                    - spec
+                    type: object
+                  waitingSince:
+                    description: Since when the phase has waited only for bound clients.
+                    format: date-time
+                    nullable: true
+                    type: string
+                type: object
+              uses:
+                description: The resources that it is a bound client of.
+                items:
+                  description: A resource that this one is a bound client of.
+                  properties:
+                    kind:
+                      description: Its kind.
+                      type: string
+                    loaded:
+                      description: The binding that all pods use. Absent while they differ.
+                      nullable: true
+                      properties:
+                        caDigest:
+                          description: >-
+                            A digest of its CA bundle, or of the name of the bundle's Secret if the pods
+                            reload it.
+                          nullable: true
+                          type: string
+                        overlapRevision:
+                          description: The `status.overlap.revision` that its credentials come from, or 0.
+                          format: int64
+                          type: integer
+                        tls:
+                          description: Whether it uses TLS.
+                          type: boolean
+                      required:
+                      - overlapRevision
+                      - tls
+                      type: object
+                    name:
+                      description: Its name.
+                      type: string
+                    tenant:
+                      description: Their tenant, unless it is the default.
+                      nullable: true
+                      type: string
+                    user:
+                      description: The user that the pods log in as, unless it is the default.
+                      nullable: true
+                      type: string
+                  required:
+                  - kind
+                  - name
+                  type: object
                 type: array
             type: object
         required:

@@ -103,8 +103,9 @@ podMonitor:
   enabled: false
   labels: {}
 
-# Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts.
+# Lets the operator run applications. It then may also write Deployments, autoscalers, Ingresses, HTTPRoutes, ServiceMonitors and Argo Rollouts. `authorRole` adds what an author needs to Kubernetes' roles `edit` and `admin`.
 webApps:
+  authorRole: false
   enabled: false
 
 # Requires TLS, authentication, backups, three members and pinned images in the namespaces of `namespaceSelector`, by default those labelled quorate.dev/environment=production. The `engine` may be Gatekeeper, and the `action` Warn.

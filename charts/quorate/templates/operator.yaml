@@ -63,6 +63,13 @@ rules:
   verbs:
   - update
 - apiGroups:
+  - ""
+  resources:
+  - nodes
+  verbs:
+  - list
+  - watch
+- apiGroups:
   - discovery.k8s.io
   resources:
   - endpointslices
@@ -153,6 +160,7 @@ rules:
   - certificates
   verbs:
   - create
+  - delete
   - list
   - patch
 - apiGroups:

@@ -143,6 +143,7 @@ rules:
   - certificates
   verbs:
   - create
+  - delete
   - list
   - patch
 - apiGroups:
