@@ -75,8 +75,8 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
     Ok(())
 }
 
-/// The drain has left majorities on the other nodes, and the operator moves one member of each.
-fn wait_until_spread(cluster: &Cluster) -> Result<()> {
+/// Waits until the operator has moved a member of each colocated majority.
+pub fn wait_until_spread(cluster: &Cluster) -> Result<()> {
     let plurals = stateful_kinds().iter().map(|it| it.names().plural.as_str());
     let plurals = Vec::from_iter(plurals).join(",");
     wait("the members are spread again", || {

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 
 use crate::certificates::rotate_ca_under_load;
 use crate::cluster::{Cluster, load_image, skipped, wait};
+use crate::drain::wait_until_spread;
 use crate::drift::check_drift_is_reverted;
 use crate::install::{Tier, path};
 use crate::misconfiguration::check_mistakes_are_reported;
@@ -123,6 +124,13 @@ impl FaultTarget for RaftCluster {
         ])?;
         // These stages need a known leading operator and its counters, so no operator is killed during them.
         stage("scaled to three", || scaled_to_three(demo, load))?;
+        // The scale-in may leave a majority on one node. Its move must not overlap the drift.
+        if !skipped("the members are spread again") {
+            demo.measure_fault(load, "spread after the scale-in", || {
+                wait_until_spread(&demo.cluster)?;
+                demo.wait_ready()
+            })?;
+        }
         stage("drift", || check_drift_is_reverted(demo, load))?;
         if skipped("rules for the Prometheus operator") {
             return Ok(());

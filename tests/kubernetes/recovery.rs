@@ -192,6 +192,7 @@ fn check_cert_manager(cluster: &Cluster) -> Result<()> {
     cluster.apply(&secret)?;
     kv(&resource, "put key value")?;
     network_policy::check(&resource, "managed-rcl")?;
+    check_reverted_issuer_change(&resource)?;
 
     let (expired, names) = (
         Authority::expired("expired")?,
@@ -208,6 +209,21 @@ fn check_cert_manager(cluster: &Cluster) -> Result<()> {
         Ok(certificate["spec"]["renewBefore"].is_string().then_some(()))
     })?;
     resource.delete()
+}
+
+/// Reverting a change of issuer deletes the Certificate that was never issued.
+fn check_reverted_issuer_change(resource: &Resource) -> Result<()> {
+    for (issuer, count) in [("other", 2), ("internal", 1)] {
+        let tls = json!({ "certManager": { "issuerRef": { "name": issuer } } });
+        resource.patch(&json!({ "tls": tls }))?;
+        wait(&format!("the number of Certificates is {count}"), || {
+            let list = ["get", "certificates", "-oname"];
+            let names = resource.cluster.kubectl(&list)?;
+            ensure!(names.lines().count() == count, "{names}");
+            Ok(Some(()))
+        })?;
+    }
+    resource.wait_ready()
 }
 
 fn check_rebuild(cluster: &Cluster) -> Result<()> {

@@ -61,6 +61,8 @@ impl Resource {
             let resource = self.resource()?;
             let ready = condition(&resource, "Ready").context("no condition Ready yet")?;
             ensure!(ready.0 == "True", "{ready:?}");
+            let unconfirmed = condition(&resource, "Unconfirmed");
+            ensure!(unconfirmed.is_none(), "{unconfirmed:?}");
             Ok(Some(()))
         })
     }
