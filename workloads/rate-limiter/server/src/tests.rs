@@ -409,7 +409,7 @@ async fn redis_clients_must_authenticate() {
         "HELLO 2 AUTH default secret SETNAME me",
         "HELLO 3 SETNAME auth AUTH default secret",
     ] {
-        let mut session = Session::new(&limiter, Some(Arc::new(|given| given == b"secret")));
+        let mut session = Session::new(&limiter, Some(Arc::new(|given| given == Some(b"secret"))));
         for (line, begins) in [
             ("CL.THROTTLE a 9 60 3600", "-NOAUTH"),
             ("HELLO 3", "-NOAUTH"),
