@@ -135,7 +135,11 @@ impl ApiClient {
             _ => anyhow::bail!("get {what:?}?"),
         }
         let request = http::Request::get(path).body(Vec::new())?;
-        let response = runtime().block_on(self.0.request(request));
+        let mut response = runtime().block_on(self.0.request(request.clone()));
+        // A pooled connection's read timeout includes the time for which it was idle.
+        if matches!(response, Err(kube::Error::Service(_))) {
+            response = runtime().block_on(self.0.request(request));
+        }
         response.with_context(|| format!("{what:?} in {namespace}"))
     }
 
