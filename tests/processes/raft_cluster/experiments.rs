@@ -27,7 +27,7 @@ fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
     ];
     for (what, file) in files {
         cluster.measure_fault(what, |cluster| {
-            let run = ["chaos", "run", file, "--seconds", "4"];
+            let run = ["chaos", "run", file, "--seconds", "15"];
             println!("{}", cluster.up.run(&run)?);
             Ok(())
         })?;

@@ -19,7 +19,8 @@ fn wait_ready_or_damaged(cluster: &Cluster) -> Result<()> {
         let degraded = condition(&resource, "Degraded");
         damaged = degraded.is_some_and(|found| (found.0, found.1) == ("True", DAMAGED));
         let ready = condition(&resource, "Ready");
-        Ok(damaged || ready.is_some_and(|found| found.0 == "True"))
+        let is_confirmed = condition(&resource, "Unconfirmed").is_none();
+        Ok(damaged || is_confirmed && ready.is_some_and(|found| found.0 == "True"))
     })?;
     ensure!(!damaged, "{DAMAGED}");
     Ok(())

@@ -1,4 +1,4 @@
-//! A file system for Raft tests that counts WAL fsyncs and can simulate failed syncs, stalled syncs and a full disk.
+//! A file system for Raft tests that counts WAL fsyncs and can simulate failed and stalled syncs.
 
 use std::io;
 use std::path::Path;
