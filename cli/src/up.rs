@@ -275,7 +275,10 @@ impl Startup {
     fn announce_ready(&mut self, node: &Node, screen: &mut Screen) -> Vec<ResourceRow> {
         let mut rows = Vec::new();
         let newly_ready = node.select_resources(|resource_type, resource| {
-            rows.push(resource_row(&resource_type.singular, resource));
+            let mut row = resource_row(&resource_type.singular, resource);
+            // An unconfirmed `Ready` is not announced, so it must not end the startup either.
+            row.ready &= is_ready(resource);
+            rows.push(row);
             let [namespace, name] = ["namespace", "name"]
                 .map(|field| resource["metadata"][field].as_str().unwrap_or_default());
             let label = format!(
