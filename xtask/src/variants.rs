@@ -32,7 +32,7 @@ pub fn run(workspace: &Metadata) -> Result<()> {
         .filter_map(|target| target.name.strip_suffix(SUFFIX))
         .collect();
     let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
-    cargo.args(["build", "--locked", "--workspace", "--bins"]);
+    cargo.args(["build", "--locked", "--workspace"]);
     for binary in &binaries {
         cargo.args(["--example", &format!("{binary}{SUFFIX}")]);
     }

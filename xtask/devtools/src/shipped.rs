@@ -77,7 +77,7 @@ impl Profile {
             // The same packages as `cargo install`. It also keeps the test-only features of other packages out.
             Self::Release => cargo.args(["--package", PACKAGE]),
             // The same packages as `make up` and `make test`.
-            Self::Dev => cargo.args(["--workspace", "--bin=quorate-xtask"]),
+            Self::Dev => cargo.arg("--workspace"),
         };
         for name in binaries(workspace)? {
             cargo.args(["--bin", &name]);
