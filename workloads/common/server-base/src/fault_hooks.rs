@@ -112,7 +112,9 @@ fn apply(request: &Request, ballast: &mut Vec<u8>) {
     *PROXY.lock().unwrap_or_else(PoisonError::into_inner) = request.proxy;
     CLOCK_OFFSET_MS.store(request.clock_offset_ms, Relaxed);
     // Pages of zeros would not be resident.
-    ballast.resize(request.ballast_bytes, 1);
-    ballast.shrink_to_fit();
+    if ballast.len() != request.ballast_bytes {
+        // Unlike `resize`, this is one `memset` in an unoptimised build too.
+        *ballast = vec![1; request.ballast_bytes];
+    }
     std::hint::black_box(ballast);
 }
