@@ -9,6 +9,7 @@ use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use quorate_client::{Client, Error, TlsError};
 use quorate_plan::{StatusResponse, health_address, health_addresses};
+use quorate_wire::MemberStatus;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -26,7 +27,8 @@ const MIN_OVERDUE: Duration = Duration::from_millis(500);
 pub(crate) struct Members {
     client: Client,
     responses: Mutex<BTreeMap<ObjectKey, StatusResponse>>,
-    changed: watch::Sender<u64>,
+    changed: watch::Sender<()>,
+    state_changed: watch::Sender<()>,
 }
 
 impl Members {
@@ -34,13 +36,19 @@ impl Members {
         Ok(Self {
             client: Client::plain(TIMEOUT)?,
             responses: Mutex::default(),
-            changed: watch::Sender::new(0),
+            changed: watch::Sender::new(()),
+            state_changed: watch::Sender::new(()),
         })
     }
 
     /// A receiver that is notified when a status changes.
-    pub fn changes(&self) -> watch::Receiver<u64> {
+    pub fn changes(&self) -> watch::Receiver<()> {
         self.changed.subscribe()
+    }
+
+    /// Like [`Self::changes`], but ignores counters.
+    pub fn state_changes(&self) -> watch::Receiver<()> {
+        self.state_changed.subscribe()
     }
 
     /// The latest status of a pod's member.
@@ -55,7 +63,8 @@ impl Members {
 
     pub fn forget(&self, key: &ObjectKey) {
         self.responses().remove(key);
-        self.changed.send_modify(|count| *count += 1);
+        self.changed.send_replace(());
+        self.state_changed.send_replace(());
     }
 
     fn responses(&self) -> MutexGuard<'_, BTreeMap<ObjectKey, StatusResponse>> {
@@ -66,10 +75,32 @@ impl Members {
 
     fn record(&self, key: &ObjectKey, response: StatusResponse) {
         let old = self.responses().insert(key.clone(), response.clone());
-        if old.is_none_or(|old| old.status != response.status || old.pod_uid != response.pod_uid) {
-            self.changed.send_modify(|count| *count += 1);
+        let old = old.filter(|old| old.pod_uid == response.pod_uid);
+        if old
+            .as_ref()
+            .is_some_and(|old| old.status == response.status)
+        {
+            return;
+        }
+        self.changed.send_replace(());
+        let state = |response: StatusResponse| response.status.map(without_counters);
+        if old.map(state) != Some(state(response)) {
+            self.state_changed.send_replace(());
         }
     }
+}
+
+/// Leaves out what every request changes. A kind's own status is opaque here, so all of it goes.
+fn without_counters(mut status: MemberStatus) -> MemberStatus {
+    status.kind_status = None;
+    status.summary.retain(|pair| !pair.is_volatile);
+    for group in &mut status.groups {
+        (group.last, group.commit, group.applied) = (0, 0, 0);
+        for member in &mut group.configuration.members {
+            member.match_index = None;
+        }
+    }
+    status
 }
 
 /// Polls a pod's member until the result is dropped.

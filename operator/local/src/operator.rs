@@ -22,6 +22,8 @@ use crate::supervisor::Supervisor;
 
 /// Minimum time between reconciles of one resource. Under load, member status changes constantly.
 const MIN_RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
+/// The same for a resource with no change in progress, if only members' counters have changed.
+const COUNTER_INTERVAL: Duration = Duration::from_secs(2);
 /// Maximum time between reconciles when nothing changes.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// The same for a resource that is paused and has no StatefulSet.
@@ -148,8 +150,10 @@ impl Reconcilers {
 async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: Key) {
     let (mut host, mut expectations) = (LocalHost::new(&node), Expectations::with_backoff());
     let (mut objects, mut members) = (node.store.changes(), node.members.changes());
+    let mut states = node.members.state_changes();
     loop {
         objects.mark_unchanged();
+        states.mark_unchanged();
         members.mark_unchanged();
         let started_at = Instant::now();
         let mut span = Span::reconcile(&kind.names().kind, &key.namespace, &key.name);
@@ -191,10 +195,17 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
             let _ = timeout(DORMANT_RESYNC_INTERVAL, edited).await;
             continue;
         }
+        let counters_changed = async {
+            if pause >= COUNTER_INTERVAL {
+                sleep_until(started_at + COUNTER_INTERVAL).await;
+            }
+            members.changed().await
+        };
         tokio::select! {
             () = sleep(pause) => {}
             _ = objects.changed() => {}
-            _ = members.changed() => {}
+            _ = states.changed() => {}
+            _ = counters_changed => {}
         }
     }
 }
