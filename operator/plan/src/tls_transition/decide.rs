@@ -190,7 +190,16 @@ impl Transition<'_> {
                     .into(),
             );
         }
-        let wanted = authorities(self.state(), &mut self.observed.dependencies.reader())?;
+        if self.involves_plaintext() {
+            return None;
+        }
+        let mut reader = self.observed.dependencies.reader();
+        let standby = &self.state().standby.as_ref()?.secret;
+        if reader.secret_text(standby, CA_ENTRY).is_err() {
+            return Some(format!("waiting for {CA_ENTRY} in the Secret {standby}"));
+        }
+        // Without the active Secret there is nothing to bundle, and the next phase skips the overlap.
+        let wanted = authorities(self.state(), &mut reader)?;
         (self.stored_bundle() != Some(wanted.join("\n")))
             .then(|| format!("writing the Secret {}", self.state().bundle_name()))
     }
