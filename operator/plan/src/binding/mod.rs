@@ -17,7 +17,7 @@ pub(crate) use protocol::Protocol;
 
 use crate::common::auth::PASSWORD_VOLUME;
 use crate::common::names::CLIENT;
-use crate::overlap;
+use crate::overlap::state::State as OverlapState;
 use crate::{DependencyReader, Env, Owner, Platform, Pool};
 
 /// The entry with the CA. Its variables hold the file's path, not its content.
@@ -58,7 +58,7 @@ pub(crate) struct Request<'a> {
     pub spec: &'a Value,
     pub pools: &'a [Pool],
     pub login: Login<'a>,
-    pub overlap: &'a overlap::State,
+    pub overlap: &'a OverlapState,
 }
 
 /// A client's credentials. It has no `Debug`, to keep them out of messages.

@@ -13,7 +13,7 @@
 mod members;
 pub(crate) mod mount;
 mod report;
-mod state;
+pub(crate) mod state;
 #[cfg(test)]
 mod tests;
 mod upstream;

@@ -14,6 +14,7 @@ use crate::{Owner, Pool};
 
 const VOLUME: &str = "quorate-overlap";
 const DIR: &str = "/etc/quorate-overlap";
+const VARIABLE: &str = "QUORATE_OVERLAP_FILE";
 const PASSWORD_VOLUMES: [&str; 3] = [PASSWORD_VOLUME, ACL_VOLUME, USERS_VOLUME];
 
 pub(crate) fn secret_name(owner: &Owner) -> String {
@@ -46,7 +47,7 @@ pub(crate) fn add_to(pod: &mut PodSpec, owner: &Owner, image: &str) {
             ..VolumeMount::default()
         });
     member.env.get_or_insert_default().push(EnvVar {
-        name: "QUORATE_OVERLAP_FILE".into(),
+        name: VARIABLE.into(),
         value: Some(format!("{DIR}/{FILE}")),
         value_from: None,
     });
@@ -57,6 +58,11 @@ pub(crate) fn migrate<'a>(resource: &mut Value, sets: impl Iterator<Item = &'a S
     let images = sets.filter_map(|set| {
         let template = &set.spec.as_ref()?.template;
         let pod = template.spec.as_ref().filter(|pod| is_lacking(pod))?;
+        // With the variable, this operator wrote the template: the missing volume is drift.
+        let mut variables = pod.containers.first()?.env.iter().flatten();
+        if variables.any(|it| it.name == VARIABLE) {
+            return None;
+        }
         let annotations = template.metadata.as_ref()?.annotations.as_ref();
         let annotated = annotations.and_then(|it| it.get(IMAGE));
         annotated

@@ -263,6 +263,11 @@ fn the_pods_of_an_earlier_operator_get_the_volume_with_their_next_image() {
         .as_mut()
         .unwrap()
         .retain(|it| it.name != "quorate-overlap");
+    let mut released = set.clone();
+    assert!(is_mounted(&mut it), "a removed volume is drift");
+    let template = &mut released.spec.as_mut().unwrap().template;
+    template.spec.as_mut().unwrap().containers[0].env = None;
+    it.observed.stateful_sets.insert("s-che".into(), released);
     for (image, expected) in [("member", false), ("next", true), ("member", false)] {
         it.resource["spec"]["image"] = json!(image);
         assert_eq!(is_mounted(&mut it), expected, "{image}");
