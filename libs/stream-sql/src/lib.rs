@@ -4,6 +4,7 @@
 //! builds a `relation` for each `INSERT`, and `physical` turns them into one [`Plan`].
 
 mod check;
+mod column;
 mod compatibility;
 mod connector;
 mod error;

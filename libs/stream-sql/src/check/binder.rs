@@ -5,11 +5,11 @@ use super::coercion::{cast, is_castable};
 use super::ranking::{Ranking, SortExpr};
 use super::scalar::resolve;
 use super::scope::Scope;
+use crate::column::Column;
 use crate::error::{Position, Result};
 use crate::expr::{Expr, intern};
 use crate::function::Function;
 use crate::limits::{MAX_DEPTH, MAX_EXPR_SIZE, MAX_WEIGHT};
-use crate::relation::Column;
 use crate::syntax::{Call, Length, Order, Term, TermKind};
 use crate::types::DataType;
 

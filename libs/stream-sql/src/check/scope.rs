@@ -1,8 +1,8 @@
 //! The names that an expression can use.
 
 use super::scalar::resolve;
+use crate::column::Column;
 use crate::expr::Expr;
-use crate::relation::Column;
 
 #[derive(Clone)]
 pub(crate) struct Binding {

@@ -1,4 +1,4 @@
-//! The configuration, inputs and effects of a [`crate::Worker`].
+//! The inputs and effects of a [`crate::Worker`].
 //!
 //! ```text
 //! let mut worker = Worker::new(config, state_store);
@@ -15,71 +15,13 @@ use bytes::Bytes;
 use quorate_kafka_client::{Call, Reply};
 use quorate_stream_processor_operators::Change;
 use quorate_stream_processor_operators::formats::{SchemaRequest, SchemaResponse};
-use quorate_stream_sql::{Field, Mode, Row};
-use quorate_wire::stream_processor::{CheckpointStatus, JobStatus, STATE_BUFFER_BYTES};
+use quorate_stream_sql::{Field, Row};
+use quorate_wire::stream_processor::{CheckpointStatus, JobStatus};
 
 use crate::checkpoint::savepoint::Savepoint;
 use crate::connectors::ConnectorStatus;
 use crate::message::Report;
-use crate::metadata::FEATURE_LEVEL;
 use crate::task::{Task, TaskResult};
-
-/// The settings of a member's worker and coordinator.
-#[derive(Clone, Debug)]
-pub struct Config {
-    /// The member's name, as `POOL-ORDINAL`.
-    pub name: String,
-    /// The job's name in transactional IDs and the progress topic.
-    pub job_name: String,
-    /// A random number that identifies this process.
-    pub incarnation: u64,
-    /// Whether all members share one checkpoint store. Otherwise files are replicated.
-    pub shared_checkpoints: bool,
-    /// The size of the state changes that request an early checkpoint.
-    pub state_buffer_bytes: usize,
-    /// The SQL that is accepted.
-    pub mode: Mode,
-    /// Whether sinks emit [`Effect::Rows`] instead of writing topics.
-    pub capture_sinks: bool,
-    /// The time between a worker's reports. The other timeouts are multiples of it.
-    pub heartbeat_interval: Duration,
-    /// The size at which checkpoint files are split. Other sizes are proportional to it.
-    pub file_bytes: usize,
-    /// The number of deltas after which the base of a small state is rewritten.
-    pub min_chain_length: usize,
-    /// The feature level at which a new job starts, if all members support it. Tests of upgrades
-    /// lower it.
-    pub initial_level: u32,
-}
-
-impl Config {
-    /// The default settings.
-    pub fn new(name: String, job_name: String, incarnation: u64) -> Self {
-        Self {
-            name,
-            job_name,
-            incarnation,
-            shared_checkpoints: false,
-            state_buffer_bytes: STATE_BUFFER_BYTES.default as usize,
-            mode: Mode::Resource,
-            capture_sinks: false,
-            heartbeat_interval: Duration::from_millis(200),
-            file_bytes: 2 << 20,
-            min_chain_length: 32,
-            initial_level: FEATURE_LEVEL,
-        }
-    }
-
-    /// The silence after which a member counts as failed.
-    pub(crate) fn failure_timeout(&self) -> Duration {
-        self.heartbeat_interval * 15
-    }
-
-    /// The delay before a failed task runs again.
-    pub(crate) fn retry_interval(&self) -> Duration {
-        self.heartbeat_interval * 3
-    }
-}
 
 /// The member's clocks.
 #[derive(Clone, Copy, Debug, Default)]

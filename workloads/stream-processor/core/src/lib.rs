@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod checkpoint;
+mod config;
 pub mod connectors;
 pub mod coordinator;
 pub mod embedded;
@@ -24,6 +25,7 @@ mod worker;
 
 pub use checkpoint::savepoint;
 pub use checkpoint::store::{CheckpointStore, MAX_FILE_BYTES, MemoryCheckpoints};
+pub use config::Config;
 pub use coordinator::Coordinator;
 pub use group_set::{GroupSet, KEY_GROUPS};
 pub use io::*;

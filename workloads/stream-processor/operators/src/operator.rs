@@ -12,7 +12,7 @@ use crate::reopening;
 use crate::scalar::Clock;
 use crate::state::{State, StateError};
 use crate::stateless;
-use crate::store::{Context, Store, StoreConfig, inspect, row_size};
+use crate::store::{Context, Store, StoreConfig, gaps, inspect, row_size};
 use crate::timers::timer_limit;
 
 /// Runs one node. It holds no state, so one instance serves all key groups of a worker.
@@ -92,7 +92,7 @@ impl Operator {
             return Ok(());
         }
         let store = &mut Store::open(context, &self.config)?;
-        reopening::lower(after, store)
+        gaps::lower(after, store)
     }
 
     /// Applies a stateless node to a row. Sources and sinks forward it.

@@ -5,15 +5,16 @@
 //! interval join.
 
 mod backlog;
+pub(crate) mod gaps;
 mod results;
 
 use quorate_stream_sql::{Row, Time, Value};
 
-pub(crate) use self::backlog::{Cursor, row_size};
+pub(crate) use self::backlog::row_size;
 use crate::change::{Output, Rejection};
 use crate::codec::{decode_int, encode_int, with_ints};
-use crate::reopening::{TimeRange, record_gap};
 use crate::state::{Entry, State, StateError};
+pub(crate) use crate::timers::Cursor;
 use crate::timers::Timers;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, StateError>;
@@ -31,8 +32,8 @@ const FIRED: &[u8] = b"f";
 const SEQUENCE: &[u8] = b"s";
 const BACKLOG: &[u8] = b"b";
 const CURSOR: &[u8] = b"c";
-pub(crate) const GAPS: &[u8] = b"g";
-pub(crate) const CLOSED: &[u8] = b"e";
+const GAPS: &[u8] = b"g";
+const CLOSED: &[u8] = b"e";
 const LATEST: [&[u8]; 2] = [b"l", b"r"];
 
 #[derive(Clone, Copy)]
@@ -328,15 +329,10 @@ impl<'a> Store<'a> {
     }
 
     /// Lowers the time of the last fired timer, and returns the former one.
-    pub fn rewind(&mut self, fired: i64) -> i64 {
+    fn rewind(&mut self, fired: i64) -> i64 {
         assert!(fired <= self.timers.fired, "a gap starts at a fired timer");
         self.put_int(Space::Meta, FIRED, fired);
         std::mem::replace(&mut self.timers.fired, fired)
-    }
-
-    /// The cache of [`crate::reopening`].
-    pub fn closed_ranges(&mut self) -> &mut Option<Vec<TimeRange>> {
-        &mut self.timers.closed
     }
 
     /// The time of a row in milliseconds. Rejects the row if it has none.
@@ -386,7 +382,7 @@ impl<'a> Store<'a> {
             self.timers.upcoming = due.into_iter().map(|(key, _)| key).collect();
         }
         let prefix = with_ints(&[Space::Timers as u8], &[time]);
-        record_gap(self.timers.fired, time, self)?;
+        gaps::record_gap(self.timers.fired, time, self)?;
         self.timers.fired = self.timers.fired.max(time);
         while (self.timers.upcoming.first()).is_some_and(|key| key.starts_with(&prefix)) {
             last = self.timers.upcoming.pop_first().expect("it was just seen");

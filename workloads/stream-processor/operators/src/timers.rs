@@ -2,8 +2,21 @@
 
 use std::collections::BTreeSet;
 
-use crate::reopening::TimeRange;
-use crate::store::Cursor;
+/// The times of two timers. A closed range includes them, and a gap does not.
+pub(crate) type TimeRange = [i64; 2];
+
+/// The position of paused work. The default is its start.
+#[derive(Debug, Default)]
+pub(crate) struct Cursor {
+    /// The ID of the next stored row.
+    pub next: Vec<u8>,
+    /// The same for the outer loop of a window join.
+    pub outer: Vec<u8>,
+    /// The matches so far.
+    pub matches: i64,
+    /// Number of copies of the row at `next` that are already joined.
+    pub copies: i64,
+}
 
 /// A cache over the state. Replace it with the default whenever the state is restored or moved.
 #[derive(Debug, Default)]

@@ -1,7 +1,7 @@
 //! Decides when bases are rewritten. That bounds the size of a checkpoint and its number of files.
 
+use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::io::Config;
 use crate::metadata::Segment;
 
 /// Bounds the metadata, which lists every segment.

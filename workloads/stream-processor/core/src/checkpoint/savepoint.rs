@@ -10,7 +10,7 @@ use prost::Message;
 
 use super::files::{self, Reader};
 use super::store::CheckpointStore;
-use crate::io::Config;
+use crate::config::Config;
 use crate::metadata::{Assignment, FEATURE_LEVEL, Metadata, STATE_KEY, Segment};
 
 /// The key of the metadata, by feature level from 1. A version refuses a key that it does not know,

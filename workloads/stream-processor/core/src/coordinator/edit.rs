@@ -3,8 +3,8 @@
 use quorate_stream_sql::{Plan, compare, compile_with};
 use quorate_wire::stream_processor::Job;
 
+use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::io::Config;
 use crate::metadata::{Checkpoint, Metadata, Segment};
 
 /// The metadata with `requested` as its job. Applying the same job again changes nothing.

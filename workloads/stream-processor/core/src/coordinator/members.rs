@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_wire::stream_processor::MAX_MEMBERS;
 
-use crate::io::Config;
+use crate::config::Config;
 use crate::message::Report;
 use crate::metadata::{Owner, ordinal};
 

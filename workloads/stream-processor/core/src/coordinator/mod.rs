@@ -21,7 +21,7 @@ use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::stream_processor::{Job, JobStatus};
 
 use self::members::Members;
-use crate::io::Config;
+use crate::config::Config;
 use crate::message::{Body, Directive, Report};
 use crate::metadata::{Command, Machine, Metadata};
 

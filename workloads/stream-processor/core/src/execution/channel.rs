@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use crate::io::Config;
+use crate::config::Config;
 use crate::message::{Fragment, Frame};
 
 /// The credit, in fragments and in multiples of the largest fragment's size.

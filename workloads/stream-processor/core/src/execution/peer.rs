@@ -6,8 +6,8 @@ use prost::Message;
 use quorate_stream_processor_operators::{Change, codec};
 
 use super::channel::Channel;
+use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::io::Config;
 use crate::message::{Batch, MergePosition, Rows, Watermark};
 use crate::metadata::Owner;
 

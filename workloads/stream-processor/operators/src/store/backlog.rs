@@ -16,25 +16,13 @@ use crate::change::Change;
 use crate::codec::{
     decode_change, decode_int, decode_slice, encode_change, encode_slice, with_ints,
 };
+use crate::timers::Cursor;
 
 /// What an entry costs beyond its bytes, so that the budget also bounds the time.
 const ENTRY_COST: usize = 256;
 /// The entries of a scan whose sizes are not known yet.
 const FIRST_PAGE: usize = 16;
 const PAGE_BYTES: usize = 256 << 10;
-
-/// The position of paused work. The default is its start.
-#[derive(Debug, Default)]
-pub(crate) struct Cursor {
-    /// The ID of the next stored row.
-    pub next: Vec<u8>,
-    /// The same for the outer loop of a window join.
-    pub outer: Vec<u8>,
-    /// The matches so far.
-    pub matches: i64,
-    /// Number of copies of the row at `next` that are already joined.
-    pub copies: i64,
-}
 
 /// An estimate of a row's size, in memory or encoded.
 pub(crate) fn row_size(row: &[Value]) -> usize {
