@@ -235,7 +235,7 @@ fn upper_snake(variant: &dyn std::fmt::Debug) -> String {
     text
 }
 
-fn aggregate(call: &AggregateCall, name: Names<'_>) -> String {
+pub(crate) fn aggregate(call: &AggregateCall, name: Names<'_>) -> String {
     let argument = format!(
         "{}{}",
         if call.distinct { "DISTINCT " } else { "" },

@@ -5,8 +5,8 @@
 
 mod check;
 mod column;
-mod compatibility;
 mod connector;
+mod edit;
 mod error;
 mod explain;
 mod expr;
@@ -24,8 +24,8 @@ pub mod time;
 mod types;
 mod value;
 
-pub use compatibility::{Compatibility, compare};
 pub use connector::*;
+pub use edit::{Compatibility, EditHistory, compare};
 pub use error::{Position, SqlError};
 pub use expr::{Expr, ExprKind};
 pub use function::{AggregateFunction, Function, TimeUnit};

@@ -6,6 +6,8 @@
 //!   have the same representation.
 //! - Durations are milliseconds.
 
+use serde::{Deserialize, Serialize};
+
 use crate::connector::{KafkaTable, Sink, SinkConnector, Source, SourceConnector};
 use crate::expr::Expr;
 use crate::function::AggregateFunction;
@@ -24,8 +26,8 @@ pub struct Node {
     /// A unique name, such as `orders.source`, `totals.aggregate` or `totals.sink`. Compatible edits
     /// preserve it for sources, sinks and keyed nodes.
     pub id: String,
-    /// A hash of `id` and of the layout and meaning of the state. A node of an edited script may
-    /// use stored state exactly if the fingerprints are equal.
+    /// A hash of `id` and of the layout and meaning of the state. [`compare`](crate::compare)
+    /// decides which node of an edited script continues with that state.
     pub fingerprint: u64,
     /// What the node does.
     pub operation: Operation,
@@ -35,6 +37,18 @@ pub struct Node {
     pub columns: Vec<Field>,
     /// Whether the output can contain changes other than inserts.
     pub updating: bool,
+    /// The widths before each edit that added columns, oldest first. Stored rows may still have
+    /// them. Added input columns and aggregate calls follow the earlier ones.
+    pub earlier_widths: Vec<Widths>,
+}
+
+/// The numbers of columns of a node.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Widths {
+    /// Of each input.
+    pub inputs: Vec<usize>,
+    /// Of the output.
+    pub output: usize,
 }
 
 /// An edge of the plan.
@@ -175,6 +189,35 @@ pub struct AggregateCall {
     pub filter: Option<usize>,
 }
 
+impl AggregateCall {
+    /// Whether overlapping windows can combine its partial results.
+    pub fn is_mergeable(&self, updating_input: bool) -> bool {
+        use AggregateFunction::{Avg, Count, Max, Min, Sum};
+        match self.function {
+            Count | Sum | Avg => !self.distinct,
+            Min | Max => !updating_input,
+            _ => false,
+        }
+    }
+
+    /// Whether this is a plain `COUNT(*)`, which the state of every group has.
+    pub fn counts_rows(&self) -> bool {
+        self.function == AggregateFunction::Count
+            && self.argument.is_none()
+            && self.filter.is_none()
+    }
+
+    /// Whether the state of `other`, a sum and a count, also gives the result of this call.
+    pub fn follows_from(&self, other: &Self) -> bool {
+        use AggregateFunction::{Avg, Count, Sum};
+        matches!(
+            (&self.function, &other.function),
+            (Count | Sum | Avg, Sum | Avg)
+        ) && (self.argument, self.distinct, self.filter)
+            == (other.argument, other.distinct, other.filter)
+    }
+}
+
 /// A join of two inputs on their keys.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Join {
@@ -254,6 +297,14 @@ pub struct SortKey {
 }
 
 impl Operation {
+    /// The calls of a `GROUP BY`. They follow the key in the output.
+    pub(crate) fn group_calls(&self) -> &[AggregateCall] {
+        match self {
+            Self::Aggregate(calls) | Self::WindowAggregate(_, calls) => calls,
+            _ => &[],
+        }
+    }
+
     /// The last part of a node's ID, before its number.
     pub fn name(&self) -> &'static str {
         match self {
@@ -320,6 +371,24 @@ impl Plan {
 }
 
 impl Node {
+    /// The table after which the node is named.
+    pub(crate) fn owner(&self) -> &str {
+        self.id.rsplit_once('.').expect("an ID has two parts").0
+    }
+
+    /// The number of key columns of the first input.
+    pub(crate) fn key_width(&self) -> usize {
+        self.inputs[0].key.as_ref().map_or(0, Vec::len)
+    }
+
+    /// Whether the node is part of reading a table, which all `INSERT`s share.
+    pub(crate) fn reads_table(&self) -> bool {
+        matches!(
+            self.operation,
+            Operation::Source(_) | Operation::Normalize | Operation::FromChangelog
+        )
+    }
+
     /// Whether the node keeps keyed state. False for sources and sinks.
     pub fn is_stateful(&self) -> bool {
         !matches!(self.operation, Operation::Sink(_))

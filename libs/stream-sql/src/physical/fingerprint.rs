@@ -20,7 +20,7 @@ struct Lineage {
     columns: Vec<u64>,
 }
 
-fn hash(value: &dyn Debug) -> u64 {
+pub(crate) fn hash(value: &dyn Debug) -> u64 {
     siphasher::sip::SipHasher13::new().hash(format!("{value:?}").as_bytes())
 }
 
@@ -41,7 +41,7 @@ fn use_stored_functions(expr: &mut Expr) {
     }
 }
 
-fn expression(expr: &Expr, columns: &[u64]) -> u64 {
+pub(crate) fn expression(expr: &Expr, columns: &[u64]) -> u64 {
     match &expr.kind {
         ExprKind::Column(index) => columns[*index],
         ExprKind::Literal(value) => hash(&(value, expr.data_type.to_string())),

@@ -4,7 +4,7 @@
 //! merges consecutive projections and filters into one `Calc`.
 
 mod aggregate;
-mod fingerprint;
+pub(crate) mod fingerprint;
 mod join;
 mod rank;
 mod tables;
@@ -169,6 +169,7 @@ impl Builder {
         let node = Node {
             id,
             fingerprint: 0,
+            earlier_widths: Vec::new(),
             operation,
             inputs,
             columns,

@@ -211,7 +211,18 @@ impl Operator {
 
     /// Emits the stored output up to this time, in time order and within the budget.
     pub fn release(&self, until: i64, context: &mut Context<'_>) -> Result<(), StateError> {
-        Store::open(context, &self.config)?.release_results(until)
+        let emitted = context.output.changes.len();
+        Store::open(context, &self.config)?.release_results(until)?;
+        if let Operation::WindowAggregate(_, calls) = &self.node.operation {
+            let first_call = self.key_types.len();
+            for Change { row, .. } in &mut context.output.changes[emitted..] {
+                // The window closed before an edit added the last calls.
+                let missing = self.node.columns.len() - row.len();
+                let end = first_call + calls.len() - missing;
+                row.splice(end..end, std::iter::repeat_n(Value::Null, missing));
+            }
+        }
+        Ok(())
     }
 
     /// The output watermark, given the smallest input watermark.

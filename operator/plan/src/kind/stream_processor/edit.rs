@@ -79,6 +79,9 @@ pub(super) fn check(
             message += &format!("; {label}: {}", abbreviated(&nodes, ", "));
         }
     }
+    if !compatibility.notes.is_empty() {
+        message += &format!("; {}", abbreviated(&compatibility.notes, "; "));
+    }
     Ok(Some(message))
 }
 

@@ -129,6 +129,7 @@ impl Import {
             cluster_id: self.cluster_id,
             job: exported.job,
             slots: exported.slots,
+            edit_history: exported.edit_history,
             last_slot: exported.last_slot,
             assignment: Assignment {
                 owners: Vec::new(),

@@ -63,9 +63,17 @@ impl Coordinator {
     }
 
     fn requested_change(&mut self) -> Option<Change> {
-        let edited = edit::apply(&self.metadata, self.requested_job.as_ref()?, &self.config);
+        let edited = edit::apply(
+            &self.metadata,
+            self.requested_job.as_ref()?,
+            &self.config,
+            self.group_level,
+        );
         if edited == *self.metadata {
-            self.requested_job = None;
+            self.refused_job = self
+                .requested_job
+                .take()
+                .filter(|_| edited.refusal.is_some());
             return None;
         }
         Some(Change::Replace(Box::new(edited)))

@@ -1,14 +1,26 @@
 //! Applies an edit of the job: keeps compatible state, refuses other scripts, and resets.
 
-use quorate_stream_sql::{Plan, compare, compile_with};
+use std::collections::BTreeMap;
+
+use quorate_stream_sql::{EditHistory, Plan, compare, compile_with};
 use quorate_wire::stream_processor::Job;
 
 use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::metadata::{Checkpoint, Metadata, Segment};
+use crate::metadata::{Checkpoint, EDIT_HISTORY_LEVEL, Metadata, Segment};
+
+/// A script that can run on the existing state.
+#[derive(Default)]
+struct Accepted {
+    /// As compiled. Absent for an empty script.
+    plan: Option<Plan>,
+    history: EditHistory,
+    /// See [`quorate_stream_sql::Compatibility::predecessors`].
+    predecessors: BTreeMap<u64, Option<u64>>,
+}
 
 /// The metadata with `requested` as its job. Applying the same job again changes nothing.
-pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config) -> Metadata {
+pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config, level: u32) -> Metadata {
     let (old, mut job, mut next) = (current.parse_job(), requested.clone(), current.clone());
     if current.is_configured && job.generation < old.generation {
         return next;
@@ -24,13 +36,26 @@ pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config) -> Met
     }
     // The first job after a restore must not discard the savepoint.
     let resets = current.is_configured && job.reset != old.reset;
-    match check(if resets { "" } else { &old.sql }, &job.sql, config) {
-        Ok(plan) => {
+    match check(
+        if resets { "" } else { &old.sql },
+        &job.sql,
+        &current.parse_edit_history(),
+        config,
+        level,
+    ) {
+        Ok(accepted) => {
             next.refusal = None;
             if resets {
                 clear_state(&mut next, current.checkpoint.epoch + 1);
             }
-            assign_slots(&mut next, &plan);
+            assign_slots(&mut next, &accepted);
+            next.edit_history.clear();
+            if accepted.history != EditHistory::default() {
+                next.edit_history =
+                    serde_json::to_string(&accepted.history).expect("a history is valid JSON");
+                // An older version must refuse the next savepoint, even before the job restarts.
+                next.assignment.level = next.assignment.level.max(EDIT_HISTORY_LEVEL);
+            }
         }
         Err(refusal) => {
             next.refusal = Some(refusal);
@@ -67,7 +92,13 @@ fn needs_restart(old: &Job, new: Job) -> bool {
 }
 
 /// The plan of the script `new`, if it can use the state of `old`.
-fn check(old: &str, new: &str, config: &Config) -> Result<Plan, String> {
+fn check(
+    old: &str,
+    new: &str,
+    history: &EditHistory,
+    config: &Config,
+    level: u32,
+) -> Result<Accepted, String> {
     let compile = |sql: &str| match sql.trim() {
         "" => Ok(None),
         _ => compile_with(sql, config.mode)
@@ -75,12 +106,29 @@ fn check(old: &str, new: &str, config: &Config) -> Result<Plan, String> {
             .map_err(|error| error.to_string()),
     };
     let conflicts = match (compile(old)?, compile(new)?) {
-        (None, new) => return Ok(new.unwrap_or(Plan { nodes: Vec::new() })),
+        (None, plan) => {
+            return Ok(Accepted {
+                plan,
+                ..Accepted::default()
+            });
+        }
         (Some(_), None) => "it is empty".into(),
         (Some(old), Some(new)) => {
             let compatibility = compare(&old, &new);
             if compatibility.is_compatible() {
-                return Ok(new);
+                let next = history.after(&old, &new, &compatibility);
+                if level < EDIT_HISTORY_LEVEL && next != *history {
+                    return Err(format!(
+                        "the edit needs feature level {EDIT_HISTORY_LEVEL} to keep the state. The \
+                         previous script still runs. Finish the upgrade of all members; if this \
+                         message remains, edit the script again"
+                    ));
+                }
+                return Ok(Accepted {
+                    plan: Some(new),
+                    history: next,
+                    predecessors: compatibility.predecessors,
+                });
             }
             compatibility.conflicts.join("; ")
         }
@@ -106,13 +154,26 @@ fn clear_state(metadata: &mut Metadata, epoch: u64) {
 }
 
 /// Gives each new node an unused slot, so a node that is removed and added again starts empty.
-fn assign_slots(metadata: &mut Metadata, plan: &Plan) {
+fn assign_slots(metadata: &mut Metadata, accepted: &Accepted) {
     let old = std::mem::take(&mut metadata.slots);
+    let Some(plan) = &accepted.plan else {
+        return;
+    };
+    let plan = accepted.history.apply(plan);
     for node in plan.nodes.iter().filter(|node| node.is_stateful()) {
-        let slot = old.get(&node.fingerprint).copied().unwrap_or_else(|| {
-            metadata.last_slot += 1;
-            metadata.last_slot
-        });
+        // A node that the history adds is in neither compiled plan, and keeps its fingerprint.
+        let predecessor = accepted
+            .predecessors
+            .get(&node.fingerprint)
+            .copied()
+            .unwrap_or(Some(node.fingerprint));
+        let slot = predecessor
+            .and_then(|it| old.get(&it))
+            .copied()
+            .unwrap_or_else(|| {
+                metadata.last_slot += 1;
+                metadata.last_slot
+            });
         metadata.slots.insert(node.fingerprint, slot);
     }
 }

@@ -58,6 +58,8 @@ pub struct Coordinator {
     group_level: u32,
     members: Members,
     requested_job: Option<Box<Job>>,
+    /// The latest job if it was refused. A higher feature level may accept it.
+    refused_job: Option<Box<Job>>,
     /// No command is proposed before this time, unless the metadata changes.
     next_proposal: Duration,
     /// When the latest checkpoint of this attempt began.
@@ -80,6 +82,7 @@ impl Coordinator {
             group_size: 1,
             group_level: FIRST_LEVEL,
             requested_job: None,
+            refused_job: None,
             next_proposal: Duration::ZERO,
             begun_at: None,
             completed_at: Duration::ZERO,
@@ -249,6 +252,9 @@ impl Controller for Coordinator {
                 self.next_proposal = now + self.config.heartbeat_interval / 4;
             }
             Input::Level(level) => {
+                if level > self.group_level && self.requested_job.is_none() {
+                    self.requested_job = self.refused_job.take();
+                }
                 self.group_level = level;
                 return;
             }

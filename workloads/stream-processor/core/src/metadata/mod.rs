@@ -11,6 +11,7 @@ mod segment;
 use std::collections::BTreeMap;
 
 use prost::Message;
+use quorate_stream_sql::EditHistory;
 use quorate_wire::stream_processor::{CheckpointStatus, Job};
 
 pub use machine::Machine;
@@ -24,6 +25,8 @@ pub const FEATURE_LEVEL: u32 = 2;
 /// The level from which sink shards follow output partitions, rows are merged in time order,
 /// checkpoints hold paused work, and an epoch can span transactions.
 pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
+/// The level from which a job can have an [`EditHistory`].
+pub(crate) const EDIT_HISTORY_LEVEL: u32 = 2;
 
 /// Everything that the coordinator has decided.
 #[derive(Clone, PartialEq, Message)]
@@ -70,6 +73,9 @@ pub struct Metadata {
     /// The latest lowering of the watermark.
     #[prost(message, optional, tag = "14")]
     pub lowering: Option<Lowering>,
+    /// The [`EditHistory`] as JSON, or nothing if it is the default.
+    #[prost(string, tag = "15")]
+    pub edit_history: String,
 }
 
 /// A lowering of the watermark. Workers apply it whenever they begin its epoch, so it is durable
@@ -176,6 +182,10 @@ impl Metadata {
         if !metadata.job.is_empty() {
             serde_json::from_str::<Job>(&metadata.job).map_err(|error| error.to_string())?;
         }
+        if !metadata.edit_history.is_empty() {
+            serde_json::from_str::<EditHistory>(&metadata.edit_history)
+                .map_err(|error| error.to_string())?;
+        }
         metadata.validate()?;
         Ok(metadata)
     }
@@ -207,6 +217,13 @@ impl Metadata {
             return Job::default();
         }
         serde_json::from_str(&self.job).expect("`parse` has checked the job")
+    }
+
+    pub(crate) fn parse_edit_history(&self) -> EditHistory {
+        if self.edit_history.is_empty() {
+            return EditHistory::default();
+        }
+        serde_json::from_str(&self.edit_history).expect("`parse` has checked the history")
     }
 
     /// The workers on either side of the barrier. Those on both appear twice.

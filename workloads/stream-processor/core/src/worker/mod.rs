@@ -216,11 +216,14 @@ impl Worker {
         self.apply_sealed_epoch();
         self.refresh_local_state(old.version == 0)?;
         let metadata = Arc::clone(&self.metadata);
-        if old.job != metadata.job {
+        if old.job != metadata.job || old.edit_history != metadata.edit_history {
             let sql = metadata.parse_job().sql;
             (self.plan, self.plan_error) = match compile_with(&sql, self.config.mode) {
                 _ if sql.trim().is_empty() => (None, None),
-                Ok(plan) => (Some(Arc::new(plan)), None),
+                Ok(plan) => (
+                    Some(Arc::new(metadata.parse_edit_history().apply(&plan))),
+                    None,
+                ),
                 Err(error) => (None, Some(error.to_string())),
             };
         }

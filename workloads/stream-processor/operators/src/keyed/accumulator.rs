@@ -1,4 +1,7 @@
 //! Aggregate functions and their partial results.
+//!
+//! An edit appends calls, so a stored accumulator can lack the last ones. Such a call starts empty,
+//! unless its result follows from the stored ones.
 
 use quorate_stream_sql::AggregateFunction::{
     Avg, Count, FirstValue, LastValue, ListAgg, Max, Min, Sum,
@@ -8,7 +11,8 @@ use quorate_stream_sql::{AggregateCall, DataType, Node, Row, Value};
 use super::ranking::{Ranking, RankingConfig};
 use crate::change::Change;
 use crate::codec::{
-    decode_int, decode_value, decode_values, encode_int, encode_sort_key, encode_value, with_ints,
+    decode_int, decode_value, decode_values, encode_int, encode_row, encode_sort_key, encode_value,
+    with_ints,
 };
 use crate::scalar::{decimal, narrow};
 use crate::store::{Result, Space, Store};
@@ -16,6 +20,7 @@ use crate::store::{Result, Space, Store};
 /// Prefixes of a call's details.
 const OCCURRENCES: i64 = 0;
 const RANKING: i64 = 1;
+const ADDED_ROWS: i64 = 2;
 
 /// The aggregate calls of a node.
 pub(super) struct Aggregates {
@@ -38,6 +43,45 @@ struct Call {
     deduplicates: bool,
     /// Whether all values are kept, because the result cannot be computed back on a retraction.
     ranks: bool,
+    origin: Origin,
+}
+
+/// Since when a call exists, and where its result comes from.
+#[derive(Clone, Copy, PartialEq)]
+enum Origin {
+    /// It has seen every row.
+    Initial,
+    /// An edit added it, after which the input had this many columns.
+    Added { input_columns: usize },
+    /// An added `COUNT(*)`.
+    RowCount,
+    /// An added call that reads the partial result of this earlier one.
+    Shared(usize),
+}
+
+impl Origin {
+    fn of(index: usize, calls: &[AggregateCall], input: &Node, node: &Node) -> Self {
+        let edit = node
+            .earlier_widths
+            .partition_point(|it| calls.len() - (node.columns.len() - it.output) <= index);
+        if edit == 0 {
+            Self::Initial
+        } else if calls[index].counts_rows() {
+            Self::RowCount
+        } else if let Some(other) = calls[..index]
+            .iter()
+            .position(|it| calls[index].follows_from(it))
+        {
+            Self::Shared(other)
+        } else {
+            Self::Added {
+                input_columns: node
+                    .earlier_widths
+                    .get(edit)
+                    .map_or(input.columns.len(), |it| it.inputs[0]),
+            }
+        }
+    }
 }
 
 /// The partial results of one group.
@@ -54,13 +98,16 @@ struct Partial {
     count: i64,
     value: Value,
     ranking: Option<Box<Ranking>>,
+    /// For a call added on updating rows, whether the group has rows from before that edit. The call
+    /// then keeps its rows as details, to ignore the retractions of the others.
+    missed_rows: Option<bool>,
 }
 
 impl Accumulator {
     pub fn has_values(&self) -> bool {
-        self.partials
-            .iter()
-            .any(|partial| partial.count != 0 || !partial.value.is_null())
+        self.partials.iter().any(|partial| {
+            partial.count != 0 || !partial.value.is_null() || partial.missed_rows == Some(true)
+        })
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
@@ -71,6 +118,9 @@ impl Accumulator {
             if let Some(ranking) = &partial.ranking {
                 ranking.encode(out);
             }
+            if let Some(missed) = partial.missed_rows {
+                encode_int(missed.into(), out);
+            }
         }
     }
 }
@@ -80,7 +130,9 @@ impl Aggregates {
         let calls = calls
             .iter()
             .zip(&node.columns[key_columns..])
-            .map(|(call, result)| Call {
+            .enumerate()
+            .map(|(index, (call, result))| Call {
+                origin: Origin::of(index, calls, input, node),
                 plan: call.clone(),
                 argument_scale: call.argument.map_or(0, |column| {
                     decimal::scale_of(&input.columns[column].data_type)
@@ -103,18 +155,24 @@ impl Aggregates {
     pub fn has_details(&self) -> bool {
         self.calls
             .iter()
-            .any(|call| call.deduplicates || call.ranks)
+            .any(|call| call.deduplicates || call.ranks || self.may_miss_rows(call))
+    }
+
+    fn may_miss_rows(&self, call: &Call) -> bool {
+        self.retractable && matches!(call.origin, Origin::Added { .. })
     }
 
     /// Whether [`Self::merge`] is possible: no call has details or depends on arrival order.
     pub fn is_mergeable(&self) -> bool {
-        let commutes = |call: &Call| matches!(call.plan.function, Count | Sum | Avg | Min | Max);
-        !self.has_details() && self.calls.iter().all(commutes)
+        self.calls
+            .iter()
+            .all(|call| call.plan.is_mergeable(self.retractable))
     }
 
     pub fn empty(&self) -> Accumulator {
         let partial = |call: &Call| Partial {
             ranking: call.ranks.then(Box::default),
+            missed_rows: self.may_miss_rows(call).then_some(false),
             ..Partial::default()
         };
         Accumulator {
@@ -126,11 +184,18 @@ impl Aggregates {
     pub fn decode(&self, mut stored: &[u8]) -> Result<Accumulator> {
         let (input, mut accumulator) = (&mut stored, self.empty());
         accumulator.rows = decode_int(input)?;
-        for partial in &mut accumulator.partials {
+        for (call, partial) in self.calls.iter().zip(&mut accumulator.partials) {
+            if input.is_empty() && call.origin != Origin::Initial {
+                partial.missed_rows = partial.missed_rows.and(Some(true));
+                continue;
+            }
             partial.count = decode_int(input)?;
             partial.value = decode_value(input)?;
             if let Some(ranking) = &mut partial.ranking {
                 **ranking = Ranking::decode(input)?;
+            }
+            if let Some(missed) = &mut partial.missed_rows {
+                *missed = decode_int(input)? != 0;
             }
         }
         Ok(accumulator)
@@ -151,6 +216,16 @@ impl Aggregates {
         );
         accumulator.rows += weight;
         for ((index, call), partial) in (0..).zip(&self.calls).zip(&mut accumulator.partials) {
+            let columns = match call.origin {
+                Origin::Initial => 0,
+                Origin::Added { input_columns } => input_columns,
+                Origin::RowCount | Origin::Shared(_) => continue,
+            };
+            // A shorter row has waited in the state since before the edit.
+            let Some(row) = change.row.get(..columns) else {
+                partial.missed_rows = partial.missed_rows.and(Some(true));
+                continue;
+            };
             let value = call
                 .plan
                 .argument
@@ -160,6 +235,11 @@ impl Aggregates {
                     .plan
                     .filter
                     .is_some_and(|column| change.row[column] != Value::Bool(true))
+            {
+                continue;
+            }
+            if partial.missed_rows == Some(true)
+                && !track_row(with_ints(owner, &[index, ADDED_ROWS]), row, weight, store)?
             {
                 continue;
             }
@@ -230,7 +310,11 @@ impl Aggregates {
             row.push(decode_value(&mut id)?);
         }
         let calls = self.calls.iter().zip(&accumulator.partials);
-        row.extend(calls.map(|(call, partial)| call.result(partial)));
+        row.extend(calls.map(|(call, partial)| match call.origin {
+            Origin::RowCount => Value::Int(accumulator.rows),
+            Origin::Shared(other) => call.result(&accumulator.partials[other]),
+            Origin::Initial | Origin::Added { .. } => call.result(partial),
+        }));
         Ok(row)
     }
 
@@ -240,6 +324,17 @@ impl Aggregates {
         }
         Ok(())
     }
+}
+
+/// Counts the copies of a row. Returns false for the retraction of a row that has none.
+fn track_row(mut id: Vec<u8>, row: &[Value], weight: i64, store: &mut Store<'_>) -> Result<bool> {
+    encode_row(row, &mut id);
+    match store.get_int(Space::Details, &id)?.unwrap_or(0) + weight {
+        ..0 => return Ok(false),
+        0 => store.delete(Space::Details, &id),
+        copies => store.put_int(Space::Details, &id, copies),
+    }
+    Ok(true)
 }
 
 impl Call {

@@ -55,7 +55,11 @@ pub(crate) fn build(node: &Node, inputs: &[&Node]) -> Box<dyn KeyedOperator> {
         Operation::Normalize => Box::new(upsert::Normalize {
             columns: node.columns.len(),
         }),
-        Operation::Materialize => Box::new(upsert::Materialize { key: key.to_vec() }),
+        Operation::Materialize => Box::new(upsert::Materialize {
+            key: key.to_vec(),
+            columns: node.columns.len(),
+            earlier_widths: node.earlier_widths.clone(),
+        }),
         Operation::Join(join) => join::build(join, node, inputs),
         &Operation::Deduplicate { time, keep_last } => Box::new(deduplicate::Deduplicate {
             time,

@@ -75,6 +75,14 @@ impl Ranking {
         Ok(self.slots()?.iter().map(|slot| slot.item).collect())
     }
 
+    pub fn contains(&self, item: &[u8], owner: &[u8], store: &mut Store<'_>) -> Result<bool> {
+        Ok(self.top()?.contains(&item)
+            || self.overflow > 0
+                && store
+                    .get(Space::Details, &[owner, BY_ITEM, item].concat())?
+                    .is_some())
+    }
+
     pub fn insert(
         &mut self,
         sort_key: Vec<u8>,

@@ -1,6 +1,6 @@
 //! Conversions between upsert streams and retract streams.
 
-use quorate_stream_sql::Row;
+use quorate_stream_sql::{Row, Value, Widths};
 
 use super::KeyedOperator;
 use super::ranking::{Ranking, RankingConfig, TopChange};
@@ -56,6 +56,17 @@ impl KeyedOperator for Normalize {
 /// row of an update can arrive before the retraction of the old one.
 pub(super) struct Materialize {
     pub key: Vec<usize>,
+    pub columns: usize,
+    pub earlier_widths: Vec<Widths>,
+}
+
+impl Materialize {
+    /// A stored row, with nulls for the columns that edits have added since.
+    fn row(&self, mut item: &[u8]) -> Result<Row> {
+        let mut row = decode_row(&mut item)?;
+        row.resize(self.columns, Value::Null);
+        Ok(row)
+    }
 }
 
 impl KeyedOperator for Materialize {
@@ -67,14 +78,19 @@ impl KeyedOperator for Materialize {
             newest_first: true,
         };
         let mut rows = Ranking::decode_or_empty(store.record(0, key)?)?;
-        let item = row_bytes(&change.row);
+        let mut item = row_bytes(&change.row);
         if change.kind.is_retraction() {
+            for widths in self.earlier_widths.iter().rev() {
+                if !rows.contains(&item, key, store)? {
+                    item = row_bytes(&change.row[..widths.output]);
+                }
+            }
             match rows.remove(&item, config, store)? {
                 TopChange::Unchanged => {}
                 TopChange::Changed(None) => store.output.emit(ChangeKind::Delete, change.row),
                 TopChange::Changed(Some(older)) => store
                     .output
-                    .emit(ChangeKind::UpdateAfter, decode_row(&mut &older[..])?),
+                    .emit(ChangeKind::UpdateAfter, self.row(&older)?),
             }
         } else {
             let is_only_row = matches!(
@@ -102,7 +118,7 @@ impl KeyedOperator for Materialize {
 
     fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
         let rows = Ranking::decode_or_empty(store.record(0, key)?)?;
-        rows.top()?.iter_mut().map(decode_row).collect()
+        rows.top()?.iter().map(|item| self.row(item)).collect()
     }
 
     fn has_details(&self) -> bool {

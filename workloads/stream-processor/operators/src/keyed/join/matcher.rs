@@ -51,7 +51,7 @@ impl Matcher {
         copies: i64,
         store: &mut Store<'_>,
     ) -> bool {
-        let pair = concat(input, &change.row, other);
+        let pair = self.concat(input, &change.row, other);
         let clock = Clock {
             now: store.now,
             watermark: store.watermark,
@@ -126,14 +126,31 @@ impl Matcher {
                 if self.has_pairs() {
                     self.pad(input, row)
                 } else {
-                    row.to_vec()
+                    self.widened(input, row).cloned().collect()
                 },
             );
         }
     }
 
     pub fn pad(&self, input: usize, row: &[Value]) -> Row {
-        concat(input, row, &self.nulls[1 - input])
+        self.concat(input, row, &[])
+    }
+
+    /// A row with nulls for the columns that edits have added since it was stored.
+    fn widened<'a>(&'a self, input: usize, row: &'a [Value]) -> impl Iterator<Item = &'a Value> {
+        row.iter().chain(&self.nulls[input][row.len()..])
+    }
+
+    fn concat(&self, input: usize, row: &[Value], other: &[Value]) -> Row {
+        let [left, right] = if input == LEFT {
+            [row, other]
+        } else {
+            [other, row]
+        };
+        self.widened(LEFT, left)
+            .chain(self.widened(RIGHT, right))
+            .cloned()
+            .collect()
     }
 
     pub fn buffered_rows(
@@ -148,14 +165,6 @@ impl Matcher {
             .map(|(_, stored)| BufferedRow::decode(stored));
         rows.map(|row| row.map(|row| self.pad(row.input, &row.change.row)))
             .collect()
-    }
-}
-
-fn concat(input: usize, row: &[Value], other: &[Value]) -> Row {
-    if input == LEFT {
-        [row, other].concat()
-    } else {
-        [other, row].concat()
     }
 }
 

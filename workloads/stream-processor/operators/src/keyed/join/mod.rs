@@ -14,7 +14,10 @@ use super::KeyedOperator;
 pub(super) fn build(join: &Join, node: &Node, inputs: &[&Node]) -> Box<dyn KeyedOperator> {
     let matcher = Matcher::new(join, node, inputs);
     match join.strategy {
-        JoinStrategy::Regular => Box::new(regular::RegularJoin(matcher)),
+        JoinStrategy::Regular => Box::new(regular::RegularJoin {
+            matcher,
+            earlier_widths: node.earlier_widths.clone(),
+        }),
         JoinStrategy::Interval {
             times,
             lower,

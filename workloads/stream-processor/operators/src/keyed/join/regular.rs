@@ -3,7 +3,7 @@
 //! Each distinct row is a record whose ID is the key and the row. It holds the number of copies, and
 //! for an outer input the number of matches.
 
-use quorate_stream_sql::Row;
+use quorate_stream_sql::{Row, Widths};
 
 use super::matcher::{LEFT, Matcher, RIGHT};
 use crate::change::{Change, ChangeKind};
@@ -11,7 +11,10 @@ use crate::codec::{decode_int, decode_row, encode_int, row_bytes, with_ints};
 use crate::keyed::KeyedOperator;
 use crate::store::{Cursor, Result, Space, Store};
 
-pub(super) struct RegularJoin(pub Matcher);
+pub(super) struct RegularJoin {
+    pub matcher: Matcher,
+    pub earlier_widths: Vec<Widths>,
+}
 
 impl RegularJoin {
     /// Joins a change with the other input's rows, and counts the matches. Returns false to pause.
@@ -23,7 +26,7 @@ impl RegularJoin {
         cursor: &mut Cursor,
         store: &mut Store<'_>,
     ) -> Result<bool> {
-        let (matcher, other) = (&self.0, 1 - input);
+        let (matcher, other) = (&self.matcher, 1 - input);
         let space = Space::records(other);
         store.resume_each(
             space,
@@ -66,13 +69,26 @@ impl RegularJoin {
 }
 
 impl KeyedOperator for RegularJoin {
-    fn process(&self, input: usize, key: &[u8], change: Change, store: &mut Store<'_>) -> Result {
+    fn process(
+        &self,
+        input: usize,
+        key: &[u8],
+        mut change: Change,
+        store: &mut Store<'_>,
+    ) -> Result {
         let mut cursor = store.take_cursor();
-        if !self.0.has_null_key(input, &change.row) {
-            let id = [key, &row_bytes(&change.row)].concat();
-            let (copies, _) = store
-                .record(input, &id)?
-                .map_or(Ok((0, 0)), |stored| decode_counts(&stored))?;
+        if !self.matcher.has_null_key(input, &change.row) {
+            let mut id = [key, &row_bytes(&change.row)].concat();
+            let mut stored = store.record(input, &id)?;
+            // A row from before an edit is stored, and was joined, without the added columns.
+            for widths in self.earlier_widths.iter().rev() {
+                if stored.is_none() && change.kind.is_retraction() {
+                    change.row.truncate(widths.inputs[input]);
+                    id = [key, &row_bytes(&change.row)].concat();
+                    stored = store.record(input, &id)?;
+                }
+            }
+            let (copies, _) = stored.map_or(Ok((0, 0)), |stored| decode_counts(&stored))?;
             let copies = copies + change.kind.weight();
             if copies < 0 {
                 return Ok(());
@@ -89,7 +105,7 @@ impl KeyedOperator for RegularJoin {
                 });
             }
         }
-        self.0
+        self.matcher
             .emit_single(input, change.kind, &change.row, cursor.matches > 0, store);
         Ok(())
     }
@@ -101,7 +117,7 @@ impl KeyedOperator for RegularJoin {
                 let mut stored = &stored[..];
                 decode_int(&mut stored)?;
                 let copies = (decode_counts(stored)?.0 as usize).min(limit - rows.len());
-                let row = self.0.pad(input, &decode_row(&mut &id[key.len()..])?);
+                let row = self.matcher.pad(input, &decode_row(&mut &id[key.len()..])?);
                 rows.extend(std::iter::repeat_n(row, copies));
             }
         }
