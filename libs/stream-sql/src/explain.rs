@@ -3,7 +3,11 @@
 use crate::connector::{Format, KafkaTable, SinkConnector, SourceConnector};
 use crate::expr::{Expr, ExprKind};
 use crate::function::{AggregateFunction, Function};
-use crate::plan::{AggregateCall, JoinStrategy, Node, Operation, Plan, Time, Window, Windowing};
+use crate::plan::{
+    AggregateCall, Frame, JoinStrategy, Node, Operation, Plan, RowOrder, SortKey, Time, Window,
+    Windowing,
+};
+use crate::row_pattern::{Quantifier, RowPattern};
 use crate::time::{DAY, Pattern};
 use crate::types::{DataType, Field};
 use crate::value::Value;
@@ -140,13 +144,32 @@ impl Plan {
             Operation::TopN(top) => {
                 line(
                     "order by",
-                    list(
-                        top.order.iter().map(|key| {
-                            name(key.column) + if key.descending { " DESC" } else { "" }
-                        }),
-                    ),
+                    list(top.order.iter().map(|key| sort_key(key, name))),
                 );
                 line("limit", top.limit.to_string());
+            }
+            Operation::Sort(order) => line("order by", row_order(order, name)),
+            Operation::Over(order, frame, calls) => {
+                line("order by", row_order(order, name));
+                let (unit, length) = match frame {
+                    Frame::Rows(rows) => ("ROWS", rows.map(|it| it.to_string())),
+                    Frame::Range(millis) => ("RANGE", millis.map(duration)),
+                };
+                line(
+                    "frame",
+                    format!(
+                        "{unit} {} PRECEDING",
+                        length.as_deref().unwrap_or("UNBOUNDED")
+                    ),
+                );
+                line(
+                    "compute",
+                    list(calls.iter().map(|call| aggregate(call, name))),
+                );
+            }
+            Operation::Match(order, pattern) => {
+                line("order by", row_order(order, name));
+                describe_pattern(pattern, &node.columns[node.key_width()..], line);
             }
             Operation::Union
             | Operation::FromChangelog
@@ -155,6 +178,29 @@ impl Plan {
             | Operation::Materialize => {}
         }
     }
+}
+
+fn sort_key(key: &SortKey, name: Names<'_>) -> String {
+    name(key.column) + if key.descending { " DESC" } else { "" }
+}
+
+fn row_order(order: &RowOrder, name: Names<'_>) -> String {
+    let time = order.time.iter().map(|time| clock(*time, name));
+    list(time.chain(order.keys.iter().map(|key| sort_key(key, name))))
+}
+
+fn describe_pattern(pattern: &RowPattern, values: &[Field], line: &mut dyn FnMut(&str, String)) {
+    for variable in &pattern.variables {
+        let Quantifier { min, max, greedy } = variable.quantifier;
+        let max = max.map_or(String::new(), |max| max.to_string());
+        let greedy = if greedy { " greedy" } else { "" };
+        let condition = sql_text(&variable.condition, &|value| values[value].name.clone());
+        line(
+            "pattern",
+            format!("{}{{{min},{max}}}{greedy} AS {condition}", variable.name),
+        );
+    }
+    line("within", pattern.within_ms.map_or(String::new(), duration));
 }
 
 fn list(items: impl Iterator<Item = String>) -> String {
@@ -244,12 +290,18 @@ pub(crate) fn aggregate(call: &AggregateCall, name: Names<'_>) -> String {
     let filter = call.filter.map_or(String::new(), |filter| {
         format!(" FILTER (WHERE {})", name(filter))
     });
-    match &call.function {
-        AggregateFunction::ListAgg(separator) => format!(
-            "LISTAGG({argument}, '{}'){filter}",
-            separator.escape_debug()
-        ),
-        function => format!("{}({argument}){filter}", upper_snake(function)),
+    aggregate_text(&call.function, &argument) + &filter
+}
+
+pub(crate) fn aggregate_text(function: &AggregateFunction, argument: &str) -> String {
+    match function {
+        AggregateFunction::ListAgg(separator) => {
+            format!("LISTAGG({argument}, '{}')", separator.escape_debug())
+        }
+        AggregateFunction::Lag(0) => argument.to_owned(),
+        AggregateFunction::Lag(offset) => format!("LAG({argument}, {offset})"),
+        AggregateFunction::Nth(offset) => format!("FIRST({argument}, {offset})"),
+        function => format!("{}({argument})", upper_snake(function)),
     }
 }
 

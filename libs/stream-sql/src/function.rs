@@ -185,6 +185,9 @@ pub enum Function {
     Element,
     /// `(array or map)`.
     Cardinality,
+    /// `(array or map)`: an array of rows with the element, or the key and the value, and then the
+    /// position from 1.
+    Enumerate,
     /// `(array, element)`. A null element matches a null.
     ArrayContains,
     /// `(array, separator [, replacement])`. Skips null elements without a replacement.
@@ -237,7 +240,7 @@ pub enum TimeUnit {
     Second,
 }
 
-/// An aggregate function. All of them skip nulls.
+/// An aggregate function. It skips nulls unless noted.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[cfg_attr(test, derive(strum::VariantNames))]
 pub enum AggregateFunction {
@@ -257,6 +260,26 @@ pub enum AggregateFunction {
     LastValue,
     /// Strings in arrival order, joined by this separator.
     ListAgg(String),
+    /// The population variance of a `DOUBLE`, cast to the result type.
+    VarPop,
+    /// The same for the sample variance, which is null for one value.
+    VarSamp,
+    /// The square root of `VarPop`.
+    StddevPop,
+    /// The square root of `VarSamp`.
+    StddevSamp,
+    /// An array of the values in arrival order, with nulls.
+    ArrayAgg,
+    /// A map from each value to its number of occurrences.
+    Collect,
+    /// The value this many rows before the last one, with nulls. Only on ordered rows.
+    Lag(usize),
+    /// The value this many rows after the first one, with nulls. Only on ordered rows.
+    Nth(usize),
+    /// The position of the first row that equals the last one. Only on ordered rows.
+    Rank,
+    /// The number of runs of equal rows. Only on ordered rows.
+    DenseRank,
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ mod physical;
 mod plan;
 mod planner;
 mod relation;
+mod row_pattern;
 mod syntax;
 mod tables;
 #[cfg(test)]
@@ -31,6 +32,7 @@ pub use expr::{Expr, ExprKind};
 pub use function::{AggregateFunction, Function, TimeUnit};
 pub use limits::MAX_SCRIPT_BYTES;
 pub use plan::*;
+pub use row_pattern::*;
 pub use types::*;
 pub use value::{Row, Value};
 

@@ -18,3 +18,7 @@ pub(crate) const MAX_NODES: usize = 1_000;
 pub(crate) const MAX_WINDOWS_PER_ROW: i64 = 100_000;
 /// Intervals and durations: 10,000 years, so that sums of them cannot overflow.
 pub(crate) const MAX_DURATION_MS: i64 = 10_000 * 366 * 86_400_000;
+/// The offset of `LAG`, `FIRST` and `LAST`. That many values are rewritten for each row.
+pub(crate) const MAX_OFFSET: i64 = 10_000;
+/// Variables of a `PATTERN`.
+pub(crate) const MAX_VARIABLES: usize = 100;

@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::connector::{KafkaTable, Sink, SinkConnector, Source, SourceConnector};
 use crate::expr::Expr;
 use crate::function::AggregateFunction;
+use crate::row_pattern::RowPattern;
 use crate::types::Field;
 
 /// A checked script.
@@ -111,6 +112,30 @@ pub enum Operation {
     },
     /// Keeps the first rows of each key.
     TopN(TopN),
+    /// Emits the rows of an insert-only input in time order.
+    Sort(RowOrder),
+    /// Appends the result of each call over the row's frame.
+    Over(RowOrder, Frame, Vec<AggregateCall>),
+    /// Emits the key, the pattern's values and the time of each match in an insert-only input.
+    Match(RowOrder, RowPattern),
+}
+
+/// The order of the rows of a key. Ties are in arrival order.
+#[derive(Clone, Debug, PartialEq)]
+pub struct RowOrder {
+    /// The first criterion. Without it a row can arrive anywhere, which only `Over` supports.
+    pub time: Option<Time>,
+    /// The further criteria.
+    pub keys: Vec<SortKey>,
+}
+
+/// The rows that an `OVER` aggregate covers. An absent length is `UNBOUNDED PRECEDING`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Frame {
+    /// The current row, and this many before it.
+    Rows(Option<i64>),
+    /// The rows that tie with the current one, and those up to this many milliseconds earlier.
+    Range(Option<i64>),
 }
 
 /// A filter and a projection, both over the input row.
@@ -328,6 +353,9 @@ impl Operation {
             },
             Self::Deduplicate { .. } => "deduplicate",
             Self::TopN(_) => "top-n",
+            Self::Sort(_) => "sort",
+            Self::Over(..) => "over",
+            Self::Match(..) => "match",
         }
     }
 }

@@ -1,20 +1,26 @@
-//! Turns terms into typed expressions, and collects their aggregates and `ROW_NUMBER()`.
+//! Turns terms into typed expressions, and collects their aggregates and `OVER` calls.
+
+mod over;
 
 use super::aggregate::{self, Aggregation};
 use super::coercion::{cast, is_castable};
-use super::ranking::{Ranking, SortExpr};
+use super::ranking::{OverCall, Ranking};
 use super::scalar::resolve;
 use super::scope::Scope;
 use crate::column::Column;
 use crate::error::{Position, Result};
 use crate::expr::{Expr, intern};
-use crate::function::Function;
+use crate::function::{AggregateFunction, Function};
 use crate::limits::{MAX_DEPTH, MAX_EXPR_SIZE, MAX_WEIGHT};
-use crate::syntax::{Call, Length, Order, Term, TermKind};
+use crate::syntax::{Call, Length, OverClause, Term, TermKind};
 use crate::types::DataType;
 
 /// The placeholder column of `ROW_NUMBER()`.
 pub(crate) const ROW_NUMBER: usize = usize::MAX;
+/// The placeholder column of `MATCH_ROWTIME()`.
+pub(crate) const MATCH_TIME: usize = usize::MAX - 1;
+/// The placeholder columns of other `OVER` calls start here.
+pub(crate) const FIRST_OVER_CALL: usize = usize::MAX / 2;
 
 /// A call such as `TUMBLE(ts, size)` in `GROUP BY`. The last three input columns hold its window.
 pub(crate) struct GroupWindow {
@@ -28,10 +34,16 @@ pub(crate) struct Binder<'a> {
     weight: usize,
     /// Whether aggregates are allowed. Each becomes a placeholder column after the input's.
     pub allow_aggregates: bool,
+    /// Whether `OVER` is allowed.
     pub allow_ranking: bool,
     pub group_window: Option<GroupWindow>,
     pub aggregates: Vec<Aggregation>,
     pub ranking: Option<(Position, Ranking)>,
+    pub over_calls: Vec<OverCall>,
+    /// The `WINDOW` clause.
+    pub windows: &'a [(&'a str, OverClause<'a>)],
+    /// In `MATCH_RECOGNIZE`, the type of its time attribute.
+    pub match_time: Option<DataType>,
 }
 
 impl<'a> Binder<'a> {
@@ -45,6 +57,9 @@ impl<'a> Binder<'a> {
             group_window: None,
             aggregates: Vec::new(),
             ranking: None,
+            over_calls: Vec::new(),
+            windows: &[],
+            match_time: None,
         }
     }
 
@@ -98,9 +113,36 @@ impl<'a> Binder<'a> {
         }
     }
 
+    fn aggregation(
+        &mut self,
+        function: AggregateFunction,
+        call: &Call<'_>,
+        position: Position,
+    ) -> Result<Aggregation> {
+        let args = self.bind_all(&call.args)?;
+        let mut filters = Vec::from_iter(
+            call.filter
+                .as_ref()
+                .map(|filter| self.condition(filter))
+                .transpose()?,
+        );
+        if call.ignore_nulls {
+            filters.push(Expr::predicate(
+                Function::Not,
+                vec![Expr::predicate(Function::IsNull, args.clone())],
+            ));
+        }
+        aggregate::resolve(function, &args, call.distinct, Expr::all(filters))
+            .or_else(|error| position.fail(error.describe(&call.name, &args)))
+    }
+
     fn call(&mut self, call: &Call<'_>, position: Position) -> Result<Expr> {
         let name = call.name.as_str();
-        if let Some(function) = aggregate::function(name) {
+        if let Some(over) = &call.over {
+            return self.over(call, over, position);
+        }
+        let navigation = aggregate::navigation(name).filter(|_| self.match_time.is_some());
+        if let Some(function) = aggregate::function(name).or(navigation) {
             if !self.allow_aggregates {
                 return position.fail(format!(
                     "{name} is allowed only in SELECT and HAVING, outside other aggregates"
@@ -110,15 +152,8 @@ impl<'a> Binder<'a> {
                 weight: self.weight,
                 ..Self::new(self.scope, self.input)
             };
-            let args = inner.bind_all(&call.args)?;
-            let filter = call
-                .filter
-                .as_ref()
-                .map(|filter| inner.condition(filter))
-                .transpose()?;
+            let aggregation = inner.aggregation(function, call, position)?;
             self.weight = inner.weight;
-            let aggregation = aggregate::resolve(function, &args, call.distinct, filter)
-                .or_else(|error| position.fail(error.describe(name, &args)))?;
             let data_type = aggregation.data_type.clone();
             return Ok(Expr::column(
                 self.input.len() + intern(&mut self.aggregates, aggregation),
@@ -130,12 +165,20 @@ impl<'a> Binder<'a> {
         }
         let args = self.bind_all(&call.args)?;
         match (name, name.split_once('_')) {
-            ("ROW_NUMBER", _) => match &call.over {
-                Some((partition, order)) if args.is_empty() && !order.is_empty() => {
-                    self.row_number(partition, order, position)
-                }
-                _ => position.fail("expected ROW_NUMBER() OVER ([PARTITION BY ...] ORDER BY ...)"),
+            ("ROW_NUMBER" | "RANK" | "DENSE_RANK" | "LAG", _) => position.fail(format!(
+                "{name} needs OVER ([PARTITION BY ...] ORDER BY ...)"
+            )),
+            ("MATCH_ROWTIME", _) if let Some(time) = &self.match_time => match &args[..] {
+                [] => Ok(Expr::column(MATCH_TIME, time.clone())),
+                [column] if column.data_type == *time => Ok(Expr::column(MATCH_TIME, time.clone())),
+                _ => position.fail("MATCH_ROWTIME takes only the time column of ORDER BY"),
             },
+            ("MATCH_PROCTIME", _) if self.match_time.is_some() && args.is_empty() => {
+                Ok(Expr::call(Function::Now, args, DataType::TimestampLtz(3)))
+            }
+            ("PREV" | "NEXT", _) if self.match_time.is_some() => {
+                position.fail(format!("{name} is not supported; use LAST(column, offset)"))
+            }
             ("CURRENT_WATERMARK", _) => match args.as_slice() {
                 [time]
                     if time
@@ -176,49 +219,5 @@ impl<'a> Binder<'a> {
             }
             _ => resolve(name, &args).or_else(|error| position.fail(error)),
         }
-    }
-
-    fn row_number(
-        &mut self,
-        partition: &[Term<'_>],
-        order: &[Order<'_>],
-        position: Position,
-    ) -> Result<Expr> {
-        if !std::mem::take(&mut self.allow_ranking) {
-            return position.fail("ROW_NUMBER is allowed only in SELECT and QUALIFY");
-        }
-        let ranking = Ranking {
-            partition: self.bind_all(partition)?,
-            order: order
-                .iter()
-                .map(|key| SortExpr::new(self.bind(&key.term)?, key))
-                .collect::<Result<_>>()?,
-        };
-        self.allow_ranking = true;
-        if self
-            .ranking
-            .as_ref()
-            .is_some_and(|(_, other)| *other != ranking)
-        {
-            return position.fail("a SELECT can have only one ROW_NUMBER; use a subquery");
-        }
-        self.ranking = Some((position, ranking));
-        Ok(Expr::column(ROW_NUMBER, DataType::BigInt))
-    }
-}
-
-impl SortExpr {
-    pub fn new(expr: Expr, key: &Order<'_>) -> Result<Self> {
-        if expr.data_type.is_nested() {
-            return key
-                .term
-                .position
-                .unsupported(&format!("ordering by {}", expr.data_type));
-        }
-        Ok(Self {
-            expr,
-            descending: key.descending,
-            nulls_first: key.nulls_first,
-        })
     }
 }

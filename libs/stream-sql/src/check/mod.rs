@@ -11,8 +11,8 @@ mod scope;
 mod temporal;
 
 pub(crate) use aggregate::Aggregation;
-pub(crate) use binder::{Binder, GroupWindow, ROW_NUMBER};
-pub(crate) use ranking::{Ranking, SortExpr};
+pub(crate) use binder::{Binder, FIRST_OVER_CALL, GroupWindow, MATCH_TIME, ROW_NUMBER};
+pub(crate) use ranking::{OverCall, Ranking, SortExpr};
 pub(crate) use scalar::resolve;
 pub(crate) use scope::Scope;
 

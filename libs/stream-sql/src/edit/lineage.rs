@@ -118,7 +118,13 @@ fn of_node(node: &Node, inputs: &[&Lineage], filters: Filters) -> Lineage {
     let input_rows: Vec<_> = inputs.iter().map(|it| it.rows).collect();
     let rows = hash(&(node.operation.name(), parameters, keys, input_rows));
     let width = node.columns.len();
-    columns.extend((0..width).map(|appended| hash(&(rows, appended))));
-    columns.truncate(width);
-    Lineage { rows, columns }
+    // Appended columns, such as a window's bounds, are known by their order.
+    columns.extend(0..width as u64);
+    Lineage {
+        rows,
+        columns: columns[..width]
+            .iter()
+            .map(|it| hash(&(rows, it)))
+            .collect(),
+    }
 }

@@ -3,20 +3,14 @@
 use super::{Builder, Built, Request, inline_all};
 use crate::error::Result;
 use crate::expr::Expr;
-use crate::plan::{AggregateCall, Input, Operation, Window, Windowing};
+use crate::plan::{Input, Operation, Window, Windowing};
 use crate::relation::{AggregateSpec, Column, Kind, Relation, WindowSpec};
 
 impl Builder {
     pub(super) fn aggregate(&mut self, rel: &Relation, spec: &AggregateSpec) -> Result<Built> {
         let mut request = Request::new(&rel.inputs[0], []);
         let key = request.add_all(&spec.keys);
-        let calls = spec.calls.iter().map(|call| AggregateCall {
-            function: call.function.clone(),
-            argument: call.argument.as_ref().map(|argument| request.add(argument)),
-            distinct: call.distinct,
-            filter: call.filter.as_ref().map(|filter| request.add(filter)),
-        });
-        let calls = calls.collect();
+        let calls = request.calls(&spec.calls);
         let (operation, input) = if let Some(window) = spec.window {
             if spec.state_ttl_ms.is_some() {
                 return spec.position.fail(

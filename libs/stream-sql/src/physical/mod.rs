@@ -6,15 +6,19 @@
 mod aggregate;
 pub(crate) mod fingerprint;
 mod join;
+mod ordered;
 mod rank;
 mod tables;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::check::{Aggregation, SortExpr};
 use crate::error::{Position, Result};
 use crate::expr::{Expr, intern};
 use crate::limits::MAX_NODES;
-use crate::plan::{Calc, Input, Node, Operation, Plan, Time, Window, WindowColumns};
+use crate::plan::{
+    AggregateCall, Calc, Input, Node, Operation, Plan, SortKey, Time, Window, WindowColumns,
+};
 use crate::planner::Output;
 use crate::relation::{Column, Kind, Relation, inline};
 use crate::tables::Settings;
@@ -92,6 +96,29 @@ impl<'a> Request<'a> {
 
     fn column(&mut self, column: usize) -> usize {
         self.add(&self.input.column(column))
+    }
+
+    fn calls(&mut self, calls: &[Aggregation]) -> Vec<AggregateCall> {
+        calls
+            .iter()
+            .map(|call| AggregateCall {
+                function: call.function.clone(),
+                argument: call.argument.as_ref().map(|argument| self.add(argument)),
+                distinct: call.distinct,
+                filter: call.filter.as_ref().map(|filter| self.add(filter)),
+            })
+            .collect()
+    }
+
+    fn sort_keys(&mut self, order: &[SortExpr]) -> Vec<SortKey> {
+        order
+            .iter()
+            .map(|key| SortKey {
+                column: self.add(&key.expr),
+                descending: key.descending,
+                nulls_first: key.nulls_first,
+            })
+            .collect()
     }
 
     fn time(&mut self, time: Time) -> Time {
@@ -333,6 +360,7 @@ impl Builder {
                 let input = Input::new(self.fulfil(&request)?, key);
                 self.append(rel, &request, operation, input, 3)
             }
+            Kind::Ordered(spec) => self.ordered(rel, spec, passed_through()),
             Kind::Aggregate(spec) => self.aggregate(rel, spec),
             Kind::Join(spec, analysis) => self.join(rel, spec, analysis, needed),
             Kind::Rank(spec, strategy) => self.rank(

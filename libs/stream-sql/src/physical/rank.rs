@@ -1,10 +1,11 @@
 //! Deduplication and top-N nodes.
 
 use super::{Builder, Built, Request};
+use crate::check::Aggregation;
 use crate::error::Result;
 use crate::expr::Expr;
-use crate::plan::{Input, Operation, SortKey, TopN};
-use crate::relation::{RankSpec, RankStrategy, Relation};
+use crate::plan::{Frame, Input, Operation, TopN};
+use crate::relation::{OrderedOperation, OrderedSpec, RankSpec, RankStrategy, Relation};
 
 impl Builder {
     pub(super) fn rank(
@@ -15,6 +16,17 @@ impl Builder {
         mut request: Request<'_>,
         needs_rank: bool,
     ) -> Result<Built> {
+        if let RankStrategy::Unbounded(time) = strategy {
+            let count = OrderedSpec {
+                ranking: spec.ranking.clone(),
+                time: Some(time),
+                operation: OrderedOperation::Over(
+                    Frame::Rows(None),
+                    vec![Aggregation::count_rows()],
+                ),
+            };
+            return self.ordered(rel, &count, request);
+        }
         let limit = match spec.limit {
             Some(limit @ 1..) => limit as u64,
             Some(_) => return spec.position.fail("the limit must be at least 1"),
@@ -38,14 +50,7 @@ impl Builder {
                 keep_last,
             },
             _ => Operation::TopN(TopN {
-                order: order
-                    .iter()
-                    .map(|key| SortKey {
-                        column: request.add(&key.expr),
-                        descending: key.descending,
-                        nulls_first: key.nulls_first,
-                    })
-                    .collect(),
+                order: request.sort_keys(order),
                 limit,
                 emit_rank,
                 window,

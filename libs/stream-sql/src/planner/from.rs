@@ -1,16 +1,15 @@
-//! `FROM`: tables, joins and `UNNEST`.
+//! `FROM`: tables and joins.
 
 use sqlparser::ast::{self, JoinConstraint, JoinOperator, Spanned, TableFactor};
 
+use super::unnest::UnnestCall;
 use super::{Planner, alias_columns, rename};
 use crate::check::{Binder, Scope, resolve};
 use crate::error::{Position, Result};
 use crate::expr::Expr;
-use crate::function::Function;
 use crate::plan::{JoinKind, Time};
 use crate::relation::{JoinSpec, Rel, Relation};
 use crate::syntax::{Property, parse_ttl_hints, simple_name};
-use crate::types::DataType;
 
 type Scoped = (Rel, Scope);
 
@@ -140,6 +139,24 @@ impl Planner<'_> {
     }
 
     fn factor(&mut self, factor: &TableFactor, hints: &mut TtlHints) -> Result<Scoped> {
+        if let TableFactor::TableFunction { expr, alias } = factor
+            && let Some((keyword, clause)) = self.dialect.match_clause(expr)
+        {
+            let (input, _) = self.factor(&clause.input, hints)?;
+            return aliased(
+                self.match_recognize(input, &clause, Position::of(keyword))?,
+                alias.as_ref(),
+                None,
+            );
+        }
+        if let Some(call) = UnnestCall::of(factor) {
+            return self.unnest(
+                (Relation::sequence(1), Scope::default()),
+                &call,
+                JoinKind::Inner,
+                &JoinConstraint::None,
+            );
+        }
         match (named_factor(factor)?, factor) {
             (
                 Some(NamedFactor {
@@ -165,7 +182,7 @@ impl Planner<'_> {
             (
                 _,
                 TableFactor::Derived {
-                    lateral: false,
+                    lateral: _,
                     subquery,
                     alias,
                     sample: None,
@@ -178,6 +195,10 @@ impl Planner<'_> {
                     alias: None,
                 },
             ) => self.tables(std::slice::from_ref(table_with_joins), hints),
+            (_, TableFactor::Function { name, .. }) => self
+                .position
+                .narrow(name.span())
+                .unsupported("LATERAL with a table function other than UNNEST"),
             _ => self
                 .position
                 .narrow(factor.span())
@@ -202,11 +223,29 @@ impl Planner<'_> {
             JoinOperator::FullOuter(on) => (JoinKind::Full, on),
             _ => return position.unsupported("this type of join"),
         };
+        if let Some(call) = UnnestCall::of(factor) {
+            return self.unnest((left, scope), &call, kind, constraint);
+        }
+        // A subquery that needs no outer column is joined like any other.
+        if let TableFactor::Derived {
+            lateral: true,
+            subquery,
+            alias,
+            sample: None,
+        } = factor
+            && !self.is_self_contained(subquery)
+        {
+            return self.lateral(
+                (left, scope),
+                subquery,
+                alias.as_ref(),
+                kind,
+                constraint,
+                position,
+            );
+        }
         let mut temporal = None;
         let (right, right_scope) = match named_factor(factor)? {
-            Some(call) if call.args.is_some() && call.name.value.eq_ignore_ascii_case("UNNEST") => {
-                return self.unnest((left, scope), &call, kind, constraint);
-            }
             Some(NamedFactor {
                 name,
                 alias,
@@ -250,64 +289,6 @@ impl Planner<'_> {
         );
         self.charge(rel.columns.len())?;
         Ok((rel.within_limits(position)?, scope))
-    }
-
-    fn unnest(
-        &self,
-        (left, mut scope): Scoped,
-        call: &NamedFactor<'_>,
-        kind: JoinKind,
-        constraint: &JoinConstraint,
-    ) -> Result<Scoped> {
-        let position = Position::of(call.name);
-        let unconditional = match constraint {
-            JoinConstraint::On(ast::Expr::Value(value)) => value.value == ast::Value::Boolean(true),
-            other => matches!(other, JoinConstraint::None),
-        };
-        let (
-            Some([ast::FunctionArg::Unnamed(ast::FunctionArgExpr::Expr(array))]),
-            JoinKind::Inner | JoinKind::Left,
-            true,
-        ) = (call.args, kind, unconditional)
-        else {
-            return position
-                .fail("expected CROSS JOIN UNNEST(array), or LEFT JOIN UNNEST(array) ... ON TRUE");
-        };
-        let array = Binder::new(&scope, &left.columns).bind(&self.term(array)?)?;
-        let DataType::Array(element) = &array.data_type else {
-            return position.fail(format!("UNNEST needs an array, not {}", array.data_type));
-        };
-        let element = Expr::column(left.columns.len(), (**element).clone());
-        let items = match &element.data_type {
-            DataType::Row(fields) => fields
-                .iter()
-                .enumerate()
-                .map(|(index, field)| {
-                    (
-                        field.name.clone(),
-                        Expr::call(
-                            Function::Field(index),
-                            vec![element.clone()],
-                            field.data_type.clone(),
-                        ),
-                    )
-                })
-                .collect(),
-            _ => vec![(
-                call.alias
-                    .map_or("EXPR$0", |alias| &alias.name.value)
-                    .to_owned(),
-                element.clone(),
-            )],
-        };
-        let rel = left
-            .unnest(array, element.data_type, kind == JoinKind::Left)
-            .within_limits(position)?;
-        let (_, names) = aliased(rel.clone().project(items.clone()), call.alias, None)?;
-        for (binding, (_, expr)) in names.bindings.iter().zip(items) {
-            scope.add(binding.table.as_deref(), &binding.name, expr);
-        }
-        Ok((rel, scope))
     }
 }
 

@@ -1,6 +1,6 @@
 //! `GROUP BY` and `DISTINCT`.
 
-use crate::check::{Aggregation, ROW_NUMBER};
+use crate::check::{Aggregation, FIRST_OVER_CALL};
 use crate::error::{Position, Result};
 use crate::explain::sql_text;
 use crate::expr::{Expr, intern};
@@ -92,7 +92,8 @@ impl Grouping {
             let found = self.mapping.iter().find(|(known, _)| known == part);
             // A literal stays a literal: some functions require one.
             if found.is_none() || part.as_literal().is_some() {
-                ungrouped = ungrouped.or(part.as_column().filter(|column| *column != ROW_NUMBER));
+                ungrouped =
+                    ungrouped.or(part.as_column().filter(|column| *column < FIRST_OVER_CALL));
                 return None;
             }
             found.map(|(_, column)| self.output.column(*column))

@@ -2,9 +2,14 @@
 
 mod from;
 mod grouping;
+mod lateral;
+mod match_recognize;
+mod order;
+mod over;
 mod query;
 mod select;
 mod subquery;
+mod unnest;
 mod windows;
 
 use std::rc::Rc;
@@ -12,6 +17,7 @@ use std::rc::Rc;
 use sqlparser::ast::{self, Ident};
 
 use crate::Mode;
+use crate::check::Scope;
 use crate::check::coercion::{cast, is_assignable};
 use crate::connector::{Metadata, SinkConnector};
 use crate::error::{Position, Result};
@@ -261,17 +267,10 @@ impl Output {
 
 /// Applies a list of column names, unless it is empty.
 fn rename(rel: Rel, names: Vec<&Ident>) -> Result<Rel> {
-    let Some(first) = names.first() else {
+    if names.is_empty() {
         return Ok(rel);
-    };
-    if names.len() != rel.columns.len() {
-        return Position::of(first).fail(format!(
-            "expected {} column names, found {}",
-            rel.columns.len(),
-            names.len()
-        ));
     }
-    check_distinct(names.iter().copied())?;
+    check_names(&names, rel.columns.len())?;
     let items = names
         .iter()
         .map(|name| name.value.clone())
@@ -290,4 +289,32 @@ fn alias_columns(alias: &ast::TableAlias) -> Result<Vec<&Ident>> {
         return Position::of(&alias.name).unsupported("an alias with types");
     }
     Ok(alias.columns.iter().map(|column| &column.name).collect())
+}
+
+/// Adds expressions to a scope as the columns of a table.
+fn add_aliased(
+    scope: &mut Scope,
+    items: Vec<(String, Expr)>,
+    alias: Option<&ast::TableAlias>,
+) -> Result<()> {
+    let names = alias.map_or(Ok(Vec::new()), alias_columns)?;
+    check_names(&names, items.len())?;
+    for (index, (name, expr)) in items.into_iter().enumerate() {
+        scope.add(
+            alias.map(|it| it.name.value.as_str()),
+            names.get(index).map_or(&name, |it| &it.value),
+            expr,
+        );
+    }
+    Ok(())
+}
+
+fn check_names(names: &[&Ident], columns: usize) -> Result<()> {
+    match names.first() {
+        Some(first) if names.len() != columns => Position::of(first).fail(format!(
+            "expected {columns} column names, found {}",
+            names.len()
+        )),
+        _ => check_distinct(names.iter().copied()),
+    }
 }

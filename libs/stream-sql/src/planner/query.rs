@@ -1,17 +1,16 @@
-//! Queries: `WITH`, `UNION`, `VALUES` and `ORDER BY ... LIMIT`.
+//! Queries: `WITH`, `UNION` and `VALUES`.
 
 use sqlparser::ast::{self, SetExpr, SetOperator, SetQuantifier, Spanned};
 
 use super::grouping::distinct;
 use super::{Definition, Planner, alias_columns, rename};
 use crate::check::coercion::{cast, common_type};
-use crate::check::{Binder, Ranking, Scope, SortExpr, resolve};
+use crate::check::{Binder, Scope, resolve};
 use crate::error::Result;
 use crate::expr::Expr;
 use crate::function::Function;
 use crate::limits::MAX_NODES;
-use crate::relation::{RankSpec, Rel, Relation};
-use crate::syntax::TermKind;
+use crate::relation::{Rel, Relation};
 
 /// The `SELECT` of a query that has no other clause.
 pub(super) fn plain_select(query: &ast::Query) -> Option<&ast::Select> {
@@ -24,7 +23,7 @@ pub(super) fn plain_select(query: &ast::Query) -> Option<&ast::Select> {
 }
 
 /// Whether the query has a clause from another SQL dialect.
-fn has_foreign_clause(query: &ast::Query) -> bool {
+pub(super) fn has_foreign_clause(query: &ast::Query) -> bool {
     !query.locks.is_empty()
         || query.for_clause.is_some()
         || query.settings.is_some()
@@ -62,7 +61,7 @@ impl Planner<'_> {
             _ if depth > MAX_NODES / 4 => {
                 return self.position.fail("the UNION has too many branches");
             }
-            SetExpr::Select(select) => self.select(select)?,
+            SetExpr::Select(select) => self.select(select, &[])?,
             SetExpr::Query(query) => return self.query(query),
             SetExpr::Values(values) => self.values(values)?,
             SetExpr::SetOperation {
@@ -156,89 +155,5 @@ impl Planner<'_> {
                     )),
                 });
         Ok(rel.project(items.collect::<Result<_>>()?))
-    }
-
-    fn count(&self, expr: &ast::Expr) -> Result<i64> {
-        let term = self.term(expr)?;
-        match &term.kind {
-            TermKind::Literal(literal)
-                if literal.data_type.is_integer()
-                    && let Some(count @ 0..) = literal.as_int() =>
-            {
-                Ok(count)
-            }
-            _ => term.position.fail("expected a number of rows"),
-        }
-    }
-
-    fn order_and_limit(&self, rel: Rel, query: &ast::Query) -> Result<Rel> {
-        let position = query
-            .order_by
-            .as_ref()
-            .map_or(self.position, |order| self.position.narrow(order.span()));
-        let (limit, offset) = match (&query.limit_clause, &query.fetch) {
-            (None, None) if query.order_by.is_none() => return Ok(rel),
-            (None, None) => return position.unsupported("ORDER BY without LIMIT"),
-            (
-                Some(ast::LimitClause::LimitOffset {
-                    limit: Some(limit),
-                    offset,
-                    limit_by,
-                }),
-                None,
-            ) if limit_by.is_empty() => (limit, offset.as_ref()),
-            (
-                None,
-                Some(ast::Fetch {
-                    with_ties: false,
-                    percent: false,
-                    quantity: Some(limit),
-                }),
-            ) => (limit, None),
-            _ => return position.fail("expected LIMIT count [OFFSET count]"),
-        };
-        let offset = offset.map_or(Ok(0), |offset| self.count(&offset.value))?;
-        let keys = match query.order_by.as_ref().map(|order| &order.kind) {
-            None => Vec::new(),
-            Some(ast::OrderByKind::Expressions(keys)) => self.dialect.order(keys, position)?,
-            Some(ast::OrderByKind::All(_)) => return position.unsupported("ORDER BY ALL"),
-        };
-        let (scope, width) = (Scope::new(None, &rel.columns), rel.columns.len());
-        let (mut binder, mut order) = (Binder::new(&scope, &rel.columns), Vec::new());
-        for key in &keys {
-            let expr = binder.bind(&key.term).map_err(|error| {
-                error.position.error(format!(
-                    "ORDER BY can use only the selected columns: {}",
-                    error.message
-                ))
-            })?;
-            let expr = match expr.as_int() {
-                Some(ordinal) if (1..=width as i64).contains(&ordinal) => {
-                    rel.column(ordinal as usize - 1)
-                }
-                Some(ordinal) => {
-                    return key
-                        .term
-                        .position
-                        .fail(format!("the query has no column {ordinal}"));
-                }
-                None => expr,
-            };
-            order.push(SortExpr::new(expr, key)?);
-        }
-        let items = rel.named(rel.all_columns());
-        let ranked = rel.rank(RankSpec {
-            position,
-            ranking: Ranking {
-                partition: Vec::new(),
-                order,
-            },
-            limit: Some(self.count(limit)?.saturating_add(offset)),
-        });
-        let after_offset = Expr::predicate(
-            Function::Gt,
-            vec![ranked.column(width), Expr::bigint(offset)],
-        );
-        Ok(ranked.filter(vec![after_offset]).project(items))
     }
 }

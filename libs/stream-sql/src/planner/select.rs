@@ -5,13 +5,14 @@ use sqlparser::ast::{self, SelectItem, SelectItemQualifiedWildcardKind};
 use super::Planner;
 use super::from::TtlHints;
 use super::grouping::{Grouping, distinct};
+use super::over::append_calls;
 use super::windows::window_spec;
-use crate::check::{Binder, GroupWindow, ROW_NUMBER, Scope};
+use crate::check::{Binder, FIRST_OVER_CALL, GroupWindow, ROW_NUMBER, Scope};
 use crate::error::{Position, Result};
 use crate::expr::Expr;
 use crate::limits::MAX_COLUMNS;
 use crate::relation::{RankSpec, Rel};
-use crate::syntax::{TermKind, simple_name};
+use crate::syntax::{Term, TermKind, simple_name};
 
 /// The output columns, and where each is written.
 pub(super) struct SelectList {
@@ -35,7 +36,6 @@ impl Planner<'_> {
             ("CLUSTER BY", !select.cluster_by.is_empty()),
             ("DISTRIBUTE BY", !select.distribute_by.is_empty()),
             ("SORT BY", !select.sort_by.is_empty()),
-            ("the WINDOW clause", !select.named_window.is_empty()),
         ];
         match (
             clauses.iter().find(|(_, present)| *present),
@@ -49,7 +49,8 @@ impl Planner<'_> {
         }
     }
 
-    pub(super) fn select(&mut self, select: &ast::Select) -> Result<Rel> {
+    /// `sort_keys` become further columns behind the select list.
+    pub(super) fn select(&mut self, select: &ast::Select, sort_keys: &[&Term<'_>]) -> Result<Rel> {
         let position = self.position.narrow(select.select_token.0.span);
         self.position = position;
         let group_by = self.check_clauses(select)?;
@@ -60,14 +61,20 @@ impl Planner<'_> {
         }
         let (keys, group_window) = self.group_keys(&mut rel, &scope, group_by)?;
 
+        let windows = self.named_windows(select)?;
         let mut binder = Binder::new(&scope, &rel.columns);
+        binder.windows = &windows;
         (binder.allow_aggregates, binder.group_window) = (true, group_window);
         let having = self.optional_condition(&mut binder, select.having.as_ref())?;
         binder.allow_ranking = true;
         let SelectList {
             mut items,
-            positions,
+            mut positions,
         } = self.select_list(&mut binder, &scope, select)?;
+        for key in sort_keys {
+            items.push((format!("${}", items.len()), binder.bind(key)?));
+            positions.push(key.position);
+        }
         // QUALIFY can also use the aliases of the select list.
         let mut with_aliases = scope.clone();
         if select.qualify.is_some() {
@@ -81,6 +88,7 @@ impl Planner<'_> {
         let Binder {
             aggregates,
             mut ranking,
+            mut over_calls,
             ..
         } = binder;
 
@@ -98,19 +106,31 @@ impl Planner<'_> {
             if let Some((position, condition)) = &mut qualify {
                 grouping.rewrite(condition, *position)?;
             }
-            if let Some((position, ranking)) = &mut ranking {
-                for expr in ranking
-                    .partition
+            for call in &mut over_calls {
+                let operands = call
+                    .aggregation
+                    .argument
                     .iter_mut()
-                    .chain(ranking.order.iter_mut().map(|key| &mut key.expr))
-                {
+                    .chain(&mut call.aggregation.filter);
+                for expr in call.ranking.exprs_mut().chain(operands) {
+                    grouping.rewrite(expr, call.position)?;
+                }
+            }
+            if let Some((position, ranking)) = &mut ranking {
+                for expr in ranking.exprs_mut() {
                     grouping.rewrite(expr, *position)?;
                 }
             }
         }
+        let over_columns = append_calls(&mut rel, &over_calls)?;
         let width = rel.columns.len();
-        let place =
-            |expr: Expr| expr.renumber(&|column| if column == ROW_NUMBER { width } else { column });
+        let place = |expr: Expr| {
+            expr.renumber(&|column| match column {
+                ROW_NUMBER => width,
+                FIRST_OVER_CALL.. => over_columns[column - FIRST_OVER_CALL],
+                _ => column,
+            })
+        };
         if let Some((position, ranking)) = ranking {
             rel = rel.rank(RankSpec {
                 position,

@@ -138,6 +138,7 @@ impl Planner<'_> {
         if !self.check_clauses(select)?.is_empty()
             || select.having.is_some()
             || select.qualify.is_some()
+            || !select.named_window.is_empty()
             || !select.optimizer_hints.is_empty()
         {
             return Ok(None);
@@ -156,7 +157,10 @@ impl Planner<'_> {
             .into_iter()
             .map(|(_, expr)| expr)
             .collect();
-        if !binder.aggregates.is_empty() || binder.ranking.is_some() {
+        if !binder.aggregates.is_empty()
+            || binder.ranking.is_some()
+            || !binder.over_calls.is_empty()
+        {
             return Ok(None);
         }
         let condition = select

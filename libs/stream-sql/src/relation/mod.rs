@@ -5,6 +5,7 @@
 
 mod filter;
 mod join;
+mod ordered;
 mod rank;
 
 use std::rc::Rc;
@@ -21,6 +22,7 @@ use crate::tables::{Changes, Table};
 use crate::types::DataType;
 pub(crate) use filter::inline;
 pub(crate) use join::{JoinAnalysis, JoinSpec};
+pub(crate) use ordered::{OrderedOperation, OrderedSpec};
 pub(crate) use rank::{RankSpec, RankStrategy};
 
 pub(crate) type Rel = Rc<Relation>;
@@ -53,6 +55,7 @@ pub(crate) enum Kind {
     Aggregate(AggregateSpec),
     Join(JoinSpec, JoinAnalysis),
     Rank(RankSpec, RankStrategy),
+    Ordered(OrderedSpec),
 }
 
 pub(crate) struct WindowSpec {
@@ -88,22 +91,10 @@ impl Relation {
             ) => size(exprs),
             Kind::Unnest { array, .. } => array.size(),
             Kind::Aggregate(spec) => {
-                size(&spec.keys)
-                    + spec
-                        .calls
-                        .iter()
-                        .map(|call| size(call.argument.as_slice()) + size(call.filter.as_slice()))
-                        .sum::<usize>()
+                size(&spec.keys) + spec.calls.iter().map(Aggregation::size).sum::<usize>()
             }
-            Kind::Rank(spec, _) => {
-                size(&spec.ranking.partition)
-                    + spec
-                        .ranking
-                        .order
-                        .iter()
-                        .map(|key| key.expr.size())
-                        .sum::<usize>()
-            }
+            Kind::Rank(spec, _) => spec.ranking.size(),
+            Kind::Ordered(spec) => spec.size(),
             Kind::Scan(_) | Kind::Sequence(_) | Kind::Union => 1,
         };
         Self {

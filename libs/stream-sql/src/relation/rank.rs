@@ -21,9 +21,14 @@ pub(crate) struct RankSpec {
 
 #[derive(Clone, Copy)]
 pub(crate) enum RankStrategy {
-    Deduplicate { time: Time, keep_last: bool },
+    Deduplicate {
+        time: Time,
+        keep_last: bool,
+    },
     TopN,
     Window(WindowColumns),
+    /// Numbers all rows as this time advances.
+    Unbounded(Time),
 }
 
 impl Relation {
@@ -31,6 +36,11 @@ impl Relation {
         let Ranking { partition, order } = &spec.ranking;
         let strategy = match (self.window_in(partition), order.as_slice()) {
             _ if self.updating => RankStrategy::TopN,
+            _ if spec.limit.is_none()
+                && let Some(time) = self.ascending_time(order) =>
+            {
+                RankStrategy::Unbounded(time)
+            }
             (Some((window, tag)), _) if tag.event_time => RankStrategy::Window(window),
             (_, [key])
                 if spec.limit == Some(1)
@@ -51,6 +61,17 @@ impl Relation {
             ),
             RankStrategy::Window(_) => (
                 self.columns_keeping(|role| role.window().is_some()),
+                false,
+                None,
+            ),
+            // A later filter can still turn this into a top-N, which has no event time.
+            RankStrategy::Unbounded(_) => (
+                self.columns_keeping(|role| {
+                    role.window().is_some()
+                        && self
+                            .window_in(partition)
+                            .is_some_and(|(_, tag)| tag.event_time)
+                }),
                 false,
                 None,
             ),

@@ -2,6 +2,7 @@
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
+use std::rc::Rc;
 
 use sqlparser::ast::{Expr, Ident, Value};
 use sqlparser::dialect::Dialect;
@@ -10,6 +11,7 @@ use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Token};
 
 use super::data_type::{DeclaredType, parse_type};
+use super::match_recognize::{self, MatchClause};
 use super::{Parsed, accept, expect, names, peek_word};
 use crate::limits::MAX_OPERATORS;
 
@@ -18,14 +20,34 @@ use crate::limits::MAX_OPERATORS;
 pub(crate) struct FlinkDialect {
     /// The target of each cast, by its location. The syntax tree cannot hold Flink's types.
     pub(super) casts: RefCell<BTreeMap<Location, DeclaredType>>,
+    /// Each `MATCH_RECOGNIZE`, by its location.
+    matches: RefCell<BTreeMap<Location, Rc<MatchClause>>>,
     /// Infix operators in the current statement.
     pub(super) operators: Cell<usize>,
 }
 
 impl FlinkDialect {
+    /// The `MATCH_RECOGNIZE` that the argument of a `TABLE(...)` stands for, and its keyword.
+    pub fn match_clause<'a>(&self, expr: &'a Expr) -> Option<(&'a Ident, Rc<MatchClause>)> {
+        let Expr::Prefixed { prefix, .. } = expr else {
+            return None;
+        };
+        Some((
+            prefix,
+            self.matches.borrow().get(&prefix.span.start)?.clone(),
+        ))
+    }
+
     fn parse_extension(&self, parser: &mut Parser<'_>, word: &str) -> Parsed<Expr> {
         let span = parser.next_token().span;
         let operands = match word {
+            "MATCH_RECOGNIZE" => {
+                let clause = match_recognize::parse(parser)?;
+                self.matches
+                    .borrow_mut()
+                    .insert(span.start, Rc::new(clause));
+                Vec::new()
+            }
             "TABLE" => {
                 let mut operands = vec![parser.parse_identifier()?];
                 if accept(parser, "PARTITION BY") {
@@ -102,6 +124,10 @@ impl Dialect for FlinkDialect {
         true
     }
 
+    fn supports_window_function_null_treatment_arg(&self) -> bool {
+        true
+    }
+
     fn supports_group_by_expr(&self) -> bool {
         true
     }
@@ -121,7 +147,8 @@ impl Dialect for FlinkDialect {
     fn parse_prefix(&self, parser: &mut Parser<'_>) -> Option<Parsed<Expr>> {
         let word = peek_word(parser, 0);
         match (word.as_str(), &parser.peek_nth_token_ref(1).token) {
-            ("TABLE", Token::Word(_))
+            ("MATCH_RECOGNIZE", _)
+            | ("TABLE", Token::Word(_))
             | ("MAP" | "ARRAY", Token::LBracket)
             | ("CAST" | "TRY_CAST" | "JSON_OBJECT", Token::LParen) => {
                 Some(self.parse_extension(parser, &word))

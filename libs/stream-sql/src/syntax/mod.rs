@@ -4,6 +4,7 @@
 mod data_type;
 mod dialect;
 mod literal;
+mod match_recognize;
 mod statement;
 mod term;
 
@@ -15,10 +16,11 @@ use crate::error::{Position, Result};
 pub(crate) use data_type::Length;
 pub(crate) use dialect::FlinkDialect;
 pub(crate) use literal::interval_unit;
+pub(crate) use match_recognize::MatchClause;
 pub(crate) use statement::{
     ColumnSource, CreateTable, Insert, Property, Statement, parse_script, parse_ttl_hints,
 };
-pub(crate) use term::{Call, Order, Term, TermKind};
+pub(crate) use term::{Call, Order, Over, OverClause, Term, TermKind};
 
 type Parsed<T> = Result<T, ParserError>;
 

@@ -69,7 +69,9 @@ pub(crate) fn parse_script(
 ) -> Result<Vec<(Position, Statement)>> {
     let mut parser = Parser::new(dialect)
         .with_recursion_limit(MAX_DEPTH)
-        .with_tokens_with_locations(tokenize(dialect, sql)?);
+        .with_tokens_with_locations(super::match_recognize::wrap_clauses(tokenize(
+            dialect, sql,
+        )?));
     let parser = &mut parser;
     let mut statements = Vec::new();
     // All INSERTs form one job, so a statement set only has to be well-formed.
@@ -120,9 +122,7 @@ fn tokenize(dialect: &FlinkDialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
             }
             // The parser would take some other comments for hints.
             Token::Whitespace(space) => *space = Whitespace::Space,
-            Token::Word(word) if word.keyword == Keyword::MATCH_RECOGNIZE => {
-                return position.unsupported("MATCH_RECOGNIZE");
-            }
+
             Token::Word(word) => after_select = word.keyword == Keyword::SELECT,
             Token::DoubleQuotedString(_) => {
                 return position.fail("write strings in single quotes, and names in backticks");

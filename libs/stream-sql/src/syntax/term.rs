@@ -7,6 +7,8 @@ use super::{FlinkDialect, literal, simple_name};
 use crate::error::{Position, Result};
 use crate::expr::Expr;
 use crate::limits::MAX_DEPTH;
+use crate::plan::Frame;
+use crate::types::DataType;
 
 /// An expression before name resolution and type checking.
 pub(crate) struct Term<'a> {
@@ -35,8 +37,21 @@ pub(crate) struct Call<'a> {
     pub args: Vec<Term<'a>>,
     pub distinct: bool,
     pub filter: Option<Box<Term<'a>>>,
-    /// `OVER (PARTITION BY ... ORDER BY ...)`.
-    pub over: Option<(Vec<Term<'a>>, Vec<Order<'a>>)>,
+    /// `IGNORE NULLS` in `ARRAY_AGG`.
+    pub ignore_nulls: bool,
+    pub over: Option<Over<'a>>,
+}
+
+pub(crate) enum Over<'a> {
+    /// A window of the `WINDOW` clause.
+    Named(&'a str),
+    Clause(OverClause<'a>),
+}
+
+pub(crate) struct OverClause<'a> {
+    pub partition: Vec<Term<'a>>,
+    pub order: Vec<Order<'a>>,
+    pub frame: Option<Frame>,
 }
 
 pub(crate) struct Order<'a> {
@@ -80,6 +95,7 @@ impl<'a> Term<'a> {
                 args,
                 distinct: false,
                 filter: None,
+                ignore_nulls: false,
                 over: None,
             }) => Some((name, args)),
             _ => None,
@@ -103,6 +119,15 @@ impl FlinkDialect {
             depth: 0,
         }
         .term(ast)
+    }
+
+    pub fn over<'a>(&self, window: &'a ast::WindowSpec, near: Position) -> Result<OverClause<'a>> {
+        Converter {
+            dialect: self,
+            near,
+            depth: 0,
+        }
+        .over(window, near)
     }
 
     pub fn order<'a>(
@@ -402,7 +427,16 @@ impl Converter<'_> {
         }
         let args = match &function.args {
             ast::FunctionArguments::None => &[][..],
-            ast::FunctionArguments::List(list) if list.clauses.is_empty() => {
+            ast::FunctionArguments::List(list) => {
+                match list.clauses[..] {
+                    [] => {}
+                    [ast::FunctionArgumentClause::IgnoreOrRespectNulls(nulls)]
+                        if call.name == "ARRAY_AGG" =>
+                    {
+                        call.ignore_nulls = nulls == ast::NullTreatment::IgnoreNulls
+                    }
+                    _ => return unsupported(),
+                }
                 call.distinct = list.duplicate_treatment == Some(ast::DuplicateTreatment::Distinct);
                 &list.args
             }
@@ -429,25 +463,63 @@ impl Converter<'_> {
         if let Some(filter) = &function.filter {
             call.filter = Some(Box::new(self.term(filter)?));
         }
-        call.over =
-            match &function.over {
-                None => None,
-                Some(ast::WindowType::WindowSpec(ast::WindowSpec {
-                    window_name: None,
-                    partition_by,
-                    order_by,
-                    window_frame: None,
-                })) if call.name == "ROW_NUMBER" => {
-                    Some((self.terms(partition_by)?, self.order(order_by)?))
-                }
-                Some(_) => return position.fail(
-                    "OVER is supported only as ROW_NUMBER() OVER (PARTITION BY ... ORDER BY ...)",
-                ),
-            };
+        call.over = match &function.over {
+            None => None,
+            Some(ast::WindowType::NamedWindow(name)) => Some(Over::Named(&name.value)),
+            Some(ast::WindowType::WindowSpec(window)) => {
+                Some(Over::Clause(self.over(window, position)?))
+            }
+        };
         Ok(Term {
             position,
             kind: TermKind::Call(call),
         })
+    }
+
+    fn over<'a>(self, window: &'a ast::WindowSpec, position: Position) -> Result<OverClause<'a>> {
+        if window.window_name.is_some() {
+            return position.unsupported("a window that extends another");
+        }
+        Ok(OverClause {
+            partition: self.terms(&window.partition_by)?,
+            order: self.order(&window.order_by)?,
+            frame: window
+                .window_frame
+                .as_ref()
+                .map(|it| self.frame(it, position))
+                .transpose()?,
+        })
+    }
+
+    fn frame(self, frame: &ast::WindowFrame, position: Position) -> Result<Frame> {
+        use ast::WindowFrameBound::{CurrentRow, Preceding};
+        use ast::WindowFrameUnits::{Groups, Range, Rows};
+        let length = match (&frame.start_bound, &frame.end_bound) {
+            (CurrentRow, None | Some(CurrentRow)) => Some(0),
+            (Preceding(None), None | Some(CurrentRow)) => None,
+            (Preceding(Some(length)), None | Some(CurrentRow)) => {
+                let term = self.term(length)?;
+                let length = match (&term.kind, frame.units) {
+                    (TermKind::Literal(it), Rows | Groups) if it.data_type.is_integer() => {
+                        it.as_int()
+                    }
+                    (TermKind::Literal(it), Range) if it.data_type == DataType::Interval => {
+                        it.as_int().map(|micros| micros / 1000)
+                    }
+                    _ => None,
+                };
+                if length.is_none_or(|it| it < 0) {
+                    return term.position.fail("expected a number after ROWS, or an interval of seconds to days after RANGE");
+                }
+                length
+            }
+            _ => return position.fail("an OVER window must end at CURRENT ROW"),
+        };
+        match frame.units {
+            Rows => Ok(Frame::Rows(length)),
+            Range => Ok(Frame::Range(length)),
+            Groups => position.unsupported("a GROUPS frame"),
+        }
     }
 
     fn order<'a>(self, order: &'a [ast::OrderByExpr]) -> Result<Vec<Order<'a>>> {

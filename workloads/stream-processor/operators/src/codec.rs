@@ -6,7 +6,7 @@
 use std::borrow::Cow;
 use std::ffi::CStr;
 
-use quorate_stream_sql::{Row, Value};
+use quorate_stream_sql::{Row, SortKey, Value};
 
 use crate::change::{Change, ChangeKind};
 use crate::state::StateError;
@@ -120,6 +120,12 @@ pub(crate) fn encode_sort_key(
     };
     if inverted {
         out[start..].iter_mut().for_each(|byte| *byte = !*byte);
+    }
+}
+
+pub(crate) fn encode_sort_keys(row: &[Value], keys: &[SortKey], out: &mut Vec<u8>) {
+    for key in keys {
+        encode_sort_key(&row[key.column], key.descending, key.nulls_first, out);
     }
 }
 

@@ -1,6 +1,6 @@
 //! The executable form of a plan node.
 
-use quorate_stream_sql::{DataType, Field, Node, Operation, Plan, Row, Value};
+use quorate_stream_sql::{DataType, Field, Node, Operation, Plan, Row, RowOrder, Value};
 use siphasher::sip::SipHasher13;
 
 use crate::change::{Change, ChangeKind, Output};
@@ -60,6 +60,9 @@ impl Operator {
                 .collect(),
             lookup_columns: match node.operation {
                 Operation::Join(_) => [&inputs[0].columns[..], &inputs[1].columns].concat(),
+                Operation::Over(RowOrder { time: Some(_), .. }, ..) | Operation::Match(..) => {
+                    inputs[0].columns.clone()
+                }
                 _ => node.columns.clone(),
             },
             watermark: i64::MIN,
@@ -244,8 +247,8 @@ impl Operator {
     }
 
     /// Up to `limit` current rows of a key: its result, the results of its open windows so far, or
-    /// the rows that a join keeps, with nulls for the other input. `None` if the key has too much
-    /// state to read.
+    /// the rows that a join keeps, with nulls for the other input. For an operator in time order,
+    /// the rows that wait for the watermark. `None` if the key has too much state to read.
     pub fn lookup(
         &self,
         key: &[Value],

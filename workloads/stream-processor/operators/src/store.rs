@@ -328,6 +328,11 @@ impl<'a> Store<'a> {
         self.timers.progress(self.watermark, self.now, self.horizon)
     }
 
+    /// The time of the last timer that has fired.
+    pub fn fired(&self) -> i64 {
+        self.timers.fired
+    }
+
     /// Lowers the time of the last fired timer, and returns the former one.
     fn rewind(&mut self, fired: i64) -> i64 {
         assert!(fired <= self.timers.fired, "a gap starts at a fired timer");

@@ -1,20 +1,18 @@
-//! Aggregate functions and their partial results.
+//! The aggregate calls of a node, and their partial results.
 //!
 //! An edit appends calls, so a stored accumulator can lack the last ones. Such a call starts empty,
 //! unless its result follows from the stored ones.
 
-use quorate_stream_sql::AggregateFunction::{
-    Avg, Count, FirstValue, LastValue, ListAgg, Max, Min, Sum,
-};
-use quorate_stream_sql::{AggregateCall, DataType, Node, Row, Value};
+use quorate_stream_sql::AggregateFunction::{ArrayAgg, LastValue, ListAgg, Max, Min};
+use quorate_stream_sql::{AggregateCall, Node, Row, Value};
 
+use super::function::{Aggregator, Summary, is_invertible};
 use super::ranking::{Ranking, RankingConfig};
 use crate::change::Change;
 use crate::codec::{
     decode_int, decode_value, decode_values, encode_int, encode_row, encode_sort_key, encode_value,
     with_ints,
 };
-use crate::scalar::{decimal, narrow};
 use crate::store::{Result, Space, Store};
 
 /// Prefixes of a call's details.
@@ -37,8 +35,7 @@ pub(super) static NO_AGGREGATES: Aggregates = Aggregates {
 
 struct Call {
     plan: AggregateCall,
-    argument_scale: i32,
-    result_type: DataType,
+    aggregator: Aggregator,
     /// Whether details count the occurrences of each value, so that only the first is aggregated.
     deduplicates: bool,
     /// Whether all values are kept, because the result cannot be computed back on a retraction.
@@ -94,9 +91,7 @@ pub(super) struct Accumulator {
 
 #[derive(Default)]
 struct Partial {
-    /// The number of aggregated values.
-    count: i64,
-    value: Value,
+    summary: Summary,
     ranking: Option<Box<Ranking>>,
     /// For a call added on updating rows, whether the group has rows from before that edit. The call
     /// then keeps its rows as details, to ignore the retractions of the others.
@@ -106,15 +101,16 @@ struct Partial {
 impl Accumulator {
     pub fn has_values(&self) -> bool {
         self.partials.iter().any(|partial| {
-            partial.count != 0 || !partial.value.is_null() || partial.missed_rows == Some(true)
+            partial.summary.count != 0
+                || !partial.summary.value.is_null()
+                || partial.missed_rows == Some(true)
         })
     }
 
     pub fn encode(&self, out: &mut Vec<u8>) {
         encode_int(self.rows, out);
         for partial in &self.partials {
-            encode_int(partial.count, out);
-            encode_value(&partial.value, out);
+            partial.summary.encode(out);
             if let Some(ranking) = &partial.ranking {
                 ranking.encode(out);
             }
@@ -127,28 +123,43 @@ impl Accumulator {
 
 impl Aggregates {
     pub fn new(calls: &[AggregateCall], key_columns: usize, input: &Node, node: &Node) -> Self {
+        Self {
+            key_columns,
+            ..Self::without_key(calls, key_columns, input.updating, input, node)
+        }
+    }
+
+    /// Calls whose results are the node's columns from `first_result` on.
+    pub fn without_key(
+        calls: &[AggregateCall],
+        first_result: usize,
+        retractable: bool,
+        input: &Node,
+        node: &Node,
+    ) -> Self {
         let calls = calls
             .iter()
-            .zip(&node.columns[key_columns..])
+            .zip(&node.columns[first_result..])
             .enumerate()
             .map(|(index, (call, result))| Call {
                 origin: Origin::of(index, calls, input, node),
                 plan: call.clone(),
-                argument_scale: call.argument.map_or(0, |column| {
-                    decimal::scale_of(&input.columns[column].data_type)
-                }),
-                result_type: result.data_type.clone(),
+                aggregator: Aggregator::new(
+                    &call.function,
+                    call.argument.map(|column| &input.columns[column].data_type),
+                    &result.data_type,
+                ),
                 deduplicates: if matches!(call.function, Min | Max) {
-                    input.updating
+                    retractable
                 } else {
                     call.distinct
                 },
-                ranks: input.updating && !matches!(call.function, Count | Sum | Avg),
+                ranks: retractable && !is_invertible(&call.function),
             });
         Self {
             calls: calls.collect(),
-            key_columns,
-            retractable: input.updating,
+            key_columns: 0,
+            retractable,
         }
     }
 
@@ -189,8 +200,7 @@ impl Aggregates {
                 partial.missed_rows = partial.missed_rows.and(Some(true));
                 continue;
             }
-            partial.count = decode_int(input)?;
-            partial.value = decode_value(input)?;
+            partial.summary = Summary::decode(input)?;
             if let Some(ranking) = &mut partial.ranking {
                 **ranking = Ranking::decode(input)?;
             }
@@ -230,7 +240,7 @@ impl Aggregates {
                 .plan
                 .argument
                 .map_or(&Value::Bool(true), |column| &change.row[column]);
-            if value.is_null()
+            if call.aggregator.skips(value)
                 || call
                     .plan
                     .filter
@@ -254,17 +264,15 @@ impl Aggregates {
                 continue;
             }
             if let Some(ranking) = &mut partial.ranking {
-                partial.value = call.rank(
+                partial.summary.value = call.rank(
                     ranking,
                     value,
                     weight,
                     &with_ints(owner, &[index, RANKING]),
                     store,
                 )?;
-            } else if weight > 0 {
-                call.combine(partial, value, 1);
             } else {
-                call.combine(partial, &negate(value), -1);
+                call.aggregator.apply(&mut partial.summary, value, weight);
             }
         }
         Ok(())
@@ -297,8 +305,12 @@ impl Aggregates {
             .zip(&mut into.partials)
             .zip(&other.partials)
         {
-            if other.count != 0 {
-                call.combine(into, &other.value, other.count);
+            if other.summary.count != 0 {
+                call.aggregator.combine(
+                    &mut into.summary,
+                    &other.summary.value,
+                    other.summary.count,
+                );
             }
         }
     }
@@ -312,8 +324,8 @@ impl Aggregates {
         let calls = self.calls.iter().zip(&accumulator.partials);
         row.extend(calls.map(|(call, partial)| match call.origin {
             Origin::RowCount => Value::Int(accumulator.rows),
-            Origin::Shared(other) => call.result(&accumulator.partials[other]),
-            Origin::Initial | Origin::Added { .. } => call.result(partial),
+            Origin::Shared(other) => call.aggregator.result(&accumulator.partials[other].summary),
+            Origin::Initial | Origin::Added { .. } => call.aggregator.result(&partial.summary),
         }));
         Ok(row)
     }
@@ -338,31 +350,6 @@ fn track_row(mut id: Vec<u8>, row: &[Value], weight: i64, store: &mut Store<'_>)
 }
 
 impl Call {
-    /// Adds the aggregate of `count` further values.
-    fn combine(&self, partial: &mut Partial, value: &Value, count: i64) {
-        let was_empty = partial.count == 0;
-        partial.count += count;
-        partial.value = match (&self.plan.function, &partial.value, value) {
-            (Count, ..) => return,
-            _ if partial.count == 0 => Value::Null,
-            _ if was_empty => value.clone(),
-            (Sum | Avg, Value::Int(a), Value::Int(b)) => Value::Int(a.wrapping_add(*b)),
-            (Sum | Avg, Value::Double(a), Value::Double(b)) => Value::Double(a + b),
-            (Sum | Avg, Value::Decimal(a), Value::Decimal(b)) => {
-                a.checked_add(*b).map_or(Value::Null, Value::Decimal)
-            }
-            // A decimal sum has overflowed.
-            (Sum | Avg, ..) => Value::Null,
-            (Min, old, new) if new < old => new.clone(),
-            (Max, old, new) if new > old => new.clone(),
-            (LastValue, _, new) => new.clone(),
-            (ListAgg(separator), Value::String(a), Value::String(b)) => {
-                format!("{a}{separator}{b}").as_str().into()
-            }
-            _ => return,
-        };
-    }
-
     /// Updates the kept values, and returns the call's result.
     fn rank(
         &self,
@@ -375,7 +362,7 @@ impl Call {
         let function = &self.plan.function;
         let config = RankingConfig {
             owner,
-            limit: if matches!(function, ListAgg(_)) {
+            limit: if matches!(function, ListAgg(_) | ArrayAgg) {
                 u64::MAX
             } else {
                 1
@@ -400,36 +387,8 @@ impl Call {
                 let texts: Vec<_> = values.iter().filter_map(Value::as_str).collect();
                 texts.join(separator).as_str().into()
             }
+            ArrayAgg if !values.is_empty() => Value::List(values.into()),
             _ => values.pop().unwrap_or(Value::Null),
         })
-    }
-
-    fn result(&self, partial: &Partial) -> Value {
-        let divisor = match self.plan.function {
-            Count => return Value::Int(partial.count),
-            Sum => 1,
-            Avg => partial.count,
-            Min | Max | FirstValue | LastValue | ListAgg(_) => return partial.value.clone(),
-        };
-        match partial.value {
-            Value::Int(sum) => narrow(Value::Int(sum.wrapping_div(divisor)), &self.result_type),
-            Value::Double(sum) => narrow(Value::Double(sum / divisor as f64), &self.result_type),
-            Value::Decimal(sum) => decimal::divide(
-                (sum, self.argument_scale),
-                (divisor.into(), 0),
-                &self.result_type,
-            ),
-            _ => Value::Null,
-        }
-    }
-}
-
-fn negate(value: &Value) -> Value {
-    match value {
-        Value::Int(value) => Value::Int(value.wrapping_neg()),
-        Value::Double(value) => Value::Double(-value),
-        Value::Decimal(value) => Value::Decimal(-value),
-        // The argument of a `COUNT`, which is not used.
-        _ => Value::Null,
     }
 }

@@ -5,7 +5,9 @@
 mod accumulator;
 mod aggregate;
 mod deduplicate;
+mod function;
 mod join;
+mod ordered;
 mod ranking;
 mod top_n;
 mod upsert;
@@ -70,6 +72,9 @@ pub(crate) fn build(node: &Node, inputs: &[&Node]) -> Box<dyn KeyedOperator> {
             plan: plan.clone(),
             retractable: inputs[0].updating,
         }),
+        Operation::Sort(order) | Operation::Over(order, ..) | Operation::Match(order, _) => {
+            ordered::build(order, node, inputs[0])
+        }
         _ => unreachable!("{} has a key but no state", node.id),
     }
 }

@@ -6,7 +6,7 @@ use super::KeyedOperator;
 use super::ranking::{Ranking, RankingConfig, TopChange};
 use super::window::{attached_window, window_id};
 use crate::change::{Change, ChangeKind};
-use crate::codec::{decode_row, decode_stored_row, encode_sort_key, row_bytes};
+use crate::codec::{decode_row, decode_stored_row, encode_sort_keys, row_bytes};
 use crate::store::{Result, Space, Store};
 
 pub(super) struct TopRows {
@@ -33,14 +33,7 @@ impl TopRows {
             return ranking.remove(&item, config, store);
         }
         let mut sort_key = Vec::with_capacity(32);
-        for key in &self.plan.order {
-            encode_sort_key(
-                &change.row[key.column],
-                key.descending,
-                key.nulls_first,
-                &mut sort_key,
-            );
-        }
+        encode_sort_keys(&change.row, &self.plan.order, &mut sort_key);
         ranking.insert(sort_key, &item, config, store)
     }
 

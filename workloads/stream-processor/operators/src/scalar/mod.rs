@@ -159,6 +159,16 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         F::TryCast => cast(first, first_type, result).unwrap_or(Value::Null),
         F::Field(index) => list(first)[index].clone(),
         F::Cardinality => Value::Int(list(first).len() as i64 / if is_map { 2 } else { 1 }),
+        F::Enumerate => {
+            let entries = list(first).chunks(if is_map { 2 } else { 1 }).zip(1..);
+            Value::List(
+                entries
+                    .map(|(entry, position)| {
+                        Value::List([entry, &[Value::Int(position)]].concat().into())
+                    })
+                    .collect(),
+            )
+        }
         F::Element if is_map => {
             let entry = list(first)
                 .chunks_exact(2)
