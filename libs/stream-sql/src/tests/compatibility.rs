@@ -5,6 +5,7 @@ use crate::{Compatibility, compare, compile};
 
 const SUM: &str = "INSERT INTO totals SELECT customer, SUM(id) + COUNT(*) FROM orders WHERE n > 0 GROUP BY customer;";
 const WINDOW: &str = "INSERT INTO log SELECT customer, COUNT(*) FROM windowed GROUP BY customer, window_start, window_end;";
+const HOPPING: &str = "INSERT INTO log SELECT customer, COUNT(*) FROM orders GROUP BY customer, HOP(ts, INTERVAL '1' HOUR, INTERVAL '1' DAY);";
 const UPSERTS: &str =
     "INSERT INTO totals SELECT customer, COUNT(*) FROM rates WHERE rate > 0 GROUP BY customer;";
 const JOIN: &str =
@@ -66,6 +67,20 @@ fn incompatible_edits_name_the_node() {
         ),
         (WINDOW, "'1' MINUTE", "'2' MINUTE", "log.aggregate has"),
         (UPSERTS, "rate > 0", "rate > 1", "totals.aggregate has"),
+        (SUM, " + COUNT(*)", "", "totals.aggregate has"),
+        (
+            HOPPING,
+            "COUNT(*)",
+            "COUNT(*) + COUNT(DISTINCT n)",
+            "log.aggregate merges",
+        ),
+        (
+            &HOPPING.replace("orders", "rates"),
+            "COUNT(*)",
+            "COUNT(*) + COUNT(rate)",
+            "log.aggregate cannot gain",
+        ),
+        (JOIN, "b.n", "b.n + a.n", "log.join has"),
         (JOIN, "b.n", "a.n", "log.join has"),
     ] {
         let conflicts = edit(job, from, to).conflicts.join("; ");
@@ -79,4 +94,33 @@ fn removing_an_insert_drops_only_its_state() {
     assert!(result.is_compatible());
     assert_eq!(result.kept, ["orders.source", "log.aggregate"]);
     assert_eq!(result.dropped, ["totals.aggregate"]);
+}
+
+#[test]
+fn an_added_aggregate_says_which_rows_it_covers() {
+    for (job, added, expected) in [
+        (SUM, "MAX(n)", "counts from this edit on"),
+        (SUM, "AVG(id)", "covers the same rows as SUM(id)"),
+        (
+            &SUM.replace(" + COUNT(*)", ""),
+            "COUNT(*)",
+            "also counts the earlier rows",
+        ),
+        (
+            UPSERTS,
+            "COUNT(rate)",
+            "counts the rows inserted or updated from this edit on",
+        ),
+    ] {
+        let result = edit(
+            job,
+            "SELECT customer,",
+            &format!("SELECT customer, {added} +"),
+        );
+        assert!(result.is_compatible(), "{result:?}");
+        assert_eq!(
+            result.notes,
+            [format!("{added} in totals.aggregate {expected}")]
+        );
+    }
 }

@@ -1,5 +1,6 @@
 //! Scripted tests of the runtime. The simulator covers random faults.
 
+mod edits;
 mod event_time;
 mod fan_out;
 mod jobs;

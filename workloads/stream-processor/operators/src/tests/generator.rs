@@ -1,7 +1,8 @@
 //! Generates queries in Flink's and in DuckDB's dialect.
 //!
 //! Every relation has the columns `k`, `v`, `s` and `d`, so any of them can be the input of another.
-//! Text that differs between the dialects is written `[Flink's#DuckDB's]`.
+//! Text that differs between the dialects is written `[Flink's#DuckDB's]`. Braces stand for
+//! square brackets.
 
 use fastrand::Rng;
 
@@ -20,9 +21,14 @@ pub fn dialects(query: &str) -> [String; 2] {
             '[' => open.push(0),
             '#' => *open.last_mut().unwrap() = 1,
             ']' => drop(open.pop()),
+
             _ => {
                 for dialect in (0..2).filter(|dialect| open.iter().all(|open| open == dialect)) {
-                    texts[dialect].push(character);
+                    texts[dialect].push(match character {
+                        '{' => '[',
+                        '}' => ']',
+                        other => other,
+                    });
                 }
             }
         }
@@ -61,7 +67,12 @@ impl Generator {
             return self.leaf();
         }
         let (input, other) = (self.relation(depth - 1), self.leaf());
-        match self.0.u32(..11) {
+        match self.0.u32(..15) {
+            11 | 12 => self.updating_over(&input),
+            13 => self.lateral(&input, &other),
+            14 => format!(
+                "SELECT k, e * 10 + n AS v, s, d FROM ({input}) t, UNNEST([ARRAY{{v, k}}#{{v, k}}]) WITH ORDINALITY AS x(e, n)"
+            ),
             0 | 1 => {
                 let (v, s, filter) = (self.integer(2), self.text(2), self.condition(2));
                 let d = self.pick(&[
@@ -104,7 +115,11 @@ impl Generator {
             format!("SELECT k, v, COALESCE(s, '?') || {bounds} AS s, d FROM {from} t")
         };
         let (window, timed) = (self.window(), self.timed());
-        match self.0.u32(..12) {
+        match self.0.u32(..17) {
+            12 | 13 => self.over(table, &timed),
+            14 => self.lag(table),
+            15 => self.pattern(table),
+            16 => format!("SELECT k, v, s, d FROM ({timed}) t ORDER BY ts, v"),
             0 => format!("SELECT k, v, s, d FROM {table}"),
             1 | 2 => "SELECT k, v, s, d FROM u".to_owned(),
             3 => format!("SELECT k, v, s, d FROM ({timed}) t"),
@@ -116,12 +131,12 @@ impl Generator {
             }
             5..=7 => windowed(format!(
                 "(SELECT k, {}, {WINDOW} FROM {} GROUP BY k, {WINDOW})",
-                self.aggregates(),
+                self.aggregates(""),
                 window.replace('@', table)
             )),
             8 => windowed(format!(
                 "(WITH j AS ({timed}) SELECT k, {}, {WINDOW} FROM {} GROUP BY k, {WINDOW})",
-                self.aggregates(),
+                self.aggregates(""),
                 window.replace('@', "j")
             )),
             9 => windowed(format!(
@@ -142,6 +157,88 @@ impl Generator {
                 self.pick(&["", "LEFT"])
             ),
         }
+    }
+
+    fn over(&mut self, table: &str, timed: &str) -> String {
+        let rows = format!(
+            "ROWS {} PRECEDING",
+            self.pick(&["0", "1", "4", "UNBOUNDED"])
+        );
+        // Only the joined rows have equal times, whose order a ROWS frame would show.
+        let (input, order) = match self.0.u32(..4) {
+            0 => (table.to_owned(), format!("ts {rows}")),
+            1 => (table.to_owned(), format!("pt {rows}")),
+            2 => (format!("({timed})"), "ts".to_owned()),
+            _ => (
+                format!("({timed})"),
+                format!(
+                    "ts RANGE BETWEEN {} PRECEDING AND CURRENT ROW",
+                    seconds(self.0.i32(0..20))
+                ),
+            ),
+        };
+        format!(
+            "SELECT k, {} FROM {input} t WINDOW w AS ({} ORDER BY {order})",
+            self.aggregates("OVER w"),
+            self.pick(&["", "PARTITION BY k"])
+        )
+    }
+
+    fn lag(&mut self, table: &str) -> String {
+        format!(
+            "SELECT k, {} OVER w AS v, LAG(s, {}, 'none') OVER w AS s, LAG(d) OVER (ORDER BY ts) AS d FROM {table} WINDOW w AS (PARTITION BY k ORDER BY ts)",
+            self.pick(&["LAG(v, 2)", "ROW_NUMBER()", "RANK()"]),
+            self.0.u32(..3)
+        )
+    }
+
+    fn updating_over(&mut self, input: &str) -> String {
+        let tied = self.pick(&["v DESC", "s NULLS LAST, d DESC"]).to_owned();
+        let (items, order) = match self.0.u32(..3) {
+            0 => (
+                format!("{}() OVER w AS v, s, d", self.pick(&["RANK", "DENSE_RANK"])),
+                tied,
+            ),
+            1 => (self.aggregates("OVER w"), tied),
+            _ => (
+                self.aggregates("OVER w"),
+                format!(
+                    "{} ROWS {} PRECEDING",
+                    self.order(),
+                    self.pick(&["2", "UNBOUNDED"])
+                ),
+            ),
+        };
+        // The work is quadratic in the size of a partition.
+        format!(
+            "SELECT k, {items} FROM ({}) t WINDOW w AS (PARTITION BY k ORDER BY {order})",
+            self.top(input)
+        )
+    }
+
+    fn lateral(&mut self, input: &str, other: &str) -> String {
+        let rows = format!("FROM ({other}) i WHERE i.k = l.k AND i.v <> 1");
+        let subquery = match self.0.u32(..3) {
+            0 => format!("SELECT i.k, COALESCE(i.v, l.v) AS v, 'x' AS s {rows} AND i.d > l.d"),
+            1 => format!("SELECT * {rows} ORDER BY {} LIMIT 2", self.order()),
+            _ => format!("SELECT MAX(i.k) AS k, COUNT(*) + 1 AS v, MIN(i.s) AS s {rows}"),
+        };
+        format!(
+            "SELECT {JOINED} FROM ({input}) l {} JOIN LATERAL ({subquery}) r ON TRUE",
+            self.pick(&["", "LEFT"])
+        )
+    }
+
+    /// Each row with the next one that has a larger `v`. DuckDB finds them with joins.
+    fn pattern(&mut self, table: &str) -> String {
+        let within = seconds(self.0.i32(5..40));
+        let between = self.pick(&["Y*?", "Y*"]);
+        format!("[SELECT * FROM (SELECT * FROM {table}) MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts
+               MEASURES SUM(v) AS v, Z.s AS s, X.d AS d PATTERN (X {between} Z) WITHIN {within}
+               DEFINE Y AS (Y.v > X.v) IS NOT TRUE, Z AS Z.v > X.v)#
+             SELECT x.k, (SELECT SUM(v)::BIGINT FROM {table} y WHERE y.k IS NOT DISTINCT FROM x.k AND y.ts BETWEEN x.ts AND z.ts) AS v, z.s, x.d
+               FROM {table} x JOIN {table} z ON x.k IS NOT DISTINCT FROM z.k AND z.v > x.v AND z.ts > x.ts AND z.ts < x.ts + {within}
+               QUALIFY z.ts = min(z.ts) OVER (PARTITION BY x.ts)]")
     }
 
     /// An interval join that keeps the event time `ts`.
@@ -220,29 +317,38 @@ impl Generator {
         let having = self.pick(&["", "", "HAVING COUNT(*) % 3 > 0"]);
         format!(
             "SELECT g AS k, {} FROM (SELECT *, {key} AS g FROM ({input}) t) t GROUP BY g {having}",
-            self.aggregates()
+            self.aggregates("")
         )
     }
 
-    fn aggregates(&mut self) -> String {
-        let v = self.pick(&[
-            "COUNT(*)",
-            "COUNT(s)",
-            "SUM(v)",
-            "MIN(v)",
-            "MAX(v)",
-            "[AVG(v)#SUM(v) // COUNT(v)]",
-            "COUNT(DISTINCT s)",
-            "SUM(DISTINCT v)",
-            "SUM(v) FILTER (WHERE d > 0)",
-            "COUNT(DISTINCT v) FILTER (WHERE s > 'a')",
-            "[CHAR_LENGTH#LENGTH](LISTAGG(s, ';'))",
-        ]);
+    /// `over` follows each call, at its `@`.
+    fn aggregates(&mut self, over: &str) -> String {
+        let v = self
+            .pick(&[
+                "COUNT(*) @",
+                "COUNT(s) @",
+                "SUM(v) @",
+                "MIN(v) @",
+                "MAX(v) @",
+                "[AVG(v) @#SUM(v) @ // COUNT(v) @]",
+                "COUNT(DISTINCT s) @",
+                "SUM(DISTINCT v) @",
+                "SUM(v) FILTER (WHERE d > 0) @",
+                "COUNT(DISTINCT v) FILTER (WHERE s > 'a') @",
+                "[CHAR_LENGTH#LENGTH](LISTAGG(s, ';') @)",
+                "FLOOR(STDDEV_SAMP(CAST(v AS DOUBLE)) @ * 10 + 0.123)",
+                "FLOOR(VAR_POP(CAST(v AS DOUBLE)) @ + 0.123)",
+                "[CARDINALITY#LENGTH](ARRAY_AGG(s) @)",
+                "[COALESCE((COLLECT(s) @){'a'}, 0)#COUNT(*) FILTER (s = 'a') @]",
+            ])
+            .replace('@', over);
         let (s, d) = (
             self.pick(&["MIN", "MAX"]),
             self.pick(&["SUM", "MIN", "MAX"]),
         );
-        format!("CAST({v} AS BIGINT) AS v, {s}(s) AS s, CAST({d}(d) AS DECIMAL(20, 2)) AS d")
+        format!(
+            "CAST({v} AS BIGINT) AS v, {s}(s) {over} AS s, CAST({d}(d) {over} AS DECIMAL(20, 2)) AS d"
+        )
     }
 
     fn top(&mut self, input: &str) -> String {

@@ -4,5 +4,6 @@ mod codec;
 mod duckdb;
 mod generator;
 mod job;
+mod ordered;
 mod scalar;
 mod stateful;

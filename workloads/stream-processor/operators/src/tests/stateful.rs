@@ -20,7 +20,7 @@ impl Job {
         ))
     }
 
-    fn add(&mut self, table: &str, k: i64, v: i64, second: i64) {
+    pub fn add(&mut self, table: &str, k: i64, v: i64, second: i64) {
         let record = [
             Value::Int(k),
             Value::Int(v),
