@@ -83,6 +83,16 @@ fn a_job_on_a_secured_commit_log_is_edited_and_reset() -> Result<()> {
     host.create(doubled)?;
     add(&host, 20, 240)?;
 
+    // The maximum has not seen the 100.
+    let extended = spec("2 * SUM(n) + MAX(n)");
+    let planned = plan(&extended)?;
+    ensure!(
+        planned.contains("MAX(n) in results.aggregate counts from this edit on"),
+        "{planned}"
+    );
+    host.create(extended)?;
+    add(&host, 10, 270)?;
+
     let mut other = spec("MAX(n) + MIN(n)");
     let planned = plan(&other)?;
     ensure!(planned.contains("the edit is incompatible"), "{planned}");
