@@ -6,6 +6,7 @@
 
 pub mod api;
 pub mod backup;
+mod context;
 pub mod eventual;
 pub mod keys;
 pub mod level;

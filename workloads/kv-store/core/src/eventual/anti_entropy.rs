@@ -13,8 +13,8 @@ use siphasher::sip::SipHasher13;
 use super::Eventual;
 use super::local_range::LocalRange;
 use super::message::{Body, Span, TreeRequest, TreeResponse};
+use crate::context::Context;
 use crate::keys;
-use crate::node::Context;
 
 const MAX_LEAVES: usize = 4096;
 

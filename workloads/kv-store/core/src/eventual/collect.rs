@@ -15,7 +15,7 @@ use super::local_range::LocalRanges;
 use super::message::{Barrier, Body, CollectRequest, CollectResponse, EntryPage, Span};
 use super::page::PageBuilder;
 use crate::api::{MAX_SCAN_ITEMS, Scan};
-use crate::node::{Context, Token};
+use crate::context::{Context, Token};
 use crate::planted::planted;
 use crate::range::{Entry, Fold, Op, Purge};
 

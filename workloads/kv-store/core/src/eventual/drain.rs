@@ -9,8 +9,8 @@ use super::collect::{Purpose, Scope};
 use super::fold::Proposal;
 use super::local_range::{LocalRange, LocalRanges};
 use super::message::{Barrier, ReplicaSet, Span};
+use crate::context::Context;
 use crate::keys::{self, Class};
-use crate::node::Context;
 use crate::planted::planted;
 use crate::range::{Descriptor, Op, Purge};
 

@@ -8,8 +8,8 @@ use quorate_store::StateError;
 
 use super::Eventual;
 use super::local_range::{LocalRange, LocalRanges, Position};
+use crate::context::{Context, Token};
 use crate::keys;
-use crate::node::{Context, Token};
 use crate::planted::planted;
 use crate::range::{Command, Fold, Op, Purge};
 

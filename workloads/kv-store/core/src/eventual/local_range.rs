@@ -9,7 +9,7 @@ use quorate_store::{Read, StateError};
 
 use super::message::{Query, ReplicaSet};
 use crate::api::Stamp;
-use crate::node::{Context, Route};
+use crate::context::{Context, Route};
 use crate::range::{Descriptor, RangeView, Record};
 
 /// A position that selects a range.

@@ -17,7 +17,7 @@ mod config;
 mod drain;
 mod fold;
 mod local_range;
-mod message;
+pub(crate) mod message;
 mod page;
 mod pending;
 mod quorum;
@@ -44,7 +44,7 @@ use self::message::{Body, Envelope};
 use self::pending::PendingStore;
 pub use self::stats::EventualStats;
 use crate::api::{Error, EventualWrite, ReadLevel, Request};
-use crate::node::{Context, Token};
+use crate::context::{Context, Token};
 
 /// One member's part in eventual requests: their coordinator, and a replica of pending writes.
 pub struct Eventual {

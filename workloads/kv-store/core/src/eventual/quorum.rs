@@ -13,7 +13,7 @@ use quorate_replication::Quorum;
 
 use super::local_range::Position;
 use super::message::ReplicaSet;
-use crate::node::Context;
+use crate::context::Context;
 
 /// The replicas that have responded to one request.
 pub(super) struct RangeQuorum {

@@ -12,8 +12,8 @@ use super::message::{Body, EntryPage, PendingWrite, Query, ReadRequest, ReadResp
 use super::page::{self, PageBuilder};
 use super::quorum::RangeQuorum;
 use crate::api::{Error, Page, ReadLevel, Response, Scan};
+use crate::context::{Context, Token};
 use crate::keys;
-use crate::node::{Context, Token};
 use crate::range::Entry;
 
 /// A read that waits for its quorum.

@@ -12,8 +12,8 @@ use super::Eventual;
 use super::local_range::{LocalRange, LocalRanges, Position};
 use super::message::{Body, Confirmation, Hint, PendingWrite, ReplicateResponse};
 use crate::api::Error;
+use crate::context::Context;
 use crate::keys;
-use crate::node::Context;
 use crate::planted::planted;
 
 /// The clock follows a peer's stamp that is at most this far ahead, so one bad clock cannot spread.

@@ -7,7 +7,7 @@ use quorate_store::StateError;
 
 use super::Eventual;
 use super::message::{Body, CollectRequest, ReplicateResponse};
-use crate::node::Context;
+use crate::context::Context;
 
 /// The most responses that wait for the next sync of either store. Senders retry beyond it.
 const MAX_WAITING: usize = 16_384;

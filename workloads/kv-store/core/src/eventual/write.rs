@@ -12,7 +12,7 @@ use super::local_range::{LocalRanges, Position};
 use super::message::{Hint, PendingWrite, ReplicaSet};
 use super::quorum::RangeQuorum;
 use crate::api::{Error, EventualWrite, Response, Stamp};
-use crate::node::{Context, Token};
+use crate::context::{Context, Token};
 use crate::planted::planted;
 use crate::range::{Entry, Record};
 

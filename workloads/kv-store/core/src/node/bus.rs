@@ -8,9 +8,9 @@ use prost::Message as _;
 use quorate_raft::{MemberAddress, MemberId, Now};
 
 use super::config::Config;
-use super::context::Context;
-use super::io::Effect;
-use super::message::{Envelope, Frame, Heartbeat, Message};
+use crate::context::Context;
+use crate::context::io::Effect;
+use crate::context::message::{Envelope, Frame, Heartbeat, Message};
 
 /// A frame ends with the message that reaches this size.
 const FRAME_BYTES: usize = 256 << 10;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use quorate_raft::MemberAddress;
 
+use crate::context::ContextConfig;
 use crate::eventual::EventualConfig;
 use crate::{placement, transaction};
 
@@ -82,6 +83,15 @@ impl Config {
                 replication_factor,
                 ..Default::default()
             },
+        }
+    }
+
+    pub(crate) fn context(&self) -> ContextConfig {
+        ContextConfig {
+            address: self.address.clone(),
+            zone: self.zone.clone(),
+            seed: self.seed,
+            peer_timeout: self.peer_timeout,
         }
     }
 }

@@ -15,10 +15,10 @@ use quorate_raft::MemberId;
 use quorate_store::StateError;
 
 use super::config::Config;
-use super::context::{Action, Context, Token};
 use super::job::{Job, Stage, respond};
 use super::latches::Latches;
-use super::message::{Failure, RangeRequest};
+use crate::context::message::{Failure, RangeRequest};
+use crate::context::{Action, Context, Token};
 use crate::planted::planted;
 use crate::range::{Command, LatchMode, Op, Outcome, RangeView, Response, Responses};
 

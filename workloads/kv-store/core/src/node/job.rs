@@ -5,11 +5,11 @@ use quorate_multi_raft_core::{GroupId, read_state};
 use quorate_raft::{MemberId, Now};
 use quorate_store::StateError;
 
-use super::context::{Context, Token};
-use super::io::Effect;
 use super::latches::Latches;
-use super::message::{Failure, Message, RangeRequest, RangeResponse};
 use crate::api::LatchId;
+use crate::context::io::Effect;
+use crate::context::message::{Failure, Message, RangeRequest, RangeResponse};
+use crate::context::{Context, Token};
 use crate::level;
 use crate::range::{Descriptor, Op, Outcome, Prepare, RangeView, Response};
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_raft::Now;
 
-use super::context::{Context, Token};
 use crate::api::LatchId;
+use crate::context::{Context, Token};
 use crate::range::{self, Descriptor, LatchMode, Outcome};
 
 pub(super) struct Latches {

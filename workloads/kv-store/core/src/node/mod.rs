@@ -14,16 +14,10 @@
 
 mod bus;
 mod config;
-mod context;
 mod executor;
-mod io;
 mod job;
 mod latches;
-mod message;
-mod peers;
-mod replicas;
 mod router;
-mod routing_table;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -39,18 +33,16 @@ use quorate_store::{StateError, StateStore};
 
 use self::bus::Bus;
 pub use self::config::Config;
-pub(crate) use self::context::Action;
-use self::context::{Caller, Part};
-pub use self::context::{Context, Stats, Token};
 use self::executor::Executor;
-pub use self::io::{Effect, Input, Store, Time};
-pub use self::message::{Frame, MAX_MESSAGE_BYTES, Message};
-pub use self::peers::Peers;
-pub use self::replicas::{LocalReplica, Replicas};
 use self::router::Router;
-pub use self::routing_table::{Route, RoutingTable};
 pub use self::status::NodeStatus;
 use crate::api::{Error, Request};
+pub use crate::context::io::{Effect, Input, Store, Time};
+pub use crate::context::message::{Frame, MAX_MESSAGE_BYTES, Message};
+use crate::context::{Action, Caller, Part};
+pub use crate::context::{
+    Context, LocalReplica, Peers, Replicas, Route, RoutingTable, Stats, Token,
+};
 use crate::eventual::Eventual;
 use crate::placement::Placement;
 use crate::range::{self, RangeView};
@@ -81,7 +73,7 @@ impl Node {
         pending: Arc<dyn StateStore>,
         time: Time,
     ) -> Result<Self, StateError> {
-        let mut ctx = Context::new(&config, me, state, time);
+        let mut ctx = Context::new(config.context(), me, state, time);
         Ok(Self {
             bus: Bus::new(&config),
             router: Router::new(&config, &mut ctx.rng),
@@ -103,6 +95,29 @@ impl Node {
         self.router
             .deadline()
             .map_or(self.next_tick, |at| at.min(self.next_tick))
+    }
+
+    /// The current status.
+    pub fn status(&self) -> NodeStatus {
+        NodeStatus {
+            has_routes: self.ctx.routes.iter().len() > 0,
+            ranges: self.placement.status(&self.ctx),
+            restart_blockers: self.placement.restart_blockers(&self.ctx),
+            eventual: self.eventual.stats(),
+            queued_requests: self.executor.queued_requests() as u64,
+            retries: self.router.retries,
+            stats: self.ctx.stats.clone(),
+        }
+    }
+
+    /// The replicas, routes and peers.
+    pub fn context(&self) -> &Context {
+        &self.ctx
+    }
+
+    /// Whether stopping now would leave no intents to recovery and no hints to anti-entropy.
+    pub fn is_idle(&self) -> bool {
+        self.coordinator.is_idle() && self.eventual.stats().hints == 0
     }
 
     /// Handles an input. Most of its effects wait for [`Self::flush`].

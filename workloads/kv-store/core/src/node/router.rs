@@ -9,9 +9,9 @@ use std::time::Duration;
 use quorate_raft::{MemberId, Now};
 
 use super::config::Config;
-use super::context::{Action, Caller, Context};
-use super::message::{Failure, Message, RangeRequest, RangeResponse};
 use crate::api::Error;
+use crate::context::message::{Failure, Message, RangeRequest, RangeResponse};
+use crate::context::{Action, Caller, Context};
 use crate::planted::planted;
 use crate::range::{Request, RequestIds, Response};
 

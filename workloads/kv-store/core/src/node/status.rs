@@ -3,7 +3,7 @@
 use quorate_wire::RestartBlocker;
 use quorate_wire::kv_store::KvStoreMemberStatus;
 
-use super::{Context, Node, Stats};
+use crate::context::Stats;
 use crate::eventual::EventualStats;
 
 #[derive(Clone, Debug, Default)]
@@ -22,29 +22,4 @@ pub struct NodeStatus {
     pub retries: u64,
     /// The other counters.
     pub stats: Stats,
-}
-
-impl Node {
-    /// The current status.
-    pub fn status(&self) -> NodeStatus {
-        NodeStatus {
-            has_routes: self.ctx.routes.iter().len() > 0,
-            ranges: self.placement.status(&self.ctx),
-            restart_blockers: self.placement.restart_blockers(&self.ctx),
-            eventual: self.eventual.stats(),
-            queued_requests: self.executor.queued_requests() as u64,
-            retries: self.router.retries,
-            stats: self.ctx.stats.clone(),
-        }
-    }
-
-    /// The replicas, routes and peers.
-    pub fn context(&self) -> &Context {
-        &self.ctx
-    }
-
-    /// Whether stopping now would leave no intents to recovery and no hints to anti-entropy.
-    pub fn is_idle(&self) -> bool {
-        self.coordinator.is_idle() && self.eventual.stats().hints == 0
-    }
 }

@@ -41,7 +41,12 @@ impl Leader {
             descriptor: Some(ranges.view("").state.descriptor),
         };
         replica.status.configuration.voters.insert(ME);
-        let mut ctx = Context::new(&config, ME, Arc::new(ranges.store), Time::default());
+        let mut ctx = Context::new(
+            config.context(),
+            ME,
+            Arc::new(ranges.store),
+            Time::default(),
+        );
         ctx.routes.insert(replica.route().unwrap());
         ctx.replicas.insert(FIRST, replica);
         Self {
@@ -340,7 +345,7 @@ fn a_frame_for_a_former_identity_only_introduces_its_sender() {
         (
             Bus::new(&config()),
             Context::new(
-                &config(),
+                config().context(),
                 MemberId(id),
                 Arc::new(MapStore::default()),
                 Time::default(),

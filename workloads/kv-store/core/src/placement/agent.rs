@@ -12,8 +12,8 @@ use super::gossip::Gossip;
 use super::leader::{RangeLeader, Task};
 use super::message::Order;
 use super::metadata::FIRST_RANGE;
+use crate::context::Context;
 use crate::eventual::Eventual;
-use crate::node::Context;
 use crate::range::{Descriptor, Op, Outcome, RangeView};
 
 /// Number of idle replicas that one round checks.

@@ -13,7 +13,7 @@ use super::gossip::Gossip;
 use super::message::Message;
 use super::metadata::{Command, Size, ordinal};
 use super::scheduler::Scheduler;
-use crate::node::Context;
+use crate::context::Context;
 use crate::planted::planted;
 
 /// Number of range IDs that one command reserves. A change of leader skips the unused ones.

@@ -13,7 +13,7 @@ use super::config::Config;
 use super::directory::{Cursor, Directory, RangeInfo};
 use super::message::{ControllerId, Heartbeat, Message, Report};
 use super::metadata::{Metadata, Registration};
-use crate::node::{Context, Route};
+use crate::context::{Context, Route};
 use crate::planted::planted;
 
 /// The state of the exchange with one peer.

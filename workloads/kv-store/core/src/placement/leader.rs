@@ -13,8 +13,8 @@ use super::gossip::Gossip;
 use super::load::{Load, LoadWindow};
 use super::message::Operation;
 use super::reconfigure::{Step, next_step};
+use crate::context::Context;
 use crate::eventual::Eventual;
-use crate::node::Context;
 use crate::range::{self, Descriptor, Op, RangeView, Split};
 
 /// A request to the local replica, or one for the router.

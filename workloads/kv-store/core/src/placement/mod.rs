@@ -20,7 +20,7 @@ mod directory;
 mod gossip;
 mod leader;
 mod load;
-mod message;
+pub(crate) mod message;
 mod metadata;
 mod reconfigure;
 mod scheduler;
@@ -42,8 +42,8 @@ use self::controller::Controller;
 use self::gossip::Gossip;
 pub use self::message::Message;
 pub use self::metadata::{FIRST_RANGE, MetadataMachine, restored_metadata};
+use crate::context::{Context, Token};
 use crate::eventual::Eventual;
-use crate::node::{Context, Token};
 use crate::{api, range};
 
 /// A member's part in placement. It has at most one request in flight per group, and uses the

@@ -9,7 +9,7 @@ use quorate_wire::kv_store::KvStoreMemberStatus;
 
 use super::reconfigure::required_voters;
 use super::{FIRST_RANGE, Placement};
-use crate::node::{Context, LocalReplica};
+use crate::context::{Context, LocalReplica};
 
 impl Placement {
     pub fn status(&self, ctx: &Context) -> KvStoreMemberStatus {

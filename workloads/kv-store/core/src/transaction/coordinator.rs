@@ -13,8 +13,8 @@ use super::paged_scan::PagedScan;
 use super::resolver::Resolution;
 use super::two_phase_commit::{Goal, Transaction};
 use crate::api::{Error, LatchId, MAX_BATCH_BYTES, Page, ReadLevel, Request, Response};
+use crate::context::{Context, Token};
 use crate::level;
-use crate::node::{Context, Token};
 use crate::range::{self, Get, Op, Outcome, Unlatch};
 
 /// How many request timeouts a client may take until its next request. A write reads its items

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 
-use crate::node::Context;
+use crate::context::Context;
 
 /// Positions in a transaction's sorted keys.
 pub(super) type Span = Range<usize>;

@@ -9,8 +9,8 @@ use quorate_store::StateError;
 
 use super::config::Config;
 use super::resolver::Resolution;
+use crate::context::Context;
 use crate::level;
-use crate::node::Context;
 use crate::range::{BackupPosition, Op, RangeView, TransactionId};
 
 /// An idle range is checked at doubling delays, up to this many maintenance intervals. Checks never

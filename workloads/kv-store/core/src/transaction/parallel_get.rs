@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::fan_out::{FanOut, Span};
 use crate::api::Error;
+use crate::context::Context;
 use crate::level;
-use crate::node::Context;
 use crate::range::{Entry, Get, Op, Outcome};
 
 /// Bounds the memory while some members may ignore [`Get::max_response_bytes`].

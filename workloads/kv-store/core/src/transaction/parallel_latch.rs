@@ -9,8 +9,8 @@ use bytes::Bytes;
 
 use super::fan_out::{FanOut, Span};
 use crate::api::{Error, LatchId};
+use crate::context::Context;
 use crate::level;
-use crate::node::Context;
 use crate::range::{Get, Latch, LatchMode, Op, Outcome};
 
 #[derive(Debug)]

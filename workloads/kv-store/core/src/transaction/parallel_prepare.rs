@@ -9,7 +9,7 @@ use prost::Message;
 
 use super::fan_out::{FanOut, Span};
 use crate::api::{Batch, Error};
-use crate::node::Context;
+use crate::context::Context;
 use crate::range::{Commit, Op, Outcome, Prepare, TransactionId};
 
 /// Leaves room in the first command for the list of all keys.

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use super::fan_out::same_range;
-use crate::node::Context;
+use crate::context::Context;
 use crate::range::{Commit, Decide, Decided, Op, Outcome, Resolve, TransactionId};
 
 /// Learns a transaction's outcome, resolves intents in all ranges at once, and deletes the record.

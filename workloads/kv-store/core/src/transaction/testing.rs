@@ -8,8 +8,9 @@ use quorate_raft::MemberId;
 
 use super::{Config, Coordinator};
 use crate::api::{Error, Request, Response};
+use crate::context::{Action, Context, Effect, LocalReplica, Time, Token};
 use crate::level;
-use crate::node::{self, Action, Context, Effect, LocalReplica, Time, Token};
+use crate::node;
 use crate::range::layout::Space;
 use crate::range::testing::{TestRanges, put};
 use crate::range::{self, Op, Outcome, RequestIds};
@@ -47,7 +48,7 @@ impl Fixture {
         };
         let mut fixture = Self {
             ctx: Context::new(
-                &node::Config::new(Default::default(), 1, 1, Duration::MAX),
+                node::Config::new(Default::default(), 1, 1, Duration::MAX).context(),
                 MemberId(1),
                 Arc::new(ranges.store.clone()),
                 time,

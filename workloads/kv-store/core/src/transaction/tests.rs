@@ -3,7 +3,7 @@ use std::time::Duration;
 use super::testing::{Fixture, NAMES};
 use crate::api::{ABSENT, Error, Operation, ReadLevel, Request, Response, Scan, Stamp};
 use crate::backup::Export;
-use crate::node::Token;
+use crate::context::Token;
 use crate::range::layout::Space;
 use crate::range::testing::{batch, key, number, put};
 use crate::range::{self, Outcome};

@@ -13,8 +13,8 @@ use super::parallel_latch::ParallelLatch;
 use super::parallel_prepare::{ParallelPrepare, Vote};
 use super::resolver::Resolution;
 use crate::api::{Batch, Error, Item, LatchId, MAX_BATCH_BYTES, Operation, Response, Version};
+use crate::context::Context;
 use crate::level;
-use crate::node::Context;
 use crate::planted::planted;
 use crate::range::{Commit, Decide, Entry, Get, Op, Outcome, TransactionId, Unlatch};
 

@@ -11,8 +11,9 @@ use quorate_raft::{Configuration, Entry, MemberAddress, MemberId, Payload};
 use quorate_store::{Batch, BatchWrite, Disk, MapStore, MemFs, StateStore};
 
 use crate::api::{Error, Request, Response};
+use crate::context::{Action, Context, Effect, LocalReplica, Message, Store, Time};
 use crate::eventual::{Eventual, EventualConfig};
-use crate::node::{Action, Config, Context, Effect, LocalReplica, Message, Store, Time};
+use crate::node::Config;
 use crate::range::{Command, Op, RangeMachine, RangeState, RangeView, Record, first_range};
 
 pub const GROUP: GroupId = 2;
@@ -53,7 +54,7 @@ impl Member {
             now: Duration::ZERO,
             wall: Duration::from_secs(1_000_000),
         };
-        let ctx = Context::new(&node, MemberId(id), state.clone(), time);
+        let ctx = Context::new(node.context(), MemberId(id), state.clone(), time);
         let eventual = Eventual::open(config, pending.clone(), id).unwrap();
         Self {
             eventual,

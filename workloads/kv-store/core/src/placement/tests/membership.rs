@@ -12,8 +12,9 @@ use quorate_store::MapStore;
 use quorate_wire::kv_store::{KvStorePlacement, Resize};
 
 use super::*;
+use crate::context::{Action, Context, Message, Time};
 use crate::eventual::Eventual;
-use crate::node::{self, Action, Context, Message, Time};
+use crate::node;
 use crate::placement::{MetadataMachine, Placement};
 
 struct TestMember {
@@ -54,7 +55,7 @@ impl TestCluster {
             },
         );
         let member = TestMember {
-            ctx: Context::new(&config, MemberId(id), store(), time),
+            ctx: Context::new(config.context(), MemberId(id), store(), time),
             placement: Placement::new(config.placement, self.now.as_secs() + 1),
             eventual: Eventual::open(config.eventual, store(), id).unwrap(),
         };

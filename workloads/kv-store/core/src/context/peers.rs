@@ -26,7 +26,7 @@ struct Peer {
 }
 
 impl Peers {
-    pub(super) fn new(me: MemberId, timeout: Duration, started: Now) -> Self {
+    pub(crate) fn new(me: MemberId, timeout: Duration, started: Now) -> Self {
         Self {
             me,
             timeout,
@@ -80,13 +80,13 @@ impl Peers {
         )
     }
 
-    pub(super) fn is_alive(&self, id: MemberId, now: Now) -> bool {
+    pub(crate) fn is_alive(&self, id: MemberId, now: Now) -> bool {
         self.peers
             .get(&id)
             .is_some_and(|peer| peer.is_connected && now < peer.heard_at + self.timeout)
     }
 
-    pub(super) fn has_name(&self, name: &str) -> bool {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
         self.peers.values().any(|peer| peer.address.name == name)
     }
 
@@ -109,26 +109,26 @@ impl Peers {
         );
     }
 
-    pub(super) fn set_running(&mut self, id: MemberId, running: Vec<u64>) {
+    pub(crate) fn set_running(&mut self, id: MemberId, running: Vec<u64>) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.running = running;
         }
     }
 
     /// A broken connection does not count: its member may be back before the timeout.
-    pub(super) fn is_running(&self, id: u64, now: Now) -> bool {
+    pub(crate) fn is_running(&self, id: u64, now: Now) -> bool {
         self.peers.values().any(|peer| {
             now < peer.heard_at + self.timeout && peer.running.binary_search(&id).is_ok()
         })
     }
 
-    pub(super) fn on_message(&mut self, id: MemberId, now: Now) {
+    pub(crate) fn on_message(&mut self, id: MemberId, now: Now) {
         if let Some(peer) = self.peers.get_mut(&id) {
             (peer.heard_at, peer.is_connected) = (now, true);
         }
     }
 
-    pub(super) fn on_unreachable(&mut self, name: &str) {
+    pub(crate) fn on_unreachable(&mut self, name: &str) {
         for peer in self
             .peers
             .values_mut()

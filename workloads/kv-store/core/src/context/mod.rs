@@ -1,4 +1,12 @@
-//! What the parts of a [`Node`](super::Node) can read and do during one step.
+//! What the parts of a [`Node`](crate::node::Node) can read and do during one step.
+//!
+//! The node imports the parts, and the parts import this module. It knows only their messages.
+
+pub(crate) mod io;
+pub(crate) mod message;
+pub(crate) mod peers;
+pub(crate) mod replicas;
+pub(crate) mod routing_table;
 
 use std::collections::VecDeque;
 use std::fmt::Display;
@@ -10,12 +18,11 @@ use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, Request as RaftRequest};
 use quorate_raft::{MemberAddress, MemberId, Now};
 use quorate_store::StateStore;
 
-use super::config::Config;
-use super::io::{Effect, Store, Time};
-use super::message::Message;
-use super::peers::Peers;
-use super::replicas::{LocalReplica, Replicas};
-use super::routing_table::RoutingTable;
+pub use self::io::{Effect, Store, Time};
+pub use self::message::Message;
+pub use self::peers::Peers;
+pub use self::replicas::{LocalReplica, Replicas};
+pub use self::routing_table::{Route, RoutingTable};
 use crate::{api, range};
 
 /// Matches a result to its request. Each part numbers its own requests.
@@ -63,6 +70,14 @@ pub struct Stats {
     pub last_background_error: String,
 }
 
+/// The fields of the node's configuration that a [`Context`] needs.
+pub struct ContextConfig {
+    pub address: MemberAddress,
+    pub zone: String,
+    pub seed: u64,
+    pub peer_timeout: Duration,
+}
+
 /// The state that the parts share, and their outputs.
 pub struct Context {
     /// This member.
@@ -104,7 +119,12 @@ pub struct Context {
 
 impl Context {
     /// A context without replicas, routes or peers.
-    pub fn new(config: &Config, me: MemberId, state: Arc<dyn StateStore>, time: Time) -> Self {
+    pub fn new(
+        config: ContextConfig,
+        me: MemberId,
+        state: Arc<dyn StateStore>,
+        time: Time,
+    ) -> Self {
         Self {
             me,
             now: time.now,
@@ -116,8 +136,8 @@ impl Context {
             peers: Peers::new(me, config.peer_timeout, time.now),
             is_read_only: false,
             is_degraded: false,
-            address: config.address.clone(),
-            zone: config.zone.clone(),
+            address: config.address,
+            zone: config.zone,
             level: FIRST_LEVEL,
             running: Vec::new(),
             stats: Stats::default(),
@@ -128,7 +148,7 @@ impl Context {
     }
 
     /// Attributes the following requests to `part`.
-    pub(super) fn of(&mut self, part: Part) -> &mut Self {
+    pub(crate) fn of(&mut self, part: Part) -> &mut Self {
         self.part = part;
         self
     }
@@ -219,7 +239,7 @@ impl Context {
         });
     }
 
-    pub(super) fn emit(&mut self, effect: Effect) {
+    pub(crate) fn emit(&mut self, effect: Effect) {
         self.actions.push_back(Action::Effect(effect));
     }
 }

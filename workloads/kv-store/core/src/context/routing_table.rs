@@ -64,7 +64,7 @@ impl RoutingTable {
     }
 
     /// The range for a request. In a gap it is the preceding one, whose replicas know its splits.
-    pub(super) fn nearest(&self, request: &Request) -> Option<&Route> {
+    pub(crate) fn nearest(&self, request: &Request) -> Option<&Route> {
         let key = request.key();
         self.last(if request.is_before_key() {
             Excluded(key)

@@ -1,4 +1,4 @@
-//! Inputs and effects of a [`Node`](super::Node).
+//! Inputs and effects of a [`Node`](crate::node::Node).
 
 use std::time::Duration;
 
@@ -28,7 +28,7 @@ pub enum Store {
     Pending,
 }
 
-/// An event for [`Node::step`](super::Node::step).
+/// An event for [`Node::step`](crate::node::Node::step).
 #[derive(Debug)]
 pub enum Input {
     /// The node's deadline has passed.
@@ -94,7 +94,7 @@ pub enum Effect {
     Send {
         /// The receiver.
         to: MemberAddress,
-        /// At most [`MAX_MESSAGE_BYTES`](super::MAX_MESSAGE_BYTES).
+        /// At most [`MAX_MESSAGE_BYTES`](super::message::MAX_MESSAGE_BYTES).
         message: Bytes,
     },
     /// Pass a request to the local multi-Raft instance.

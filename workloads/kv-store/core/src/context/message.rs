@@ -4,7 +4,9 @@ use bytes::Bytes;
 use quorate_raft::MemberId;
 
 use super::routing_table::Route;
-use crate::{api, eventual, placement, range};
+use crate::eventual::message as eventual;
+use crate::placement::message as placement;
+use crate::{api, range};
 
 /// The largest encoded message or Raft command. A prepare request lists its batch's keys twice.
 pub const MAX_MESSAGE_BYTES: usize = 2 * api::MAX_BATCH_BYTES + (4 << 20);
@@ -13,19 +15,19 @@ pub const MAX_MESSAGE_BYTES: usize = 2 * api::MAX_BATCH_BYTES + (4 << 20);
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Frame {
     #[prost(fixed64, tag = "1")]
-    pub(super) from: u64,
+    pub(crate) from: u64,
     /// `None` for a seed. A member with a new disk has the same address but another ID.
     #[prost(fixed64, optional, tag = "2")]
-    pub(super) to: Option<u64>,
+    pub(crate) to: Option<u64>,
     #[prost(message, optional, tag = "3")]
-    pub(super) heartbeat: Option<Heartbeat>,
+    pub(crate) heartbeat: Option<Heartbeat>,
     #[prost(message, repeated, tag = "4")]
-    pub(super) envelopes: Vec<Envelope>,
+    pub(crate) envelopes: Vec<Envelope>,
 }
 
 /// Introduces the sender.
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Heartbeat {
+pub(crate) struct Heartbeat {
     #[prost(string, tag = "1")]
     pub name: String,
     #[prost(string, tag = "2")]
@@ -38,7 +40,7 @@ pub(super) struct Heartbeat {
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Envelope {
+pub(crate) struct Envelope {
     /// `None` if a newer version sent a message that this one does not know.
     #[prost(oneof = "Message", tags = "1, 2, 3, 4")]
     pub message: Option<Message>,
@@ -65,36 +67,36 @@ pub enum Message {
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RangeRequest {
     #[prost(fixed64, tag = "1")]
-    pub(super) call: u64,
+    pub(crate) call: u64,
     /// Counts from 1.
     #[prost(uint32, tag = "2")]
-    pub(super) attempt: u32,
+    pub(crate) attempt: u32,
     #[prost(message, required, tag = "3")]
-    pub(super) request: range::Request,
+    pub(crate) request: range::Request,
     /// How much longer the router waits.
     #[prost(uint64, tag = "4")]
-    pub(super) timeout_ms: u64,
+    pub(crate) timeout_ms: u64,
     #[prost(bool, tag = "5")]
-    pub(super) allow_follower: bool,
+    pub(crate) allow_follower: bool,
     #[prost(bytes = "bytes", tag = "6")]
-    pub(super) trace: Bytes,
+    pub(crate) trace: Bytes,
 }
 
 /// The result of one attempt.
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct RangeResponse {
     #[prost(fixed64, tag = "1")]
-    pub(super) call: u64,
+    pub(crate) call: u64,
     #[prost(uint32, tag = "2")]
-    pub(super) attempt: u32,
+    pub(crate) attempt: u32,
     #[prost(message, optional, tag = "3")]
-    pub(super) response: Option<range::Response>,
+    pub(crate) response: Option<range::Response>,
     /// Why there is no response.
     #[prost(enumeration = "Failure", tag = "4")]
-    pub(super) failure: i32,
+    pub(crate) failure: i32,
     /// After a failure, the responder's route for the request.
     #[prost(message, optional, boxed, tag = "5")]
-    pub(super) redirect: Option<Box<Redirect>>,
+    pub(crate) redirect: Option<Box<Redirect>>,
 }
 
 /// Why an attempt failed. Only after `Unknown` can it have taken effect.
@@ -117,7 +119,7 @@ pub enum Failure {
 
 /// The encoding of a [`Route`].
 #[derive(Clone, PartialEq, prost::Message)]
-pub(super) struct Redirect {
+pub(crate) struct Redirect {
     #[prost(message, required, tag = "1")]
     descriptor: range::Descriptor,
     #[prost(fixed64, repeated, tag = "2")]
