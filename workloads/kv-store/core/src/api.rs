@@ -13,6 +13,8 @@ use crate::keys::{self, Class};
 pub const MAX_KEY_BYTES: usize = 8 << 10;
 /// The largest value.
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
+/// The largest entry of a changelog: a key with its old and its new value.
+pub const MAX_LOG_ENTRY_BYTES: usize = MAX_KEY_BYTES + 2 * MAX_VALUE_BYTES;
 /// The largest number of keys in a multi-key read or an HTTP batch.
 pub const MAX_BATCH_KEYS: usize = 5_000;
 /// The largest total of keys and values in a multi-key read or in one command. A larger batch
@@ -20,8 +22,9 @@ pub const MAX_BATCH_KEYS: usize = 5_000;
 pub const MAX_BATCH_BYTES: usize = 8 << 20;
 /// The most that a multi-key read holds at once: its result, and requests that exceed it.
 pub const MAX_READ_MEMORY_BYTES: usize = 2 * MAX_BATCH_BYTES;
-/// The largest number of keys in a batch. A DynamoDB transaction can move 100 items in 25 indexes.
-pub const MAX_WRITE_KEYS: usize = 5_200;
+/// The largest number of keys in a batch. A DynamoDB transaction can move 100 items in 25 indexes,
+/// each with a stream record and two TTL timers.
+pub const MAX_WRITE_KEYS: usize = 5_500;
 /// The largest total of keys and values in a batch: a DynamoDB transaction with 25 full indexes.
 pub const MAX_WRITE_BYTES: usize = 160 << 20;
 /// The largest total of a batch's keys, which its first command lists for recovery.
@@ -442,11 +445,12 @@ fn validate_pair(key: &[u8], value: Option<&Bytes>) -> Result<(), Error> {
         return Err(Error::Invalid("the key belongs to no table".into()));
     }
     at_most("bytes in a key", key.len(), MAX_KEY_BYTES)?;
-    at_most(
-        "bytes in a value",
-        value.map_or(0, Bytes::len),
-        MAX_VALUE_BYTES,
-    )
+    let limit = if keys::is_in_changelog(key) {
+        MAX_LOG_ENTRY_BYTES
+    } else {
+        MAX_VALUE_BYTES
+    };
+    at_most("bytes in a value", value.map_or(0, Bytes::len), limit)
 }
 
 fn validate_pairs<'a>(

@@ -10,11 +10,11 @@ use quorate_multi_raft_core::GroupId;
 use quorate_store::StateError;
 
 use crate::api::{Error, Version};
-use crate::keys;
 use crate::range::layout::{self, STATE, Space, decode, encode};
 use crate::range::{
     BackupPosition, Descriptor, Entry, Op, Outcome, RangeState, Record, Request, Response,
 };
+use crate::{changelog, keys};
 
 /// Takes a backup in three passes over the keyspace. A failed request may be sent again.
 #[derive(Clone, Debug, Default)]
@@ -118,7 +118,7 @@ impl Restore {
                 .into());
             }
             record.version = version;
-            if self.current.bytes >= self.range_bytes {
+            if self.current.bytes >= self.range_bytes && !changelog::is_in_tail(&key) {
                 // A slice would keep the backup's whole block in memory.
                 let boundary = Bytes::copy_from_slice(&key);
                 let mut full = std::mem::replace(

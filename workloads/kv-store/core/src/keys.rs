@@ -37,12 +37,19 @@ impl Class {
 
 /// The second byte of a key of [`Class::DynamoDb`].
 pub mod dynamodb {
+    /// The shards of streams. They sort first, so that a write's transaction record is at its
+    /// log's tail, and the decision itself appends the entry.
+    pub const CHANGELOGS: u8 = b'a';
     /// Table definitions.
     pub const CATALOG: u8 = b'c';
     /// Items and index entries.
     pub const DATA: u8 = b'd';
+    /// The TTL timers of tables with a stream.
+    pub const TIMERS: u8 = b'e';
     /// Background jobs.
     pub const JOBS: u8 = b'j';
+    /// Stream definitions.
+    pub const STREAMS: u8 = b's';
     /// Client request tokens.
     pub const TOKENS: u8 = b't';
 }
@@ -50,6 +57,11 @@ pub mod dynamodb {
 /// Whether the key accepts eventual writes.
 pub fn is_mixed(key: &[u8]) -> bool {
     Class::of(key) == Some(Class::Mixed)
+}
+
+/// Whether the key belongs to a [`crate::changelog`].
+pub fn is_in_changelog(key: &[u8]) -> bool {
+    key.starts_with(&[Class::DynamoDb as u8, dynamodb::CHANGELOGS])
 }
 
 /// A key of an HTTP table. An empty `key` gives the table's prefix.

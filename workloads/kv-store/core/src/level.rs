@@ -3,5 +3,8 @@
 /// Transactions latch and prepare all ranges at once, and heartbeats list the running ones.
 pub const PARALLEL_COMMIT: u32 = 2;
 
+/// Batches can append to changelogs, and DynamoDB tables can have streams.
+pub const STREAMS: u32 = 3;
+
 /// The highest level that this build supports.
-pub const LATEST: u32 = PARALLEL_COMMIT;
+pub const LATEST: u32 = STREAMS;

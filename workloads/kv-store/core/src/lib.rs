@@ -6,6 +6,7 @@
 
 pub mod api;
 pub mod backup;
+pub mod changelog;
 mod context;
 pub mod eventual;
 pub mod keys;

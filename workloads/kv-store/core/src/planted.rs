@@ -41,4 +41,10 @@ quorate_planted::bugs! {
     LostMemberNotReplaced,
     /// Replicas are placed without regard to zones.
     ZonesIgnored,
+    /// A changelog entry has its transaction's version as position, and appears behind a reader.
+    AppendAtCommitVersion,
+    /// The appends for one key take different locks, and overtake each other.
+    AppendsNotOrderedBySubject,
+    /// A sealed changelog accepts appends.
+    SealIgnored,
 }

@@ -44,7 +44,7 @@ pub use self::message::Message;
 pub use self::metadata::{FIRST_RANGE, MetadataMachine, restored_metadata};
 use crate::context::{Context, Token};
 use crate::eventual::Eventual;
-use crate::{api, range};
+use crate::{api, changelog, range};
 
 /// A member's part in placement. It has at most one request in flight per group, and uses the
 /// group's ID as the token.
@@ -155,7 +155,7 @@ impl Placement {
 
     /// Counts a request that this member serves as the range's leader.
     pub fn record_load(&mut self, group: GroupId, key: &[u8], ctx: &mut Context) {
-        self.agent.record_load(group, key, ctx);
+        self.agent.record_load(group, changelog::load_key(key), ctx);
     }
 
     /// Only the controller acts on it. The operator repeats it until the status shows it.

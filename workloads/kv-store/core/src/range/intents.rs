@@ -98,7 +98,7 @@ impl RangeWriter<'_, '_, '_> {
             self.state.version = self.state.version.max(commit.version);
             if let Some(mut record) = intent.write {
                 record.version = commit.version;
-                self.set(key, self.record(key)?, record, commit.backup_epoch)?;
+                self.commit(key, self.record(key)?, record, commit.backup_epoch)?;
             }
         }
         Ok(count as u32)

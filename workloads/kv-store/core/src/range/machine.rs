@@ -5,12 +5,12 @@ use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, StateMachine, Txn, undecodab
 use quorate_store::StateError;
 
 use super::layout::{Result, STATE, decode, encode};
-use super::request::{Command, Op, Request};
+use super::request::{Command, Op, Prepare, Request};
 use super::response::{Outcome, Response, Responses};
 use super::state::{BackupPosition, Descriptor, RangeState};
 use super::writer::RangeWriter;
-use crate::keys;
 use crate::planted::planted;
+use crate::{keys, level};
 
 /// Applies [`Command`]s.
 #[derive(Clone, Copy, Debug, Default)]
@@ -46,7 +46,12 @@ impl StateMachine for RangeMachine {
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32> {
-        decode_command(command.clone()).map(|_| FIRST_LEVEL)
+        let requests = decode_command(command.clone())?.requests;
+        Ok(if requests.iter().any(writes_changelog) {
+            level::STREAMS
+        } else {
+            FIRST_LEVEL
+        })
     }
 
     fn needs_space(&self, command: &Bytes) -> bool {
@@ -61,6 +66,17 @@ impl StateMachine for RangeMachine {
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<()> {
         Ok(())
     }
+}
+
+/// An older replica would store an append as an ordinary put.
+fn writes_changelog(request: &Request) -> bool {
+    let Some(Op::Write(batch) | Op::Prepare(Prepare { batch, .. })) = &request.op else {
+        return false;
+    };
+    batch
+        .operations
+        .iter()
+        .any(|op| keys::is_in_changelog(&op.key))
 }
 
 fn decode_command(bytes: Bytes) -> Result<Command> {

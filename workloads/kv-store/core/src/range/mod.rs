@@ -7,6 +7,8 @@
 //! - A key's versions increase. So do the stamps of a Mixed key.
 //! - The value of a key with an intent changes only when that intent is resolved.
 
+#[cfg(test)]
+mod changelog_tests;
 mod dedup;
 mod expiry;
 mod intents;

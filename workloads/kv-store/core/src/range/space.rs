@@ -41,9 +41,10 @@ fn adds_data(operation: &Operation) -> bool {
         .as_ref()
         .is_some_and(|it| it.value.is_some());
     // Deleting a table or an index replaces the definition and saves a job. A transaction of
-    // deletes saves its token.
+    // deletes saves its token. A delete appends to its table's stream, and frees about as much.
     match operation.key[..] {
         [DYNAMODB, dynamodb::JOBS | dynamodb::TOKENS, ..] => false,
+        [DYNAMODB, dynamodb::CHANGELOGS | dynamodb::STREAMS, ..] => false,
         [DYNAMODB, dynamodb::CATALOG, ..] => is_put && operation.if_version == Some(ABSENT),
         _ => is_put,
     }

@@ -7,6 +7,7 @@ use super::request::{Merge, Split};
 use super::response::Outcome;
 use super::state::{Descriptor, Row};
 use super::writer::RangeWriter;
+use crate::changelog;
 use crate::planted::planted;
 
 /// The largest range that can be merged into its neighbour: its rows must fit in one command.
@@ -24,7 +25,11 @@ impl RangeWriter<'_, '_, '_> {
         if self.state.next == Some(child) && self.state.descriptor.end == key {
             return Ok(Outcome::Done(()));
         }
-        if descriptor != self.state.descriptor || key <= descriptor.start || key >= descriptor.end {
+        if descriptor != self.state.descriptor
+            || key <= descriptor.start
+            || key >= descriptor.end
+            || changelog::is_in_tail(&key)
+        {
             return Ok(Outcome::Rejected(()));
         }
         let keyed = |space: Space| self.rows(&space.key(&key), &space.end(), usize::MAX);

@@ -10,6 +10,7 @@ use quorate_store::Read;
 use super::layout::{CONTENTS, Result, STATE, Space, decode};
 use super::request::{Merge, Op, Request};
 use super::state::{Intent, RangeState, Record, Row, TransactionId, TransactionRecord};
+use crate::changelog;
 
 /// One range in a point-in-time view of the state store.
 pub struct RangeView<'a> {
@@ -68,7 +69,7 @@ impl<'a> RangeView<'a> {
         Ok(self.intent(key)?.is_some())
     }
 
-    /// The key that divides the range's bytes in half. `None` with fewer than two records.
+    /// The key that divides the range's bytes in half. `None` if it cannot be divided.
     pub fn split_key(&self) -> Result<Option<Bytes>> {
         let (mut below, mut key) = (0, Vec::new());
         self.rows(
@@ -76,12 +77,12 @@ impl<'a> RangeView<'a> {
             &Space::Data.end(),
             false,
             &mut |row, value| {
-                if below > 0 {
+                if below > 0 && !changelog::is_in_tail(&row[1..]) {
                     row[1..].clone_into(&mut key);
                 }
                 let is_lower_half = below < self.state.bytes / 2;
                 below += (row.len() - 1 + value.len()) as u64;
-                is_lower_half
+                is_lower_half || key.is_empty()
             },
         )?;
         Ok((!key.is_empty()).then(|| key.into()))

@@ -14,7 +14,9 @@ use super::layout::{self, Result, Space, decode, encode};
 use super::response::{ConditionFailed, Outcome};
 use super::state::{Entry, Epoch, Intent, RangeState, Record};
 use crate::api::{ABSENT, Batch, Mutation, Operation, Stamp};
+use crate::changelog::{self, Changelog};
 use crate::keys;
+use crate::planted::planted;
 
 /// A range during the apply of one command.
 pub(super) struct RangeWriter<'t, 'a, 'b> {
@@ -82,13 +84,18 @@ impl RangeWriter<'_, '_, '_> {
             Checked::Refused(outcome) => return Ok(outcome),
         };
         self.state.version += 1;
+        // Each append advances the counter further.
+        let version = self.state.version;
         for (Operation { key, mutation, .. }, old) in operations.into_iter().zip(records) {
             if let Some(mutation) = mutation {
-                let new = self.strong_record(&key, old.as_ref(), mutation, batch.context);
-                self.set(&key, old, new, self.state.backup_epoch)?;
+                let new = Record {
+                    version,
+                    ..self.strong_record(&key, old.as_ref(), mutation, batch.context)
+                };
+                self.commit(&key, old, new, self.state.backup_epoch)?;
             }
         }
-        Ok(Outcome::Committed(self.state.version))
+        Ok(Outcome::Committed(version))
     }
 
     /// Requires sorted, distinct keys that no transaction has locked, at the expected versions.
@@ -100,6 +107,9 @@ impl RangeWriter<'_, '_, '_> {
         for (index, operation) in (0..).zip(operations) {
             if self.intent(&operation.key)?.is_some() {
                 return Ok(Checked::Refused(Outcome::Locked(operation.key.clone())));
+            }
+            if let Some(refusal) = self.check_seal(index, &operation.key)? {
+                return Ok(Checked::Refused(refusal));
             }
             let record = self.record(&operation.key)?;
             let live = record.as_ref().filter(|record| record.value.is_some());
@@ -115,6 +125,54 @@ impl RangeWriter<'_, '_, '_> {
             records.push(record);
         }
         Ok(Checked::Passed(records))
+    }
+
+    /// Refuses an append to a sealed log. It takes no lock on the seal, so appends do not queue.
+    fn check_seal(&self, index: u32, key: &[u8]) -> Result<Option<Outcome>> {
+        let Some(log) =
+            Changelog::of(key).filter(|_| changelog::is_slot(key) && !planted!(SealIgnored))
+        else {
+            return Ok(None);
+        };
+        let seal = log.seal_key();
+        if self.intent(&seal)?.is_some() {
+            return Ok(Some(Outcome::Locked(seal)));
+        }
+        let failed =
+            |Record { version, .. }| Outcome::ConditionFailed(ConditionFailed { index, version });
+        Ok(self.record(&seal)?.map(failed))
+    }
+
+    /// Applies an operation of a committed batch: a put, a delete, an append or a seal.
+    pub fn commit(
+        &mut self,
+        key: &[u8],
+        old: Option<Record>,
+        mut new: Record,
+        epoch: Epoch,
+    ) -> Result<()> {
+        let Some(log) = Changelog::of(key) else {
+            return self.set(key, old, new, epoch);
+        };
+        let head_key = log.head_key();
+        let old_head = self.record(&head_key)?;
+        let mut head = old_head.clone().unwrap_or_default();
+        let mut last = head.value.as_deref().map_or(0, changelog::position_in);
+        self.state.version += 1;
+        if changelog::is_slot(key) {
+            if !planted!(AppendAtCommitVersion) {
+                new.version = self.state.version;
+            }
+            let entry_key = log.entry_key(new.version, last);
+            last = new.version;
+            self.set(&entry_key, None, new, epoch)?;
+        } else {
+            head.expires_at_ms = new.expires_at_ms;
+            self.set(key, old, new, epoch)?;
+        }
+        head.value = Some(Bytes::copy_from_slice(&last.to_be_bytes()));
+        head.version = self.state.version;
+        self.set(&head_key, old_head, head, epoch)
     }
 
     /// A strong write is stamped above the value that it replaces, whatever the clock says.
