@@ -10,10 +10,12 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use quorate_kv_store_core::api::{ABSENT, Operation, ReadLevel, Version};
 use quorate_kv_store_core::keys::successor;
+use quorate_kv_store_core::level;
 
 use crate::error::{Error, Result};
 use crate::layout;
 use crate::store::{Store, now_ms};
+use crate::stream::registry;
 use crate::table::Table;
 
 /// How often a conditional batch is tried before the client is told to back off.
@@ -39,7 +41,7 @@ pub struct Catalog {
     cache: Mutex<HashMap<String, Cached>>,
 }
 
-fn table_not_found(name: &str) -> Error {
+pub fn table_not_found(name: &str) -> Error {
     Error::not_found(format!("Table: {name}"))
 }
 
@@ -62,6 +64,14 @@ impl Catalog {
         self.cache
             .lock()
             .expect("no panic while the cache is locked")
+    }
+
+    /// The tables that this member has used lately.
+    pub fn cached(&self) -> Vec<Arc<Table>> {
+        self.cache()
+            .values()
+            .map(|it| Arc::clone(&it.table))
+            .collect()
     }
 
     pub fn evict_expired(&self) {
@@ -112,6 +122,9 @@ impl Catalog {
     }
 
     pub async fn create(&self, table: &Table) -> Result<()> {
+        if table.stream.is_some() {
+            self.store.require_level(level::STREAMS, "Streams").await?;
+        }
         for _ in 0..MAX_ATTEMPTS {
             let (None, version) = self.read(&table.name, ReadLevel::Strong).await? else {
                 return Err(Error::new(
@@ -123,12 +136,9 @@ impl Catalog {
                 // A member that still knows the deleted table would put the new table's items in it.
                 tokio::time::sleep(self.timing.lease).await;
             }
-            if self
-                .store
-                .commit(vec![save(table).when(version)], None)
-                .await?
-                .is_some()
-            {
+            let mut operations = registry::on_change(None, table);
+            operations.push(save(table).when(version));
+            if self.store.commit(operations, None).await?.is_some() {
                 return Ok(());
             }
         }
@@ -150,7 +160,13 @@ impl Catalog {
         name: &str,
         prepare: impl Fn(&mut Table) -> Result<Vec<Operation>> + Send + Sync,
     ) -> Result<Table> {
-        self.replace(name, &prepare, tombstone).await
+        let change = |table: &mut Table| {
+            if let Some(stream) = &mut table.stream {
+                stream.disable(now_ms());
+            }
+            prepare(table)
+        };
+        self.replace(name, &change, tombstone).await
     }
 
     async fn replace(
@@ -163,10 +179,20 @@ impl Catalog {
             let (Some(mut table), version) = self.read(name, ReadLevel::Strong).await? else {
                 return Err(table_not_found(name));
             };
+            let stream = table.open_stream().cloned();
             let mut operations = change(&mut table)?;
+            let has_new_stream = stream.is_none() && table.open_stream().is_some();
+            if has_new_stream {
+                self.store.require_level(level::STREAMS, "Streams").await?;
+            }
+            operations.extend(registry::on_change(stream.as_ref(), &table));
             operations.push(write(&table).when(version));
             if self.store.commit(operations, None).await?.is_some() {
                 self.cache().remove(name);
+                if has_new_stream {
+                    // Every write that begins after the response must have a record.
+                    tokio::time::sleep(self.timing.lease).await;
+                }
                 return Ok(table);
             }
         }

@@ -19,7 +19,9 @@ use tokio::task::JoinSet;
 use crate::catalog::{self, Catalog};
 use crate::error::Result;
 use crate::layout::{self, SpaceId};
-use crate::table::{Statistics, Table};
+use crate::stream::{registry, resharding};
+use crate::table::{Statistics, Table, Ttl};
+use crate::timers::{self, Timer};
 use crate::value::{codec, item_size};
 use crate::write::{Change, Write};
 
@@ -37,6 +39,8 @@ pub enum Task {
     Purge = 2,
     /// Computes `ItemCount` and the size.
     Count = 3,
+    /// Deletes the items whose timers are due.
+    Expire = 4,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -62,13 +66,20 @@ pub fn start(task: Task, table: &Table, space: SpaceId) -> Operation {
 
 /// Takes and runs jobs until the future is dropped.
 pub async fn run(catalog: Arc<Catalog>) {
+    tokio::join!(
+        resume_idle_jobs(&catalog),
+        expire_items(&catalog),
+        maintain_tables(&catalog)
+    );
+}
+
+async fn resume_idle_jobs(catalog: &Arc<Catalog>) {
     let mut first_seen = BTreeMap::<(Bytes, Version), Instant>::new();
     let mut running = JoinSet::new();
     loop {
         tokio::time::sleep(catalog.timing.lease).await;
-        catalog.evict_expired();
         while running.try_join_next().is_some() {}
-        let records = match list(&catalog).await {
+        let records = match list(catalog).await {
             Ok(records) => records,
             Err(error) => {
                 tracing::warn!(%error, "the DynamoDB background jobs cannot be listed");
@@ -83,7 +94,7 @@ pub async fn run(catalog: Arc<Catalog>) {
                 first_seen.insert(id, since);
                 continue;
             }
-            let catalog = Arc::clone(&catalog);
+            let catalog = Arc::clone(catalog);
             running.spawn(async move {
                 if let Err(error) = resume(&catalog, record).await {
                     tracing::warn!(%error, "a DynamoDB background job failed and will be retried");
@@ -94,22 +105,66 @@ pub async fn run(catalog: Arc<Catalog>) {
 }
 
 pub(crate) async fn list(catalog: &Catalog) -> Result<Vec<api::Item>> {
-    let mut scan = layout::scan(layout::with_prefix(&layout::jobs()), MAX_WATCHED_JOBS);
-    let mut records = Vec::new();
-    while records.len() < MAX_WATCHED_JOBS as usize {
-        // A local read does not wake an idle range.
-        let page = catalog.store.scan(&scan, ReadLevel::Local).await?;
-        records.extend(page.items);
-        let Some(resume) = page.resume else { break };
-        scan.resume_at(resume);
+    let scan = layout::scan(layout::with_prefix(&layout::jobs()), MAX_WATCHED_JOBS);
+    // A local read does not wake an idle range.
+    catalog.store.scan_up_to(scan, ReadLevel::Local).await
+}
+
+/// Runs a job for each table with a timer that is due. The job's record keeps other members out.
+async fn expire_items(catalog: &Arc<Catalog>) {
+    let mut running = JoinSet::new();
+    loop {
+        tokio::time::sleep(catalog.timing.lease).await;
+        while running.try_join_next().is_some() {}
+        let tables = timers::due_tables(&*catalog.store).await;
+        let tables =
+            tables.inspect_err(|error| tracing::warn!(%error, "the TTL timers cannot be read"));
+        for (space, table) in tables.into_iter().flatten() {
+            let job = Job {
+                task: Task::Expire,
+                table,
+                space,
+                cursor: timers::prefix(space),
+                counted: Statistics::default(),
+            };
+            if running.len() >= MAX_RUNNING_JOBS {
+                running.join_next().await;
+            }
+            let catalog = Arc::clone(catalog);
+            running.spawn(async move {
+                if let Err(error) = take(&catalog, job, api::ABSENT).await {
+                    tracing::warn!(%error, "deleting expired items failed and will be retried");
+                }
+            });
+        }
     }
-    Ok(records)
+}
+
+/// Splits the shards of the tables in use, and forgets the definitions that have expired.
+async fn maintain_tables(catalog: &Catalog) {
+    loop {
+        tokio::time::sleep(catalog.timing.lease).await;
+        let tables = catalog.cached();
+        catalog.evict_expired();
+        for table in tables {
+            if let Err(error) = resharding::split_shards(catalog, &table).await {
+                tracing::warn!(%error, table = table.name, "a stream's shard cannot be split");
+            }
+        }
+    }
 }
 
 /// Runs a job until it ends, is restarted, or is taken by another member.
 pub(crate) async fn resume(catalog: &Catalog, record: api::Item) -> Result<()> {
-    let mut job: Job = layout::decode_record(&record.value)?;
-    let mut version = record.version;
+    take(
+        catalog,
+        layout::decode_record(&record.value)?,
+        record.version,
+    )
+    .await
+}
+
+async fn take(catalog: &Catalog, mut job: Job, mut version: Version) -> Result<()> {
     while let Some(saved) = catalog
         .store
         .commit(vec![job.save().when(version)], None)
@@ -168,6 +223,14 @@ async fn execute_all(catalog: &Catalog, mut writes: Vec<Write>) -> Result<()> {
     Ok(())
 }
 
+async fn delete_all(catalog: &Catalog, items: Vec<api::Item>) -> Result<()> {
+    let deletes = items
+        .into_iter()
+        .map(|item| Operation::delete(item.key))
+        .collect();
+    catalog.store.commit(deletes, None).await.map(drop)
+}
+
 impl Job {
     fn key(&self) -> Bytes {
         layout::job(self.space, self.task as u8)
@@ -187,8 +250,15 @@ impl Job {
 
     /// Processes one page, and returns the next cursor.
     async fn step(&mut self, catalog: &Catalog) -> Result<Option<Bytes>> {
-        let keys = self.cursor.clone().into()..layout::with_prefix(&layout::space(self.space)).end;
-        let max_items = if self.task == Task::Backfill {
+        let timers = layout::with_prefix(&timers::prefix(self.space));
+        let is_at_timers = self.cursor >= timers.start;
+        let keys = match self.task {
+            // It needs no cursor, because it deletes the timers that it has visited.
+            Task::Expire => timers::due(self.space),
+            Task::Purge if is_at_timers => self.cursor.clone().into()..timers.end,
+            _ => self.cursor.clone().into()..layout::with_prefix(&layout::space(self.space)).end,
+        };
+        let max_items = if matches!(self.task, Task::Backfill | Task::Expire) {
             BACKFILL_STEP_ITEMS
         } else {
             STEP_ITEMS
@@ -199,14 +269,8 @@ impl Job {
             .await?;
         match self.task {
             _ if page.items.is_empty() => {}
-            Task::Purge => {
-                let deletes = page
-                    .items
-                    .into_iter()
-                    .map(|item| Operation::delete(item.key))
-                    .collect();
-                catalog.store.commit(deletes, None).await?;
-            }
+            Task::Purge => delete_all(catalog, page.items).await?,
+            Task::Expire => self.expire(catalog, page.items).await?,
             Task::Count => {
                 for item in page.items {
                     self.counted.items += 1;
@@ -217,6 +281,10 @@ impl Job {
                 let Some((table, _)) = self.table(catalog).await? else {
                     return Ok(None);
                 };
+                // A new stream alone only had to wait for earlier writes.
+                if table.ttl == Ttl::Disabled && !table.indexes.iter().any(|it| it.is_backfilling) {
+                    return Ok(None);
+                }
                 let table = Arc::new(table);
                 let writes: Vec<_> = page
                     .items
@@ -226,18 +294,40 @@ impl Job {
                 execute_all(catalog, writes).await?;
             }
         }
-        Ok(page.resume)
+        // A purge continues with the table's timers.
+        Ok(page
+            .resume
+            .or((self.task == Task::Purge && !is_at_timers).then_some(timers.start)))
+    }
+
+    async fn expire(&self, catalog: &Catalog, timers: Vec<api::Item>) -> Result<()> {
+        // A cached definition might lack the TTL under which a timer was written.
+        let Some((table, _)) = self.table(catalog).await? else {
+            return delete_all(catalog, timers).await;
+        };
+        let table = Arc::new(table);
+        let mut writes = Vec::new();
+        for timer in timers {
+            let Timer { at_ms, item, .. } = Timer::decode(&timer.key)?;
+            writes.push(Write::new(Arc::clone(&table), item, Change::Expire(at_ms)));
+        }
+        execute_all(catalog, writes).await
     }
 
     /// Publishes the result and deletes the job. After a conflict the job stays, and is resumed.
     async fn finish(&self, catalog: &Catalog, version: Version) -> Result<()> {
         let mut operations = vec![Operation::delete(self.key()).when(version)];
-        if let Some((mut table, version)) = self.table(catalog).await? {
+        if self.task != Task::Expire
+            && let Some((mut table, version)) = self.table(catalog).await?
+        {
+            let stream = table.open_stream().cloned();
             match self.task {
                 Task::Backfill => table.finish_backfill(),
                 Task::Count => table.statistics.extend([(self.space, self.counted)]),
                 Task::Purge => unreachable!("a purged table or index is in no definition"),
+                Task::Expire => unreachable!("it has no result"),
             }
+            operations.extend(registry::on_change(stream.as_ref(), &table));
             operations.push(catalog::save(&table).when(version));
         }
         catalog.store.commit(operations, None).await?;

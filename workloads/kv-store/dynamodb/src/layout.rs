@@ -2,10 +2,13 @@
 //!
 //! | After the class byte | Value |
 //! |---|---|
+//! | `a`, stream ID, shard | a shard's changelog |
 //! | `c`, table name | the table's definition, or nothing after its deletion |
 //! | `d`, table ID, hash, partition key, sort key | an item |
 //! | `d`, index ID, hash, partition key, sort key, the item's key | the projected attributes |
+//! | `e`, table ID, time, the item's key | a TTL timer |
 //! | `j`, table or index ID, task | a background job |
+//! | `s`, table name, label | a stream's definition |
 //! | `t`, hash, client request token | the digest of a committed transaction |
 
 use std::ops::Range;
@@ -13,7 +16,7 @@ use std::ops::Range;
 use bytes::Bytes;
 use md5::{Digest, Md5};
 use quorate_kv_store_core::api::Scan;
-use quorate_kv_store_core::keys::dynamodb::{CATALOG, DATA, JOBS, TOKENS};
+use quorate_kv_store_core::keys::dynamodb::{CATALOG, DATA, JOBS, STREAMS, TOKENS};
 use quorate_kv_store_core::keys::{Class, prefix_end};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -54,6 +57,14 @@ pub fn job(id: SpaceId, task: u8) -> Bytes {
         .into()
 }
 
+pub fn streams() -> Bytes {
+    key(STREAMS, &[]).into()
+}
+
+pub fn stream(table: &str, label: &str) -> Bytes {
+    key(STREAMS, format!("{table}\0{label}").as_bytes()).into()
+}
+
 pub fn token(token: &str) -> Bytes {
     key(
         TOKENS,
@@ -73,6 +84,12 @@ pub fn partition(id: SpaceId, partition_key: &[u8]) -> Vec<u8> {
     key.extend(hash(partition_key));
     push_sized(&mut key, partition_key);
     key
+}
+
+/// The hash in an item's key.
+pub fn partition_hash(item_key: &[u8]) -> u32 {
+    let hash = item_key[2 + size_of::<SpaceId>()..].first_chunk();
+    u32::from_be_bytes(*hash.expect("an item's key has a hash"))
 }
 
 pub fn push_sized(key: &mut Vec<u8>, part: &[u8]) {

@@ -17,9 +17,11 @@ mod params;
 mod service;
 pub mod sigv4;
 mod store;
+mod stream;
 mod table;
 #[cfg(test)]
 mod tests;
+mod timers;
 mod value;
 mod write;
 

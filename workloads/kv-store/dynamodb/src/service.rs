@@ -13,7 +13,7 @@ use crate::error::{Error, Result};
 use crate::jobs;
 use crate::layout::PAGE_BYTES;
 use crate::operation::write::Kind;
-use crate::operation::{get, query, tables, write};
+use crate::operation::{get, query, streams, tables, write};
 use crate::params::Params;
 use crate::store::Store;
 
@@ -22,8 +22,7 @@ pub const MAX_REQUEST_BYTES: usize = 16 << 20;
 const DEFINITION_LEASE: Duration = Duration::from_secs(1);
 
 /// Unsupported features, by a part of their operations' names. The first match counts.
-const REFUSED: [(&str, &str); 13] = [
-    ("DynamoDBStreams_", "Streams"),
+const REFUSED: [(&str, &str); 12] = [
     ("Kinesis", "Kinesis streaming"),
     ("Execute", "PartiQL"),
     ("ResourcePolicy", "resource policies"),
@@ -64,10 +63,10 @@ pub enum Access {
 impl Access {
     /// The access of an operation, unless its parameters ask for a consistent read.
     pub fn of_target(target: &str) -> Self {
-        let is_any = |verbs: [&str; 3]| verbs.iter().any(|verb| target.contains(verb));
-        if is_any(["TransactGet", "Describe", "List"]) {
+        let is_any = |verbs: &[&str]| verbs.iter().any(|verb| target.contains(verb));
+        if is_any(&["TransactGet", "Describe", "List", "GetShard", "GetRecords"]) {
             Self::StrongRead
-        } else if is_any(["GetItem", "Query", "Scan"]) {
+        } else if is_any(&["GetItem", "Query", "Scan"]) {
             Self::EventualRead
         } else {
             Self::Write
@@ -78,9 +77,11 @@ impl Access {
 impl Call {
     /// Parses the `X-Amz-Target` header and the body.
     pub fn parse(target: &str, body: &[u8]) -> Result<Self> {
-        let operation = target
-            .strip_prefix("DynamoDB_20120810.")
-            .ok_or_else(|| unknown_operation(target))?;
+        let operation = match target.split_once("_20120810.") {
+            Some(("DynamoDB", name)) if !streams::OPERATIONS.contains(&name) => name,
+            Some(("DynamoDBStreams", name)) if streams::OPERATIONS.contains(&name) => name,
+            _ => return Err(unknown_operation(target)),
+        };
         let json = body::parse(body)?;
         Ok(Self {
             operation: operation.into(),
@@ -99,6 +100,7 @@ impl Call {
             "Query" | "Scan" if self.params.has("IndexName") => get::MAX_BATCH_BYTES,
             // The last item ends beyond the page's limit.
             "Query" | "Scan" => PAGE_BYTES as usize + api::MAX_VALUE_BYTES,
+            "GetRecords" => PAGE_BYTES as usize + api::MAX_LOG_ENTRY_BYTES,
             _ => return None,
         })
     }
@@ -144,7 +146,7 @@ impl DynamoDb {
         }
     }
 
-    /// Backfills indexes and purges deleted tables, until the future is dropped.
+    /// Runs backfills, purges, TTL deletions and shard splits, until the future is dropped.
     pub async fn run_jobs(self) {
         jobs::run(self.catalog).await;
     }
@@ -180,6 +182,10 @@ impl DynamoDb {
             "TagResource" => tables::tag_resource(catalog, params).await,
             "UntagResource" => tables::untag_resource(catalog, params).await,
             "ListTagsOfResource" => tables::list_tags_of_resource(catalog, params).await,
+            "ListStreams" => streams::list_streams(&*catalog.store, params).await,
+            "DescribeStream" => streams::describe_stream(&*catalog.store, params).await,
+            "GetShardIterator" => streams::get_shard_iterator(&*catalog.store, params).await,
+            "GetRecords" => return streams::get_records(&*catalog.store, params, bound).await,
             other => Err(unknown_operation(other)),
         };
         response.map(print)

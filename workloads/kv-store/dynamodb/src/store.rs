@@ -1,5 +1,7 @@
 //! The interface to the key-value store.
 
+use std::ops::Range;
+
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::try_join_all;
@@ -7,16 +9,31 @@ use quorate_kv_store_core::api::{
     self, Batch, LatchId, Operation, Page, ReadLevel, Request, Response, Scan,
 };
 
-use crate::error::Result;
+use crate::error::{Result, require};
 
 /// The store under the DynamoDB API.
 #[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Routes a request, and waits for its result.
     async fn request(&self, request: Request) -> Result<Response, api::Error>;
+
+    /// The store's feature level, as far as this member knows it.
+    async fn feature_level(&self) -> Result<u32, api::Error>;
+
+    /// How many ranges hold these keys, as far as this member knows.
+    async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error>;
 }
 
 impl dyn Store {
+    /// Refuses a feature that an older member would ignore.
+    pub(crate) async fn require_level(&self, level: u32, feature: &str) -> Result<()> {
+        require!(
+            self.feature_level().await? >= level,
+            "{feature} cannot be used before the KvStore has feature level {level}; finish its upgrade"
+        );
+        Ok(())
+    }
+
     pub(crate) async fn get(&self, key: Bytes, level: ReadLevel) -> Result<Option<api::Item>> {
         Ok(self.get_within(key, level, None).await?)
     }
@@ -73,6 +90,23 @@ impl dyn Store {
 
     pub(crate) async fn scan(&self, scan: &Scan, level: ReadLevel) -> Result<Page> {
         self.scan_within(scan, level, None).await
+    }
+
+    /// Reads pages until the scan ends or has its `max_items`.
+    pub(crate) async fn scan_up_to(
+        &self,
+        mut scan: Scan,
+        level: ReadLevel,
+    ) -> Result<Vec<api::Item>> {
+        let mut items = Vec::new();
+        while scan.max_items > 0 {
+            let page = self.scan(&scan, level).await?;
+            scan.max_items -= page.items.len() as u32;
+            items.extend(page.items);
+            let Some(resume) = page.resume else { break };
+            scan.resume_at(resume);
+        }
+        Ok(items)
     }
 
     pub(crate) async fn scan_within(

@@ -1,8 +1,9 @@
-//! The write path: latch and read the items, evaluate, then commit items and index entries in one
-//! batch that is conditional on the versions read.
+//! The write path: latch and read the items, evaluate, then commit items, index entries and stream
+//! records in one batch that is conditional on the versions read.
 //!
 //! The versions make a write correct. The latches only make contending writers queue.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -10,11 +11,14 @@ use futures::future::join_all;
 use quorate_kv_store_core::api::{self, ABSENT, LatchId, Operation, ReadLevel};
 
 use crate::capacity::Capacity;
-use crate::catalog::{Catalog, MAX_ATTEMPTS, too_many_conflicts};
+use crate::catalog::{Catalog, MAX_ATTEMPTS, table_not_found, too_many_conflicts};
 use crate::error::{CONDITION_FAILED, Error, Result, require};
 use crate::expression::{Condition, Update};
+use crate::layout::SpaceId;
 use crate::store::now_ms;
+use crate::stream::record;
 use crate::table::{Index, Table};
+use crate::timers;
 use crate::value::{Item, codec, item_size, item_to_json};
 
 pub const MAX_TRANSACTION_BYTES: usize = 4 << 20;
@@ -29,6 +33,8 @@ pub enum Change {
     /// Brings the expiry time and the index entries in line with the table's definition. Also
     /// removes the entries of the given earlier value.
     Reindex(Option<Item>),
+    /// Deletes the timer with this time, and the item if it has expired by then.
+    Expire(u64),
 }
 
 /// A change to one item.
@@ -118,6 +124,11 @@ impl Write {
             }
             Change::Delete => None,
             Change::Check => old.clone(),
+            Change::Expire(timer_ms) => old.clone().filter(|old| {
+                self.table
+                    .expires_at_ms(old, *timer_ms)
+                    .is_none_or(|at_ms| at_ms > *timer_ms)
+            }),
             Change::Reindex(earlier) => {
                 return Ok(Images {
                     old: earlier.clone(),
@@ -159,8 +170,10 @@ impl Write {
         changes
     }
 
+    /// `current` is the definition that names the stream.
     fn push_operations(
         &self,
+        current: &Table,
         stored: Option<&api::Item>,
         images: &Images,
         operations: &mut Vec<Operation>,
@@ -170,10 +183,26 @@ impl Write {
             operations.push(Operation::check(self.key.clone(), version));
             return;
         }
-        let expiry = images
-            .new
-            .as_ref()
-            .and_then(|new| self.table.expires_at_ms(new, now_ms()));
+        let expiry_of = |item: &Option<Item>| self.table.expires_at_ms(item.as_ref()?, now_ms());
+        let has_stream = current.open_stream().is_some();
+        let mut expiry = expiry_of(&images.new);
+        let new_timer = expiry.take_if(|_| has_stream);
+        let old_timer = match self.change {
+            Change::Expire(timer_ms) => Some(timer_ms),
+            _ if has_stream => expiry_of(&images.old),
+            _ => None,
+        };
+        operations.extend(timers::replace(current, &self.key, old_timer, new_timer));
+        if !matches!(self.change, Change::Reindex(_)) {
+            let is_expiry = matches!(self.change, Change::Expire(_));
+            operations.extend(record::append(
+                current,
+                &self.key,
+                images.old.as_ref(),
+                images.new.as_ref(),
+                is_expiry,
+            ));
+        }
         let value = images.new.as_ref().map(codec::encode);
         operations.push(Operation::write(self.key.clone(), value.clone(), expiry).when(version));
         for change in self.entry_changes(
@@ -197,7 +226,10 @@ impl Write {
         let Some(table) = table.filter(|table| table.key == self.table.key) else {
             return Ok(());
         };
-        if !table.schemas().eq(self.table.schemas()) || table.ttl != self.table.ttl {
+        if !table.schemas().eq(self.table.schemas())
+            || table.ttl != self.table.ttl
+            || table.open_stream().is_some() != self.table.open_stream().is_some()
+        {
             let reindex = Self::new(
                 Arc::new(table),
                 self.key.clone(),
@@ -243,11 +275,12 @@ pub async fn execute(
 }
 
 async fn commit(catalog: &Catalog, writes: &[Write], token: Option<&Token>) -> Result<Outcome> {
-    for _ in 0..MAX_ATTEMPTS {
+    for number in 0..MAX_ATTEMPTS {
         let mut attempt = Attempt {
             catalog,
             latch: fastrand::u64(..),
             latched: Vec::new(),
+            is_retry: number > 0,
         };
         let outcome = attempt.run(writes, token).await;
         if !attempt.latched.is_empty() {
@@ -267,10 +300,32 @@ struct Attempt<'a> {
     latch: LatchId,
     /// The keys whose latches may still be held.
     latched: Vec<Bytes>,
+    is_retry: bool,
 }
 
 impl Attempt<'_> {
-    /// Returns `None` if an item changed between its read and the commit.
+    /// The definitions that must replace those of the writes, by table ID. A stream may have been
+    /// enabled while a write waited for its item, and a sealed shard may have failed the last try.
+    async fn newer_tables(&self, writes: &[Write]) -> Result<BTreeMap<SpaceId, Arc<Table>>> {
+        let mut tables = BTreeMap::new();
+        for Write { table, .. } in writes {
+            let is_current = !self.is_retry && table.read_at.elapsed() < self.catalog.timing.lease;
+            if is_current || tables.contains_key(&table.key.id) {
+                continue;
+            }
+            let mut newer = self.catalog.get(&table.name, ReadLevel::Strong).await?;
+            if self.is_retry && newer.open_stream().is_some() {
+                newer = self.catalog.refresh(&table.name, ReadLevel::Strong).await?;
+            }
+            if newer.key.id != table.key.id {
+                return Err(table_not_found(&table.name));
+            }
+            tables.insert(table.key.id, newer);
+        }
+        Ok(tables)
+    }
+
+    /// Returns `None` if an item changed between its read and the commit, or a shard was sealed.
     async fn run(&mut self, writes: &[Write], token: Option<&Token>) -> Result<Option<Outcome>> {
         let store = &self.catalog.store;
         self.latched = writes.iter().map(|write| write.key.clone()).collect();
@@ -288,6 +343,7 @@ impl Attempt<'_> {
             }
             return Ok(Some(Outcome::Replayed));
         }
+        let newer = self.newer_tables(writes).await?;
         let (mut operations, mut results, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (write, stored) in writes.iter().zip(&stored) {
             let result = write.evaluate(
@@ -302,7 +358,8 @@ impl Attempt<'_> {
                     bytes <= MAX_TRANSACTION_BYTES,
                     "Transaction request cannot be larger than 4 MB"
                 );
-                write.push_operations(stored.as_ref(), images, &mut operations);
+                let current = newer.get(&write.table.key.id).unwrap_or(&write.table);
+                write.push_operations(current, stored.as_ref(), images, &mut operations);
             }
             results.push(result);
         }

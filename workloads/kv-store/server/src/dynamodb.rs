@@ -1,5 +1,6 @@
 //! The DynamoDB listener: authentication, admission and metrics around the DynamoDB API.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -56,6 +57,14 @@ impl ReadError for Error {
 impl Store for Handle {
     async fn request(&self, request: api::Request) -> Result<api::Response, api::Error> {
         Handle::request(self, request).await
+    }
+
+    async fn feature_level(&self) -> Result<u32, api::Error> {
+        self.inspect(|node| node.context().level).await
+    }
+
+    async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error> {
+        self.inspect(|node| node.context().routes.count(keys)).await
     }
 }
 

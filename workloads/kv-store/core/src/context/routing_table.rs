@@ -83,6 +83,14 @@ impl RoutingTable {
         self.by_start.values()
     }
 
+    /// How many ranges hold a span of keys, which must not be empty.
+    pub fn count(&self, keys: std::ops::Range<Bytes>) -> usize {
+        1 + self
+            .by_start
+            .range((Excluded(keys.start), Excluded(keys.end)))
+            .count()
+    }
+
     /// Adds what is new in `route`, and drops the ranges that were merged into it.
     pub fn insert(&mut self, route: Route) {
         let Descriptor {

@@ -151,7 +151,7 @@ impl RangeWriter<'_, '_, '_> {
         mut new: Record,
         epoch: Epoch,
     ) -> Result<()> {
-        let Some(log) = Changelog::of(key) else {
+        let Some(log) = Changelog::of(key).filter(|_| changelog::is_in_tail(key)) else {
             return self.set(key, old, new, epoch);
         };
         let head_key = log.head_key();

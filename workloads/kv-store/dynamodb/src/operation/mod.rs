@@ -2,6 +2,7 @@
 
 pub mod get;
 pub mod query;
+pub mod streams;
 pub mod tables;
 pub mod write;
 

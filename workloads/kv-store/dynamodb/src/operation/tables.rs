@@ -50,6 +50,7 @@ pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json>
     let name = table_name(&mut params, "TableName")?;
     let change = |table: &mut Table| {
         let before: Vec<_> = table.schemas().map(|key| key.id).collect();
+        let had_stream = table.open_stream().is_some();
         table.update(params.clone())?;
         let deleted = before
             .iter()
@@ -57,7 +58,8 @@ pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json>
         let mut started: Vec<_> = deleted
             .map(|id| jobs::start(Task::Purge, table, *id))
             .collect();
-        if table.schemas().any(|key| !before.contains(&key.id)) {
+        let has_new_stream = !had_stream && table.open_stream().is_some();
+        if has_new_stream || table.schemas().any(|key| !before.contains(&key.id)) {
             started.push(jobs::start(Task::Backfill, table, table.key.id));
         }
         Ok(started)

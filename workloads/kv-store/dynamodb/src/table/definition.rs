@@ -6,6 +6,7 @@ use std::time::Instant;
 use super::{Index, KeyAttribute, KeySchema, Table, Throughput, Ttl};
 use crate::error::{Error, INVALID, Result, reject, require};
 use crate::params::Params;
+use crate::stream::specification;
 use crate::value::ScalarType;
 
 const MAX_GLOBAL_INDEXES: usize = 20;
@@ -53,6 +54,7 @@ impl Table {
             throughput: None,
             is_deletion_protected: false,
             ttl: Ttl::Disabled,
+            stream: specification::create(&mut params)?,
             tags: BTreeMap::new(),
             statistics: BTreeMap::new(),
             counted_at_ms: now_ms,
@@ -92,6 +94,7 @@ impl Table {
             );
         }
         self.configure(&mut params, self.throughput.is_some())?;
+        specification::update(&mut self.stream, &self.name, &mut params)?;
         for change in params.objects("GlobalSecondaryIndexUpdates", 0..=MAX_GLOBAL_INDEXES)? {
             let (action, mut change) = change.variant(&["Create", "Update", "Delete"])?;
             if action == "Create" {
@@ -143,16 +146,11 @@ impl Table {
             self.is_deletion_protected = is_protected;
         }
         params.choice("TableClass", &["STANDARD"])?;
-        for (name, switch, feature) in [
-            ("StreamSpecification", "StreamEnabled", "Streams"),
-            ("SSESpecification", "Enabled", "KMS encryption"),
-        ] {
-            if let Some(mut specification) = params.object(name)? {
-                require!(
-                    specification.optional(switch)? != Some(true),
-                    "KvStore does not support {feature}; remove {name}"
-                );
-            }
+        if let Some(mut encryption) = params.object("SSESpecification")? {
+            require!(
+                encryption.optional("Enabled")? != Some(true),
+                "KvStore does not support KMS encryption; remove SSESpecification"
+            );
         }
         Ok(())
     }

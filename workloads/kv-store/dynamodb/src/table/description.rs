@@ -5,9 +5,10 @@ use std::collections::BTreeMap;
 use serde_json::{Value as Json, json};
 
 use super::{Index, KeySchema, Statistics, Table, Throughput};
+use crate::stream::specification;
 
 /// A KvStore has no region or account. Requests may name any.
-const ARN_PREFIX: &str = "arn:aws:dynamodb:us-east-1:000000000000:table/";
+pub const ARN_PREFIX: &str = "arn:aws:dynamodb:us-east-1:000000000000:table/";
 
 impl Table {
     pub fn describe(&self, status: &str) -> Json {
@@ -39,6 +40,9 @@ impl Table {
             "ItemCount": statistics.items,
             "TableSizeBytes": statistics.bytes,
         });
+        if let Some(stream) = &self.stream {
+            specification::describe(stream, &mut description);
+        }
         for index in &self.indexes {
             match &mut description[index.list_name()] {
                 Json::Array(list) => list.push(self.describe_index(index)),
@@ -96,7 +100,7 @@ impl Index {
     }
 }
 
-fn key_schema(key: &KeySchema) -> Json {
+pub fn key_schema(key: &KeySchema) -> Json {
     let elements = key.attributes().zip(["HASH", "RANGE"]);
     elements
         .map(|(attribute, role)| json!({ "AttributeName": attribute.name, "KeyType": role }))

@@ -1,8 +1,9 @@
 //! A table's stored definition, and what it implies for an item.
 
 pub mod definition;
-mod description;
+pub mod description;
 mod key_schema;
+pub mod stream;
 
 use std::collections::BTreeMap;
 use std::time::Instant;
@@ -14,6 +15,7 @@ use crate::error::{Result, require};
 use crate::layout::{self, SpaceId};
 use crate::value::{Item, Value, check_item};
 pub use key_schema::{KeyAttribute, KeyCondition, KeySchema};
+use stream::{Stream, StreamStatus};
 
 /// DynamoDB ignores older expiry times, so that 0 can mean "never".
 const MAX_EXPIRY_AGE_MS: u64 = 5 * 365 * 24 * 3_600_000;
@@ -28,6 +30,9 @@ pub struct Table {
     pub throughput: Option<Throughput>,
     pub is_deletion_protected: bool,
     pub ttl: Ttl,
+    /// The latest stream, which may be disabled.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stream: Option<Stream>,
     pub tags: BTreeMap<String, String>,
     /// The last counts of the table and its indexes.
     pub statistics: BTreeMap<SpaceId, Statistics>,
@@ -85,6 +90,11 @@ impl Ttl {
 impl Table {
     pub fn index(&self, name: &str) -> Option<&Index> {
         self.indexes.iter().find(|index| index.name == name)
+    }
+
+    /// The stream that records the table's writes.
+    pub fn open_stream(&self) -> Option<&Stream> {
+        self.stream.as_ref().filter(|stream| stream.is_open())
     }
 
     /// The keys of the table and of its indexes.
@@ -177,6 +187,9 @@ impl Table {
     }
 
     pub fn finish_backfill(&mut self) {
+        if let Some(stream) = self.stream.as_mut().filter(|stream| stream.is_open()) {
+            stream.status = StreamStatus::Enabled;
+        }
         for index in &mut self.indexes {
             index.is_backfilling = false;
         }

@@ -7,10 +7,12 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_kv_store_core::api::{self, ABSENT, Batch, Item, Page, Request, Response, Scan, Stamp};
-use quorate_kv_store_core::keys::successor;
+use quorate_kv_store_core::keys::{is_in_changelog, successor};
+use quorate_kv_store_core::level;
 use serde_json::{Value as Json, json};
 use tokio::sync::oneshot;
 
+use super::log_range::LogRange;
 use crate::catalog::{Catalog, Timing};
 use crate::error::Result;
 use crate::{Call, DynamoDb, Store};
@@ -22,6 +24,11 @@ const PAGE_ITEMS: usize = 3;
 #[derive(Default)]
 pub struct MemoryStore {
     pub items: BTreeMap<Bytes, Item>,
+    pub logs: LogRange,
+    /// How many range boundaries every span of keys has.
+    pub range_splits: usize,
+    /// Keeps the store at the first feature level.
+    pub is_upgrading: bool,
     /// The next batch waits for this result, and fails if it is an error.
     pub next_batch: Option<oneshot::Receiver<Result<(), api::Error>>>,
     /// While set, the batches that write items wait.
@@ -38,6 +45,9 @@ pub struct MemoryStore {
 
 impl MemoryStore {
     fn scan(&self, scan: Scan) -> Page {
+        if is_in_changelog(&scan.start) {
+            return self.logs.scan(scan);
+        }
         let mut items: Vec<_> = self
             .items
             .range(scan.start..scan.end)
@@ -70,8 +80,18 @@ impl MemoryStore {
                 return Err(api::Error::ConditionFailed { index, version });
             }
         }
+        let (appends, operations): (Vec<_>, Vec<_>) = batch
+            .operations
+            .into_iter()
+            .partition(|op| is_in_changelog(&op.key));
+        if !appends.is_empty() && !self.logs.commit(appends) {
+            return Err(api::Error::ConditionFailed {
+                index: 0,
+                version: ABSENT,
+            });
+        }
         self.version += 1;
-        for api::Operation { key, mutation, .. } in batch.operations {
+        for api::Operation { key, mutation, .. } in operations {
             let Some(api::Mutation {
                 value,
                 expires_at_ms,
@@ -127,7 +147,10 @@ impl Store for Mutex<MemoryStore> {
         let mut store = self.lock().unwrap();
         let response = match request {
             Request::Get { key, .. } | Request::GetForUpdate { key, .. } => Response::Item {
-                item: store.items.get(&key).cloned(),
+                item: store
+                    .scan(crate::layout::scan(key.clone()..successor(&key), 1))
+                    .items
+                    .pop(),
                 context: Stamp::default(),
             },
             Request::GetMany(keys) => Response::Items(
@@ -153,6 +176,15 @@ impl Store for Mutex<MemoryStore> {
         }
         store.bytes_read += bytes;
         Ok(response)
+    }
+
+    async fn feature_level(&self) -> Result<u32, api::Error> {
+        let is_upgrading = self.lock().unwrap().is_upgrading;
+        Ok(if is_upgrading { 1 } else { level::LATEST })
+    }
+
+    async fn count_ranges(&self, _: std::ops::Range<Bytes>) -> Result<usize, api::Error> {
+        Ok(self.lock().unwrap().range_splits + 1)
     }
 }
 
