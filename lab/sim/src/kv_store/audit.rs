@@ -11,6 +11,7 @@ use quorate_multi_raft_core::{GroupId, read_state};
 use quorate_wire::MemberState;
 
 use super::state::World;
+use super::stream;
 use crate::harness::GROUP;
 
 const READABLE: &str = "the store is readable";
@@ -142,7 +143,7 @@ impl World {
                         "lost write: n-{at} has {key:?} = {record:?} in g{group}, after {floor:?}"
                     );
                 }
-                for (key, record) in &records {
+                for (key, record) in records.iter().filter(|(key, _)| !stream::owns(key)) {
                     let (item, floor) = (
                         record.clone().into_item(key.clone()),
                         floors.get(key).copied(),
@@ -161,6 +162,12 @@ impl World {
                     "divergence: n-{at} has other records in g{group}"
                 );
             }
+        }
+        if let Some(stream) = &mut self.kind.stream {
+            let records = first_replicas.into_values().flatten();
+            let items =
+                records.filter_map(|(key, record)| Some((key.clone(), record.into_item(key)?)));
+            stream.check(&items.collect(), &mut self.counters);
         }
     }
 }

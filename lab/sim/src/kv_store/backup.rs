@@ -6,6 +6,7 @@ use quorate_kv_store_core::node::Input;
 use quorate_kv_store_core::{keys, range};
 
 use super::state::{BACKUP, Event, RunningBackup, World};
+use super::stream;
 use crate::harness::Phase;
 use crate::queue::ms;
 
@@ -41,6 +42,7 @@ impl World {
             Ok(Ok(entries)) => backup.page.items.extend(
                 entries
                     .into_iter()
+                    .filter(|it| !stream::owns(&it.key))
                     .filter_map(|it| it.record.into_item(it.key)),
             ),
             Ok(Err(error)) => {

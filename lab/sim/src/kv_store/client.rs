@@ -4,11 +4,13 @@ use quorate_check::{Budget, Checker};
 use quorate_history::{History, Verdict};
 use quorate_kv_store_core::api::{self, Error, ReadLevel, Request};
 use quorate_kv_store_core::keys::{self, Class};
+use quorate_kv_store_core::level;
 use quorate_kv_store_core::node::Input;
 use quorate_lab_plan::{Workload, WorkloadName};
 use serde_json::Value;
 
 use super::calls::{Next, OpenCall, Table, open_accounts};
+use super::oracle::Floors;
 use super::state::{Event, OpenRequest, RecordedWorkload, Requester, World};
 use crate::harness::Phase;
 use crate::plan::{Features, Generator};
@@ -78,6 +80,17 @@ impl World {
         let Some(at) = self.pick_server() else {
             return self.schedule_client(client);
         };
+        let process = self.nodes[at]
+            .process
+            .as_ref()
+            .expect("the member is ready");
+        if process.node.context().level >= level::STREAMS
+            && let Some(stream) = &mut self.kind.stream
+            && self.rng.u8(..3) > 0
+        {
+            let (step, request) = stream.begin(&mut self.rng);
+            return self.send_request(at, Requester::Stream { client, step }, request);
+        }
         let (now, workload) = (self.now(), self.rng.usize(..=self.kind.workloads.len()));
         let Some(RecordedWorkload {
             generator,
@@ -111,7 +124,10 @@ impl World {
         self.trace.event(now, &[1, at as u64, token], || {
             format!("n-{at} <- client {token}: {request:?}")
         });
-        let floors = self.kind.oracle.on_request(&request);
+        let floors = match requester {
+            Requester::Stream { .. } => Floors::new(),
+            _ => self.kind.oracle.on_request(&request),
+        };
         self.push_node_input(
             at,
             Input::Request {
@@ -147,9 +163,11 @@ impl World {
             .event(now, &[2, token, result.is_ok().into()], || {
                 format!("n-{at} -> client {token}: {result:?}")
             });
-        self.kind
-            .oracle
-            .on_result(&request, &floors, &result, &mut self.counters);
+        if !matches!(requester, Requester::Stream { .. }) {
+            self.kind
+                .oracle
+                .on_result(&request, &floors, &result, &mut self.counters);
+        }
         let is_served = matches!(result, Ok(_) | Err(Error::ConditionFailed { .. }));
         self.kind.served_in_a_row = if is_served {
             self.kind.served_in_a_row + 1
@@ -165,6 +183,15 @@ impl World {
         }
         let (mut open, place) = match requester {
             Requester::Random { client } => return self.schedule_client(client),
+            Requester::Stream { client, step } => {
+                let stream = self.kind.stream.as_mut().expect("the seed has a stream");
+                return match stream.on_result(step, result, &mut self.rng, &mut self.counters) {
+                    Some((step, request)) => {
+                        self.send_request(at, Requester::Stream { client, step }, request)
+                    }
+                    None => self.schedule_client(client),
+                };
+            }
             Requester::Call(open, place) => (open, place),
             #[cfg(test)]
             Requester::Test => return drop(self.kind.results.insert(token, result)),

@@ -2,6 +2,7 @@
 
 use prost::Message as _;
 use quorate_kv_store_core::api::Request;
+use quorate_kv_store_core::keys::is_in_changelog;
 use quorate_kv_store_core::range::{self, Command, Op, Outcome, Prepare, Responses};
 use quorate_multi_raft_core::ReplicaChange;
 
@@ -97,6 +98,9 @@ impl World {
                     "merges",
                     self.kind.log.merged.insert(merge.state.descriptor.id),
                 );
+                let mut keys = merge.rows.iter().map(|row| &row.key[1..]);
+                self.counters
+                    .add_if("merges with changelogs", keys.any(is_in_changelog));
                 self.counters
                     .add_if("merges with intents", merge.state.intents > 0);
                 self.counters.add_if(

@@ -44,6 +44,8 @@ impl Kind for KvStore {
         "planned restarts",
         "requests during planned changes",
         "pages of scans",
+        "shards read to their end",
+        "merges with changelogs",
         "expiries",
         "purges of tombstones",
         "unsynced pending writes lost",
@@ -91,6 +93,7 @@ impl Kind for KvStore {
         ("Split, merge or move", "lost write:", "moves"),
         ("Lost member", "is under-replicated", "lost disks"),
         ("Backup", "backup: it has version", "backups checked"),
+        ("Stream", "stream: item", "stream records"),
     ];
     type Process = Process;
     type Message = Bytes;
@@ -115,6 +118,8 @@ impl Kind for KvStore {
         }
         if world.kind.parameters.has_strong_requests {
             world.draw_workloads();
+            // A copy of the generator keeps the other seeds independent of this choice.
+            world.kind.stream = (world.rng.clone().u8(..4) == 0).then(Default::default);
         }
         (0..world.nodes.len()).for_each(|at| world.step_clock(at));
         (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_kv_store_core::keys;
+use quorate_kv_store_core::{changelog, keys};
 use quorate_multi_raft_core::GroupId;
 
 use super::state::World;
@@ -115,7 +115,11 @@ impl World {
             ),
             (
                 state.bytes >= self.kind.parameters.placement.split_bytes
-                    && self.records(at, group).len() > 1,
+                    && self
+                        .records(at, group)
+                        .keys()
+                        .skip(1)
+                        .any(|key| !changelog::is_in_tail(key)),
                 "is not split",
             ),
             (!groups.is_quiescent(group), "still sends heartbeats"),

@@ -6,6 +6,7 @@
 //! | `process`, `operator`, `faults` | the server's shell, scaling and restarts, and the faults |
 //! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
 //! | `oracle` | checks the versions and stamps in each response |
+//! | `stream`, `stream_history` | a table with a stream, and the check of its records against the writes |
 //! | `commands`, `audit` | check the ranges' logs and stored state |
 //! | `backup`, `liveness` | backups under load, and convergence |
 //! | `slow_commits` | tests of progress while every Raft commit is slow |
@@ -28,5 +29,7 @@ mod random_requests;
 #[cfg(test)]
 mod slow_commits;
 mod state;
+mod stream;
+mod stream_history;
 
 pub use state::KvStore;

@@ -17,6 +17,7 @@ use quorate_wire::kv_store::Resize;
 use super::calls::{OpenCall, Table};
 use super::oracle::{Floors, Oracle};
 use super::parameters::Parameters;
+use super::stream::{Step, StreamedTable};
 use crate::plan::Generator;
 use crate::queue::Time;
 
@@ -36,6 +37,7 @@ pub struct KvStore {
     /// The class of a plan's table.
     pub(super) plan_class: Class,
     pub(super) workloads: Vec<RecordedWorkload>,
+    pub(super) stream: Option<StreamedTable>,
     pub(super) requests: BTreeMap<u64, OpenRequest>,
     /// The results of a test's own requests, by token.
     #[cfg(test)]
@@ -65,6 +67,7 @@ impl KvStore {
                 .collect(),
             plan_class: Class::Mixed,
             workloads: Vec::new(),
+            stream: None,
             requests: BTreeMap::new(),
             #[cfg(test)]
             results: BTreeMap::new(),
@@ -138,6 +141,10 @@ pub(super) struct OpenRequest {
 pub(super) enum Requester {
     Random {
         client: usize,
+    },
+    Stream {
+        client: usize,
+        step: Step,
     },
     /// A call, with its workload and its index in that history. A plan records its own calls.
     Call(Box<OpenCall>, Option<(usize, usize)>),
