@@ -35,3 +35,14 @@ connect_dynamodb() {
     -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H "x-amz-target: DynamoDB_20120810.$0" \
     -H "content-type: application/x-amz-json-1.0" -d {} "$AWS_ENDPOINT_URL_DYNAMODB"' "$1"
 }
+
+# dynamodb_export FOLDER: writes an export of the table `copied`, with one item.
+dynamodb_export() {
+  mkdir -p "$1/data"
+  echo '{"Item": {"id": {"S": "round-trip"}}}' | gzip >"$1/data/a.json.gz"
+  echo '{"dataFileS3Key": "AWSDynamoDB/1/data/a.json.gz", "itemCount": 1}' >"$1/manifest-files.json"
+  echo '{"tableArn": "arn:aws:dynamodb:::table/copied", "outputFormat": "DYNAMODB_JSON", "itemCount": 1}' >"$1/manifest-summary.json"
+  echo '{"Table": {"BillingModeSummary": {"BillingMode": "PAY_PER_REQUEST"},
+    "KeySchema": [{"AttributeName": "id", "KeyType": "HASH"}],
+    "AttributeDefinitions": [{"AttributeName": "id", "AttributeType": "S"}]}}' >"$1/table.json"
+}

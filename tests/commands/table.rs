@@ -95,6 +95,14 @@ const KV_STORE: &[Row] = &[
     ),
     Prints("connect_curl /kv/table/a", "one"),
     Prints("connect_dynamodb ListTables", "TableNames"),
+    Prints(
+        "dynamodb_export in; quorate kv --of $R import --from in --overwrite",
+        "copied\t1",
+    ),
+    Prints(
+        "quorate kv --of $R export --to out --table copied; zcat out/copied/data/*",
+        "round-trip",
+    ),
     Prints("quorate kv --of $R delete table/a", ""),
 ];
 

@@ -215,6 +215,7 @@ impl ClientConfig {
         self.examples.push(format!(
             "(. {environment}; aws dynamodb list-tables --endpoint-url {url})"
         ));
+        self.set("AWS_ENDPOINT_URL_DYNAMODB_STREAMS", &url);
         self.set("AWS_ENDPOINT_URL_DYNAMODB", url);
     }
 

@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::{self, Read};
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use clap::{Args, Subcommand, ValueEnum};
@@ -78,21 +78,48 @@ pub(super) enum KvCommand {
         #[arg(short, long, value_enum, default_value_t)]
         output: Format,
     },
-    /// Copies the keys and leases of a running etcd into an empty RaftCluster.
+    /// Copies a running etcd into an empty RaftCluster, or DynamoDB tables into a KvStore.
     ///
-    /// It follows etcd until its writers stop, and prints the last revision. Keys keep their
-    /// revisions. The RaftCluster refuses other writes meanwhile. An interrupted import can be run
-    /// again.
-    #[command(after_help = "Example:\n  quorate kv import --from http://127.0.0.1:2379")]
+    /// A RaftCluster follows etcd until its writers stop, and prints the last revision. Keys keep
+    /// their revisions and leases. It refuses other writes meanwhile.
+    ///
+    /// A KvStore reads any DynamoDB endpoint, or a folder in DynamoDB's JSON export format. Requests
+    /// are signed with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_REGION.
+    ///
+    /// An interrupted import can be run again.
+    #[command(
+        after_help = "Examples:\n  quorate kv import --from http://127.0.0.1:2379\n  quorate kv import --from http://127.0.0.1:8000 --table orders --follow"
+    )]
     Import(ImportArgs),
+    /// Copies a KvStore's DynamoDB tables to another DynamoDB endpoint, or to a folder.
+    ///
+    /// A folder gets DynamoDB's JSON export format. Requests to an endpoint are signed as for
+    /// `import`. An interrupted export resumes when it is run again.
+    #[command(after_help = "Example:\n  quorate kv export --to ./tables")]
+    Export(ExportArgs),
+}
+
+impl KvCommand {
+    /// Whether the arguments can only mean DynamoDB tables.
+    pub fn copies_tables(&self) -> bool {
+        let Self::Import(ImportArgs { copy, from, .. }) = self else {
+            return matches!(self, Self::Export(_));
+        };
+        copy.follow
+            || copy.overwrite
+            || copy.parallel.is_some()
+            || copy.checkpoint.is_some()
+            || !copy.table.is_empty()
+            || Path::new(&from.join(",")).is_dir()
+    }
 }
 
 #[derive(Debug, Args)]
 pub(super) struct ImportArgs {
-    /// The client URLs of etcd's members.
-    #[arg(long, required = true, value_name = "URL", value_delimiter = ',')]
-    pub from: Vec<http::Uri>,
-    /// etcd's CA certificate, for https URLs.
+    /// The client URLs of etcd's members, the URLs of a DynamoDB endpoint, or a folder of exports.
+    #[arg(long, required = true, value_name = "SOURCE", value_delimiter = ',')]
+    pub from: Vec<String>,
+    /// The source's CA certificate, for https URLs.
     #[arg(long, value_name = "FILE")]
     pub from_ca: Option<PathBuf>,
     /// A client certificate to present to etcd.
@@ -104,7 +131,40 @@ pub(super) struct ImportArgs {
     /// An etcd user that may read all keys. Its password is read from ETCDCTL_PASSWORD.
     #[arg(long, value_name = "NAME")]
     pub from_user: Option<String>,
-    /// Finishes when etcd has had no write for this many seconds.
+    #[command(flatten)]
+    pub copy: CopyOptions,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ExportArgs {
+    /// The URLs of a DynamoDB endpoint, or a folder.
+    #[arg(long, required = true, value_name = "TARGET", value_delimiter = ',')]
+    pub to: Vec<String>,
+    /// The endpoint's CA certificate, if it is not a public one.
+    #[arg(long, value_name = "FILE")]
+    pub to_ca: Option<PathBuf>,
+    #[command(flatten)]
+    pub copy: CopyOptions,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct CopyOptions {
+    /// A DynamoDB table to copy; repeatable (KvStore). [default: all]
+    #[arg(long, value_name = "NAME", value_delimiter = ',')]
+    pub table: Vec<String>,
+    /// How many segments or files are copied at once (KvStore). [default: 8]
+    #[arg(long, value_name = "COUNT", value_parser = clap::value_parser!(u8).range(1..=64))]
+    pub parallel: Option<u8>,
+    /// Also copies into tables that have items, and replaces those with the same key (KvStore).
+    #[arg(long)]
+    pub overwrite: bool,
+    /// The file that an interrupted copy resumes from (KvStore). [default: kv-COMMAND.checkpoint]
+    #[arg(long, value_name = "FILE")]
+    pub checkpoint: Option<PathBuf>,
+    /// Copies later changes from the source's streams until its writers stop (KvStore).
+    #[arg(long)]
+    pub follow: bool,
+    /// Stops following when the source has had no write for this many seconds.
     #[arg(long, value_name = "SECONDS", default_value_t = 10)]
     pub idle: u64,
 }

@@ -13,7 +13,15 @@ use super::args::KvCommand;
 /// The implementation of the subcommands for one kind.
 pub(super) struct Backend {
     pub kind: &'static str,
-    pub run: fn(Endpoints, KvCommand) -> LocalBoxFuture<'static, Result<()>>,
+    pub run: fn(Target, KvCommand) -> LocalBoxFuture<'static, Result<()>>,
+}
+
+/// The store that a subcommand talks to.
+pub(super) struct Target {
+    pub endpoints: Endpoints,
+    /// `None` with `--at`.
+    pub access: Option<Access>,
+    pub server_name: Option<String>,
 }
 
 /// The resource that `--of` selects, of the first kind that has one.

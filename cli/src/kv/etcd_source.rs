@@ -55,9 +55,11 @@ pub(super) struct EtcdSource {
 
 impl EtcdSource {
     pub fn new(args: &ImportArgs) -> Result<Self> {
+        let parse = |url: &String| url.parse().with_context(|| format!("{url} is not a URL"));
+        let urls: Vec<Uri> = args.from.iter().map(parse).collect::<Result<_>>()?;
         let scheme = args.from_ca.as_ref().map_or("http", |_| "https");
         ensure!(
-            args.from.iter().all(|url| url.scheme_str() == Some(scheme)),
+            urls.iter().all(|url| url.scheme_str() == Some(scheme)),
             "--from must begin with http://, or with https:// together with --from-ca"
         );
         let (mut tls, mut login) = (None, None);
@@ -78,7 +80,7 @@ impl EtcdSource {
             login = Some(AuthenticateRequest { name, password });
         }
         Ok(Self {
-            urls: args.from.clone(),
+            urls,
             tls,
             login,
             connection: None,

@@ -2,7 +2,6 @@
 //! the leases once the revision stops changing.
 
 use std::collections::HashSet;
-use std::io::Write;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
@@ -18,7 +17,7 @@ use quorate_net_client::http::{Endpoints, request};
 
 use super::args::ImportArgs;
 use super::etcd_source::{EtcdSource, Refused, Responses};
-use super::output::emit;
+use super::output::{emit, progress};
 
 /// As both ends of a range, it selects all keys.
 const ALL_KEYS: Bytes = Bytes::from_static(b"\0");
@@ -43,9 +42,12 @@ pub(super) async fn import(target: &Endpoints, args: &ImportArgs) -> Result<()> 
         lease_ids: HashSet::new(),
     };
     import.send(ImportRequest::default()).await?;
-    import.run(Duration::from_secs(args.idle)).await.context(
-        "the import is unfinished, and the cluster refuses writes until you run it again",
-    )?;
+    import
+        .run(Duration::from_secs(args.copy.idle))
+        .await
+        .context(
+            "the import is unfinished, and the cluster refuses writes until you run it again",
+        )?;
     let revision = import.revision;
     let latest = current_revision(&mut import.source).await;
     let latest = latest.context("the import finished, but etcd may have later writes")?;
@@ -278,9 +280,4 @@ async fn current_revision(source: &mut EtcdSource) -> Result<i64> {
     };
     let response: RangeResponse = source.call("KV/Range", &request).await?;
     Ok(response.header.context("etcd sent no revision")?.revision)
-}
-
-fn progress(line: &str) {
-    // A closed pipe must not leave the import unfinished.
-    let _ = writeln!(std::io::stderr(), "{line}");
 }

@@ -16,7 +16,7 @@ use quorate_net_client::http::{Endpoints, status_of};
 use quorate_resource_client::ResourceClient;
 
 pub(crate) use args::KvArgs;
-use backend::Backend;
+use backend::{Backend, Target};
 use kv_store::BACKEND as SHARDED;
 use output::OutputClosed;
 use raft_cluster::BACKEND as SINGLE_GROUP;
@@ -37,22 +37,36 @@ pub(crate) async fn kv(host: Result<ResourceClient>, args: KvArgs) -> Result<()>
 
 async fn run(host: Result<ResourceClient>, args: KvArgs) -> Result<()> {
     let mut authorization = password::from_environment();
-    let (backend, mut endpoints) = if args.at.is_empty() {
-        let (backend, access) = backend::find(BACKENDS, &host?, args.of.as_deref()).await?;
+    let backends = if args.command.copies_tables() {
+        &[SHARDED]
+    } else {
+        BACKENDS
+    };
+    let (backend, mut endpoints, access) = if args.at.is_empty() {
+        let (backend, access) = backend::find(backends, &host?, args.of.as_deref()).await?;
         if authorization.is_none() {
             authorization = password::from_secret(&access).await?;
         }
         let access = access.with_ca_file(args.ca.as_deref())?;
-        (Some(backend), discovery::endpoints(&access).await?)
+        (
+            Some(backend),
+            discovery::endpoints(&access).await?,
+            Some(access),
+        )
     } else {
-        (None, Endpoints::at(&args.at)?)
+        (None, Endpoints::at(&args.at)?, None)
     };
     endpoints.authorization = authorization;
     endpoints.warn = Some(crate::warn);
-    let endpoints = endpoints.trusting(args.ca.as_deref(), args.server_name)?;
+    let endpoints = endpoints.trusting(args.ca.as_deref(), args.server_name.clone())?;
     let backend = match backend {
         Some(backend) => backend,
-        None => backend::detect(BACKENDS, &endpoints).await?,
+        None => backend::detect(backends, &endpoints).await?,
     };
-    (backend.run)(endpoints, args.command).await
+    let target = Target {
+        endpoints,
+        access,
+        server_name: args.server_name,
+    };
+    (backend.run)(target, args.command).await
 }

@@ -35,3 +35,8 @@ pub(super) fn emit(bytes: impl AsRef<[u8]>) -> Result<()> {
         result => Ok(result?),
     }
 }
+
+pub(super) fn progress(line: &str) {
+    // A closed pipe must not leave a copy unfinished.
+    let _ = writeln!(std::io::stderr(), "{line}");
+}

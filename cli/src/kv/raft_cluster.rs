@@ -16,7 +16,7 @@ use super::read;
 
 pub(super) const BACKEND: Backend = Backend {
     kind: "RaftCluster",
-    run: |endpoints, command| Box::pin(run(Client(endpoints), command)),
+    run: |target, command| Box::pin(run(Client(target.endpoints), command)),
 };
 
 const NO_TABLES: &str = "--table and --consistency do not apply to a RaftCluster";
@@ -32,6 +32,7 @@ async fn run(client: Client, command: KvCommand) -> Result<()> {
         } => write(&client, &key, Some(read_value(value)?), ttl, &options).await,
         KvCommand::Delete { key, options } => write(&client, &key, None, None, &options).await,
         KvCommand::Import(args) => import(&client.0, &args).await,
+        KvCommand::Export(_) => unreachable!("only a KvStore is selected for it"),
         KvCommand::List {
             prefix,
             options,

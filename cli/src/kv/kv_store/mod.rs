@@ -1,5 +1,7 @@
 //! `quorate kv` on a KvStore.
 
+mod tables;
+
 use std::ffi::OsStr;
 
 use anyhow::{Result, bail};
@@ -7,33 +9,33 @@ use bytes::Bytes;
 use quorate_net_client::http::{Endpoints, escape, request};
 
 use super::args::{KvCommand, ReadOptions, WriteOptions, read_value};
-use super::backend::Backend;
+use super::backend::{Backend, Target};
 use super::output::emit;
 use super::read;
 
 pub(super) const BACKEND: Backend = Backend {
     kind: "KvStore",
-    run: |endpoints, command| Box::pin(run(endpoints, command)),
+    run: |target, command| Box::pin(run(target, command)),
 };
 
-async fn run(endpoints: Endpoints, command: KvCommand) -> Result<()> {
+async fn run(target: Target, command: KvCommand) -> Result<()> {
+    let endpoints = &target.endpoints;
     match command {
-        KvCommand::Get { key, options } => read::get(&endpoints, &key, &read_query(options)).await,
+        KvCommand::Get { key, options } => read::get(endpoints, &key, &read_query(options)).await,
         KvCommand::Put {
             key,
             value,
             ttl,
             options,
-        } => write(&endpoints, &key, Some(read_value(value)?), ttl, options).await,
-        KvCommand::Delete { key, options } => write(&endpoints, &key, None, None, options).await,
+        } => write(endpoints, &key, Some(read_value(value)?), ttl, options).await,
+        KvCommand::Delete { key, options } => write(endpoints, &key, None, None, options).await,
         KvCommand::List {
             prefix,
             options,
             output,
-        } => read::list(&endpoints, prefix, &read_query(options), "version", output).await,
-        KvCommand::Import(_) => {
-            bail!("a KvStore cannot import from etcd; select another resource with --of")
-        }
+        } => read::list(endpoints, prefix, &read_query(options), "version", output).await,
+        KvCommand::Import(args) => tables::import(target, args).await,
+        KvCommand::Export(args) => tables::export(target, args).await,
         KvCommand::Watch { .. } => bail!("a KvStore has no watches; poll with `get` or `list`"),
     }
 }

@@ -1,0 +1,135 @@
+//! `quorate kv import` and `export` on a KvStore: copies DynamoDB tables.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_dynamodb_client::{Client, Credentials, Location, Options, Transport};
+use quorate_kind_clients::discovery::PortForwards;
+use quorate_resource_client::Access;
+
+use crate::kv::args::{CopyOptions, ExportArgs, ImportArgs};
+use crate::kv::backend::Target;
+use crate::kv::output::{emit, progress};
+use crate::kv::password;
+
+const PORT: &str = "dynamodb";
+const DEFAULT_PARALLEL: u8 = 8;
+
+pub(super) async fn import(target: Target, args: ImportArgs) -> Result<()> {
+    ensure!(
+        args.from_cert.is_none() && args.from_user.is_none(),
+        "--from-cert and --from-user are for etcd, which only a RaftCluster imports; select one with --of"
+    );
+    let source = other_end(&args.from, args.from_ca.as_deref())?;
+    copy(&source, &store(target).await?, args.copy, "import").await
+}
+
+pub(super) async fn export(source: Target, args: ExportArgs) -> Result<()> {
+    let target = other_end(&args.to, args.to_ca.as_deref())?;
+    copy(&store(source).await?, &target, args.copy, "export").await
+}
+
+async fn copy(
+    source: &Location,
+    target: &Location,
+    args: CopyOptions,
+    command: &str,
+) -> Result<()> {
+    let options = Options {
+        tables: args.table,
+        parallel: args.parallel.unwrap_or(DEFAULT_PARALLEL).into(),
+        follow: args.follow.then(|| Duration::from_secs(args.idle)),
+        overwrite: args.overwrite,
+        checkpoint: args
+            .checkpoint
+            .unwrap_or_else(|| format!("kv-{command}.checkpoint").into()),
+        report: progress,
+    };
+    for (table, items) in quorate_dynamodb_client::copy(source, target, options).await? {
+        emit(format!("{table}\t{items}\n"))?;
+    }
+    Ok(())
+}
+
+/// The value of `--from` or `--to`.
+fn other_end(values: &[String], ca: Option<&Path>) -> Result<Location> {
+    // The argument was split at commas, which a path may contain.
+    let name = values.join(",");
+    if !name.contains("://") {
+        ensure!(
+            ca.is_none(),
+            "a CA applies to a URL, but {name} is a folder"
+        );
+        return Ok(Location::Folder(std::path::absolute(name)?));
+    }
+    let read = |file: &Path| {
+        std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))
+    };
+    let transport = Transport::new(ca.map(read).transpose()?.as_deref())?;
+    let client = Client::new(
+        name,
+        values,
+        Credentials::from_environment()?,
+        transport,
+        crate::warn,
+    )?;
+    Ok(Location::Endpoint(Box::new(client)))
+}
+
+/// The KvStore's DynamoDB port, on either host.
+async fn store(target: Target) -> Result<Location> {
+    let access = target.access.context(
+        "--at and QUORATE_KV_URL do not name the DynamoDB port; select the KvStore with --of",
+    )?;
+    let anchor = access.trust_anchor().await?;
+    let scheme = if anchor.is_some() { "https" } else { "http" };
+    let mut transport = Transport::new(anchor.as_ref().map(|it| &it.pem[..]))?;
+    transport.server_name = target.server_name.or(anchor.map(|it| it.name));
+    let mut urls = Vec::new();
+    if let Some(forwards) = PortForwards::of(&access).await? {
+        for member in access.members().await?.iter().filter(|it| it.is_ready) {
+            urls.extend(
+                member
+                    .port(PORT)
+                    .map(|port| format!("{scheme}://{}:{port}", member.name)),
+            );
+        }
+        transport.dialer = Some(Arc::new(forwards));
+    } else if let Some(listed) = access.resource()["status"]["endpoints"].get(PORT) {
+        urls = serde_json::from_value(listed.clone())?;
+    }
+    let name = access.resource()["metadata"]["name"]
+        .as_str()
+        .context("the resource has no name")?;
+    let client = Client::new(
+        format!("kvstore/{name}"),
+        &urls,
+        credentials(&access).await?,
+        transport,
+        crate::warn,
+    )?;
+    Ok(Location::Endpoint(Box::new(client)))
+}
+
+async fn credentials(access: &Access) -> Result<Credentials> {
+    let password = match std::env::var(password::VARIABLE) {
+        Ok(given) if !given.is_empty() => Some(given),
+        _ => access
+            .password()
+            .await?
+            .map(String::from_utf8)
+            .transpose()
+            .ok()
+            .context("the password must be UTF-8 to sign DynamoDB requests")?,
+    };
+    // An access key's ID is its key in the Secret.
+    Ok(Credentials::new(
+        "password",
+        password
+            .as_deref()
+            .unwrap_or("unused")
+            .trim_end_matches(['\r', '\n']),
+    ))
+}

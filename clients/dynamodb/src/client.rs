@@ -1,0 +1,260 @@
+//! A client of the DynamoDB and Streams APIs, for requests that are safe to repeat.
+
+use std::cell::Cell;
+use std::io::ErrorKind;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use bytes::Bytes;
+use http::Request;
+use object_store::aws::{AwsAuthorizer, AwsCredential};
+use quorate_net_client::dialer::has_io_error;
+use quorate_net_client::retry::RetryTimer;
+use serde_json::Value as Json;
+use url::{Position, Url};
+
+use crate::transport::Transport;
+
+const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
+/// Applies until the endpoint has responded, so that a wrong URL is reported soon.
+const FIRST_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+const THROTTLING_CODES: [&str; 4] = [
+    "ThrottlingException",
+    "ProvisionedThroughputExceededException",
+    "RequestLimitExceeded",
+    "LimitExceededException",
+];
+
+/// An access key and a region.
+pub struct Credentials {
+    key: AwsCredential,
+    region: String,
+}
+
+impl Credentials {
+    /// A key for an endpoint that accepts any region.
+    pub fn new(key_id: &str, secret_key: &str) -> Self {
+        Self {
+            key: AwsCredential {
+                key_id: key_id.into(),
+                secret_key: secret_key.into(),
+                token: None,
+            },
+            region: "us-east-1".into(),
+        }
+    }
+
+    /// Reads AWS's variables. Without them, the key suits an endpoint that checks none.
+    pub fn from_environment() -> Result<Self> {
+        let variable = |name: &str| {
+            let value = std::env::var(name).ok().filter(|it| !it.is_empty());
+            // The signer panics on a value that cannot be in a header.
+            ensure!(
+                !value
+                    .as_ref()
+                    .is_some_and(|it| it.contains(char::is_control)),
+                "{name} contains a control character"
+            );
+            Ok(value)
+        };
+        let mut credentials = match variable("AWS_ACCESS_KEY_ID")? {
+            Some(id) => Self::new(
+                &id,
+                &variable("AWS_SECRET_ACCESS_KEY")?.context("AWS_SECRET_ACCESS_KEY is not set")?,
+            ),
+            None => Self::new("unused", "unused"),
+        };
+        credentials.key.token = variable("AWS_SESSION_TOKEN")?;
+        if let Some(region) = variable("AWS_REGION")?.or(variable("AWS_DEFAULT_REGION")?) {
+            credentials.region = region;
+        }
+        Ok(credentials)
+    }
+}
+
+/// An error response.
+#[derive(Debug, thiserror::Error)]
+#[error("{code}: {message}")]
+struct ApiError {
+    code: String,
+    message: String,
+    is_transient: bool,
+}
+
+/// Whether the endpoint responded with an error of this type.
+pub(crate) fn has_code(error: &anyhow::Error, code: &str) -> bool {
+    error
+        .downcast_ref::<ApiError>()
+        .is_some_and(|it| it.code == code)
+}
+
+/// Takes the elements of a list that a response may omit.
+pub(crate) fn take_list(list: &mut Json) -> Vec<Json> {
+    list.as_array_mut().map_or_else(Vec::new, std::mem::take)
+}
+
+/// Waits before a retry: exponentially longer, with jitter, for up to 3.2 s.
+pub(crate) async fn back_off(attempt: u32) {
+    let max_ms = 50 << attempt.min(6);
+    tokio::time::sleep(Duration::from_millis(fastrand::u64(max_ms / 2..max_ms))).await;
+}
+
+/// One DynamoDB endpoint. Requests go to its URLs in turn.
+pub struct Client {
+    /// Identifies the endpoint in messages and checkpoints.
+    pub(crate) name: String,
+    urls: Vec<Url>,
+    credentials: Credentials,
+    transport: Transport,
+    warn: fn(&str),
+    requests: Cell<usize>,
+    has_responded: Cell<bool>,
+}
+
+impl Client {
+    /// `warn` is called when a request has been retried for several seconds.
+    pub fn new(
+        name: String,
+        urls: &[String],
+        credentials: Credentials,
+        transport: Transport,
+        warn: fn(&str),
+    ) -> Result<Self> {
+        ensure!(!urls.is_empty(), "{name} serves no clients yet");
+        let parse = |text: &String| {
+            let url = Url::parse(text)
+                .ok()
+                .filter(|url| matches!(url.scheme(), "http" | "https"));
+            url.with_context(|| format!("{text} is not an http:// or https:// URL"))
+        };
+        Ok(Self {
+            name,
+            urls: urls.iter().map(parse).collect::<Result<_>>()?,
+            credentials,
+            transport,
+            warn,
+            requests: Cell::new(0),
+            has_responded: Cell::new(false),
+        })
+    }
+
+    pub(crate) async fn call(&self, operation: &str, body: Json) -> Result<Json> {
+        self.retry("DynamoDB", operation, body).await
+    }
+
+    pub(crate) async fn call_streams(&self, operation: &str, body: Json) -> Result<Json> {
+        self.retry("DynamoDBStreams", operation, body).await
+    }
+
+    async fn retry(&self, service: &str, operation: &str, mut body: Json) -> Result<Json> {
+        body.as_object_mut()
+            .expect("a request is an object")
+            .retain(|_, value| !value.is_null());
+        let body = Bytes::from(body.to_string());
+        let limit = if self.has_responded.get() {
+            RETRY_TIMEOUT
+        } else {
+            FIRST_RETRY_TIMEOUT
+        };
+        let mut timer = RetryTimer::new(limit, Some(self.warn));
+        let first = self.requests.replace(self.requests.get() + 1);
+        let mut attempt = 0;
+        loop {
+            let url = &self.urls[(first + attempt as usize) % self.urls.len()];
+            let request = sign(url, service, operation, body.clone(), &self.credentials)?;
+            let error = match self.exchange(request).await {
+                Ok(response) => return Ok(response),
+                Err(error) => error.context(format!("{operation} failed at {}", self.name)),
+            };
+            let is_final = error
+                .downcast_ref::<ApiError>()
+                .is_some_and(|it| !it.is_transient)
+                || has_io_error(&error, ErrorKind::PermissionDenied);
+            if is_final || !timer.allows_retry(&error) {
+                return Err(error);
+            }
+            back_off(attempt).await;
+            attempt += 1;
+        }
+    }
+
+    async fn exchange(&self, request: Request<Bytes>) -> Result<Json> {
+        let response = self.transport.send(request).await?;
+        self.has_responded.set(true);
+        let status = response.status();
+        let body = serde_json::from_slice(response.body()).map_or(Json::Null, Json::Object);
+        if status.is_success() && body.is_object() {
+            return Ok(body);
+        }
+        let code = body["__type"].as_str().and_then(|it| it.rsplit('#').next());
+        let message = body["message"].as_str().or(body["Message"].as_str());
+        Err(ApiError {
+            is_transient: status.is_server_error()
+                || code.is_some_and(|it| THROTTLING_CODES.contains(&it)),
+            code: code.map_or_else(|| status.to_string(), str::to_owned),
+            message: message
+                .or(code)
+                .unwrap_or("this is not a DynamoDB endpoint")
+                .into(),
+        }
+        .into())
+    }
+}
+
+fn sign(
+    url: &Url,
+    service: &str,
+    operation: &str,
+    body: Bytes,
+    credentials: &Credentials,
+) -> Result<Request<Bytes>> {
+    let mut host = url[Position::BeforeHost..Position::AfterPort].to_owned();
+    let mut region = credentials.region.as_str();
+    // AWS has the region in the host, and serves streams on another one.
+    if let Some(domain) = url.domain()
+        && let ["dynamodb", in_host, "amazonaws", ..] = Vec::from_iter(domain.split('.'))[..]
+    {
+        region = in_host;
+        if service == "DynamoDBStreams" {
+            host.insert_str(0, "streams.");
+        }
+    }
+    let mut request = Request::post(format!("{}://{host}{}", url.scheme(), url.path()))
+        .header("content-type", "application/x-amz-json-1.0")
+        .header("x-amz-target", format!("{service}_20120810.{operation}"))
+        .body(body.clone().into())?;
+    AwsAuthorizer::new(&credentials.key, "dynamodb", region).try_authorize(&mut request, None)?;
+    request.headers_mut().insert("host", host.parse()?);
+    Ok(request.map(|_| body))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_request_for_aws_has_the_region_of_its_url_and_the_host_of_its_service() {
+        let url = "https://dynamodb.eu-north-1.amazonaws.example:443"
+            .parse()
+            .unwrap();
+        let credentials = Credentials::new("id", "secret");
+        let request = sign(
+            &url,
+            "DynamoDBStreams",
+            "GetRecords",
+            Bytes::new(),
+            &credentials,
+        )
+        .unwrap();
+        assert_eq!(
+            request.headers()["host"],
+            "streams.dynamodb.eu-north-1.amazonaws.example"
+        );
+        assert!(
+            request.headers()["authorization"]
+                .to_str()
+                .unwrap()
+                .contains("/eu-north-1/dynamodb/")
+        );
+    }
+}

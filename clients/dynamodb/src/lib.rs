@@ -1,0 +1,19 @@
+//! Copies tables between DynamoDB endpoints, and from and to DynamoDB's JSON export format.
+//!
+//! Every write is a whole item or a delete, so any step can be repeated after an interruption.
+#![cfg_attr(test, allow(clippy::unwrap_used))]
+
+mod checkpoint;
+mod client;
+mod copy;
+mod definition;
+mod export_files;
+mod follower;
+mod items;
+mod location;
+mod transport;
+
+pub use client::{Client, Credentials};
+pub use copy::{Options, copy};
+pub use location::Location;
+pub use transport::Transport;
