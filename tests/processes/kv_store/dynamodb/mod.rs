@@ -2,6 +2,7 @@
 
 mod fixture;
 mod namespace;
+mod streams;
 mod suites;
 
 use anyhow::Result;

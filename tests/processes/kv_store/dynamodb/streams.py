@@ -1,0 +1,180 @@
+"""Scenarios with streams on the KvStore `demo`: a consumer, and `quorate kv import` and `export`."""
+
+import json
+import os
+import random
+import signal
+import subprocess
+import sys
+import threading
+import time
+import urllib.request
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+from pathlib import Path
+
+import boto3
+from botocore.config import Config
+
+STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+
+
+def endpoints(name):
+    return json.loads(subprocess.check_output(["quorate", "get", "kvstore", name, "-o", "json"]))["status"]["endpoints"]
+
+
+def connect(url):
+    return boto3.client("dynamodb", endpoint_url=url, config=Config(retries={"total_max_attempts": 12}))
+
+
+def numbers(**values):
+    return {name: {"N": str(value)} for name, value in values.items()}
+
+
+def wait(what, holds):
+    deadline = time.monotonic() + 180
+    while not holds():
+        assert time.monotonic() < deadline, f"timed out: {what}"
+        time.sleep(0.2)
+
+
+def create(client, **options):
+    options.setdefault("AttributeDefinitions", []).append({"AttributeName": "id", "AttributeType": "N"})
+    key = [{"AttributeName": "id", "KeyType": "HASH"}]
+    table = client.create_table(TableName="orders", BillingMode="PAY_PER_REQUEST", KeySchema=key, StreamSpecification=STREAM, **options)
+    client.update_time_to_live(TableName="orders", TimeToLiveSpecification={"AttributeName": "expires", "Enabled": True})
+    return table["TableDescription"]["LatestStreamArn"]
+
+
+def scan(client, **options):
+    pages = client.get_paginator("scan").paginate(TableName="orders", ConsistentRead=not options, **options)
+    return {int(item["id"]["N"]): item for page in pages for item in page["Items"]}
+
+
+@contextmanager
+def repeating(write, threads):
+    stop = threading.Event()
+
+    def repeat():
+        while not stop.wait(0.3):
+            write()
+
+    with ThreadPoolExecutor(threads) as pool:
+        writers = [pool.submit(repeat) for _ in range(threads)]
+        try:
+            yield
+        finally:
+            stop.set()
+            for writer in writers:
+                writer.result()
+
+
+@contextmanager
+def running(command, **options):
+    with subprocess.Popen(command, text=True, **options) as process:
+        try:
+            yield process
+        finally:
+            process.kill()
+
+
+def consume(libraries, *members):
+    """The consumer sees each change once and in order. A member is NAME=PID."""
+    demo = endpoints("demo")
+    clients = [connect(url) for url in demo["dynamodb"]]
+    arn = create(clients[0])
+    output = Path("records")
+
+    def records():
+        return [line.split() for line in output.read_text().split("\n")[:-1]]
+
+    def update(key, expression="ADD revision :v", value=None):
+        values = {":v": {"N": "1"}} | ({":w": value} if value else {})
+        return {"TableName": "orders", "Key": numbers(id=key), "UpdateExpression": expression, "ExpressionAttributeValues": values}
+
+    def write():
+        first, *others = random.sample(range(12), 3)
+        random.choice(clients).update_item(**update(first))
+        random.choice(clients).transact_write_items(TransactItems=[{"Update": update(key)} for key in others])
+
+    def kill_leader_of_last_shard():
+        request = urllib.request.Request(demo["client"][0] + "/v1/ranges?limit=100", headers={"Authorization": "Bearer for-http"})
+        ranges = json.load(urllib.request.urlopen(request))["ranges"]
+        leader = [it for it in ranges if it["start"].startswith(("/min", "/dynamodb/a"))][-1]["leader"]
+        if leader:
+            os.kill(int(dict(it.split("=") for it in members)[leader]), signal.SIGKILL)
+        return leader
+
+    java = ["java", "-XX:TieredStopAtLevel=1", "-cp", f"{libraries}/*", Path(__file__).with_name("Consumer.java")]
+    with output.open("w") as file, running([*java, demo["dynamodb"][0], arn], stdout=file):
+        write()
+        wait("the consumer starts", records)
+        with repeating(write, 2):
+            for key in range(100, 130):
+                clients[0].update_item(**update(key, "ADD revision :v SET filler = :w", {"B": bytes(4000)}))
+            wait("the consumer reads a child shard", lambda: len({shard for shard, _, _ in records()}) > 1)
+            wait("the shard has a leader", kill_leader_of_last_shard)
+            for _ in range(10):
+                write()
+        expected = {key: [str(n + 1) for n in range(int(item["revision"]["N"]))] for key, item in scan(clients[0]).items()}
+        clients[0].put_item(TableName="orders", Item=numbers(id=-1, revision=1, expires=int(time.time())))
+        expected[-1] = ["1", "dynamodb.amazonaws.com"]
+        wait("the consumer catches up", lambda: len(records()) >= sum(map(len, expected.values())))
+    seen = {}
+    for _, key, change in records():
+        seen.setdefault(int(key), []).append(change)
+    assert seen == expected, (seen, expected)
+    print(len(records()), "records in", len({shard for shard, _, _ in records()}), "shards")
+
+
+def copy(other_url):
+    """Imports under writes and a kill, and then takes the table through a folder and back out."""
+    other, demo = connect(other_url), connect(endpoints("demo")["dynamodb"][0])
+    kv = ["quorate", "kv", "--of", "demo"]
+
+    def run(*arguments, fails_with=None):
+        ended = subprocess.run([*kv, *arguments], capture_output=True, text=True)
+        assert (ended.returncode != 0 and fails_with in ended.stderr) if fails_with else ended.returncode == 0, ended
+
+    def item(key):
+        nested = {"L": [{"NULL": True}, {"M": {"é\n": {"SS": ["a"]}}}]}
+        return numbers(id=key, amount=random.randrange(10**38)) | {"filler": {"B": random.randbytes(300)}, "nested": nested}
+
+    def write():
+        other.put_item(TableName="orders", Item=item(random.randrange(700)))
+        other.delete_item(TableName="orders", Key=numbers(id=random.randrange(700)))
+
+    def check(client):
+        assert scan(client) == scan(client, IndexName="by-amount") == expected
+        assert client.describe_table(TableName="orders")["Table"]["StreamSpecification"] == STREAM
+        assert client.describe_time_to_live(TableName="orders")["TimeToLiveDescription"]["AttributeName"] == "expires"
+
+    index = {"IndexName": "by-amount", "KeySchema": [{"AttributeName": "amount", "KeyType": "HASH"}], "Projection": {"ProjectionType": "ALL"}}
+    create(other, GlobalSecondaryIndexes=[index], AttributeDefinitions=[{"AttributeName": "amount", "AttributeType": "N"}])
+    for first in range(0, 600, 25):
+        other.batch_write_item(RequestItems={"orders": [{"PutRequest": {"Item": item(first + n)}} for n in range(25)]})
+
+    follow = ["import", "--from", other_url, "--follow", "--parallel", "1"]
+    with repeating(write, 1):
+        # The first run dies as soon as it has saved some items, and the second while it follows.
+        for sign in ("copied ", "following "):
+            with running([*kv, *follow, "--idle", "600"], stderr=subprocess.PIPE) as process:
+                assert any(line.startswith(sign) and not line.startswith("copied 0") for line in process.stderr)
+    write()
+    run("import", "--from", other_url, fails_with="belongs to the unfinished copy")
+    run(*follow, "--idle", "1")
+    expected = scan(other)
+    check(demo)
+
+    run("import", "--from", other_url, fails_with="--overwrite")
+    run("import", "--from", other_url, "--table", "absent", fails_with="has no table absent")
+    run("export", "--to", "tables")
+    run("export", "--to", "tables", fails_with="already exists")
+    for client, arguments in [(demo, ["import", "--from", "tables"]), (other, ["export", "--to", other_url])]:
+        client.delete_table(TableName="orders")
+        run(*arguments)
+        check(client)
+    assert not list(Path().glob("*.checkpoint"))
+
+
+globals()[sys.argv[1]](*sys.argv[2:])
