@@ -101,11 +101,6 @@ async fn unsupported_features_are_refused_by_name() {
         ("PutResourcePolicy", json!({}), "resource policies"),
         (
             "UpdateTable",
-            json!({ "StreamSpecification": { "StreamEnabled": true } }),
-            "Streams",
-        ),
-        (
-            "UpdateTable",
             json!({ "ReplicaUpdates": [] }),
             "ReplicaUpdates",
         ),
