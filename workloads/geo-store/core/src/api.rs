@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::causal::{Dependencies, Dot};
-use crate::redis::{Pipeline, Replies};
+use crate::pipeline::{Pipeline, Replies};
 
 /// The longest key, field name, set element or idempotency key.
 pub const MAX_NAME_BYTES: usize = 4 << 10;
@@ -238,17 +238,6 @@ impl Command {
         })
     }
 
-    /// Whether it may add data, and is therefore refused on a full disk.
-    #[must_use]
-    pub fn needs_space(&self) -> bool {
-        use Operation::{Add, Increment, Set};
-        if let Self::Redis(pipeline) = self {
-            return pipeline.needs_space();
-        }
-        self.operations()
-            .any(|it| matches!(it, Increment { .. } | Add { .. } | Set { .. }))
-    }
-
     /// Whether it is a write that has no effect on a replica that lacks earlier writes, or that has a later one.
     ///
     /// Such a write first compares its rows with as many replicas as it writes to. A later request can overtake it meanwhile.
@@ -280,7 +269,7 @@ impl Command {
             .any(|it| matches!(it, Increment { idempotency_key, .. } if idempotency_key.is_some()))
     }
 
-    fn operations(&self) -> impl Iterator<Item = &Operation> {
+    pub(crate) fn operations(&self) -> impl Iterator<Item = &Operation> {
         let steps = match self {
             Self::Key { steps, .. } => steps.as_slice(),
             Self::Scan { .. } | Self::Redis(_) => &[],

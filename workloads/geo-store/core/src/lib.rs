@@ -17,7 +17,10 @@
 
 pub mod api;
 pub mod causal;
+pub mod database;
 pub mod node;
+mod partition_set;
+mod pipeline;
 mod planted;
 pub mod proto;
 pub mod redis;

@@ -9,8 +9,8 @@ use prost::Message;
 use quorate_store::Read;
 
 use super::message::{Dots, Rows};
-use super::placement::PartitionSet;
 use crate::causal::Partition;
+use crate::partition_set::PartitionSet;
 use crate::replica::{Elsewhere, KeyRange, Layout, Replica, ReplicaError};
 
 const PAGE_BYTES: usize = 128 << 10;

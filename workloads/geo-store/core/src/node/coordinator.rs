@@ -6,10 +6,10 @@ use quorate_store::{Read, StateError};
 use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
 use super::pending::{Accepted, Origin, QuorumWrite};
-use super::placement::PartitionSet;
 use super::state::{Node, reported};
 use crate::api::{Command, Error, Request, Response, WriteLevel};
 use crate::causal::{Dependencies, Dot, Partition, is_running};
+use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::{Delta, MOVE, ReplicaError};
 

@@ -6,9 +6,9 @@ use quorate_store::Read;
 
 use super::partition::Recovery;
 use super::peer::Peer;
-use super::placement::PartitionSet;
 use super::state::{Node, reported};
 use crate::causal::{Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 
 impl<S: Read> Node<S> {
     /// Declares that the store has lost writes. Each partition then waits for a replica that has a

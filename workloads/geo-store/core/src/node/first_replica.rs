@@ -11,10 +11,10 @@ use super::barrier::Scope;
 use super::coordinator::is_stable;
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
-use super::placement::PartitionSet;
 use super::state::Node;
 use crate::api::{Command, ReadLevel};
 use crate::causal::Partition;
+use crate::partition_set::PartitionSet;
 use crate::redis::{self, LocalKeyspace, Replies};
 
 /// A member that disagrees about the first replica relays a request once, and then returns it.

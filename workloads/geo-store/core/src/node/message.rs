@@ -5,8 +5,8 @@ use prost::Message as _;
 use quorate_replication::{HintAck, HintBatch};
 
 use super::io::{MAX_MESSAGE_BYTES, MemberId};
-use super::placement::PartitionSet;
 use crate::causal::{Actor, Dot, VersionVector};
+use crate::partition_set::PartitionSet;
 use crate::replica::{KeyRange, Page};
 
 /// Shorter messages are not compressed.

@@ -20,11 +20,11 @@ use quorate_store::{Read, StateError};
 use super::message::{Dots, Envelope, Message, MigrationReport};
 use super::peer::Peer;
 use super::pending::Accepted;
-use super::placement::PartitionSet;
 use super::progress::Import;
 use super::state::Node;
 use crate::api::{Error, ReadLevel, Request};
 use crate::causal::Partition;
+use crate::partition_set::PartitionSet;
 use crate::replica::{Elsewhere, KeyHash, ReplicaError};
 
 /// A member starts the move of sources with about this many anti-entropy pages at a time.

@@ -55,6 +55,7 @@ use quorate_store::{Read, StateError};
 use quorate_wire::geo_store::Topology;
 
 use crate::causal::Partition;
+pub use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::{Replica, ReplicaError};
 pub use forward_trace::{Forwarding, attach_trace, extract_trace};
@@ -62,7 +63,6 @@ pub use io::*;
 use message::Message;
 use partition::PartitionState;
 use pending::Origin;
-pub use placement::PartitionSet;
 use reports::ROUND_INTERVAL;
 pub use state::Node;
 

@@ -6,9 +6,9 @@ use quorate_replication::HintQueue;
 
 use super::io::MemberId;
 use super::message::Report;
-use super::placement::PartitionSet;
 use super::progress::{Barrier, Import};
 use crate::causal::{Actor, Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 
 /// A peer whose last report is older is unreachable.
 pub(super) const REPORT_TIMEOUT: Duration = Duration::from_secs(3);

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use quorate_replication::Quorum;
 
 use super::io::RequestId;
-use super::placement::PartitionSet;
 use crate::api::{Request, Response, WriteLevel};
 use crate::causal::{Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 use crate::replica::ReadSet;
 
 /// A request's key, and its position among the requests for that key.

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::placement::PartitionSet;
 use crate::causal::{Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 
 #[derive(Clone, Copy, Default)]
 pub(super) enum Phase {

@@ -6,10 +6,10 @@ use quorate_store::Read;
 use super::barrier::Scope;
 use super::peer::Peer;
 use super::pending::{Accepted, Origin, RegionWrite};
-use super::placement::PartitionSet;
 use super::state::Node;
 use crate::api::{Error, ReadLevel, Request, Response, WriteLevel};
 use crate::causal::{Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 
 impl<S: Read> Node<S> {

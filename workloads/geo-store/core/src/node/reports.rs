@@ -7,9 +7,9 @@ use quorate_store::{Read, StateError};
 
 use super::message::{Message, Report};
 use super::peer::Peer;
-use super::placement::PartitionSet;
 use super::state::Node;
 use crate::causal::Actor;
+use crate::partition_set::PartitionSet;
 
 pub(super) const ROUND_INTERVAL: Duration = Duration::from_millis(200);
 

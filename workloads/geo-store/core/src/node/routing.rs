@@ -8,10 +8,10 @@ use super::io::{Effect, MemberId};
 use super::message::{Forward, ForwardResponse, Message};
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
-use super::placement::PartitionSet;
 use super::state::Node;
 use crate::api::{Error, Request, Response};
 use crate::causal::{Actor, Partition};
+use crate::partition_set::PartitionSet;
 use crate::proto;
 
 /// How much longer a forwarding member waits than the replica, so that the replica's more exact error arrives first.

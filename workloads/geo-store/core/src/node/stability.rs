@@ -11,9 +11,9 @@ use super::coordinator::is_stable;
 use super::message::Dots;
 use super::partition::NextFrontier;
 use super::peer::Peer;
-use super::placement::PartitionSet;
 use super::state::{Node, reported};
 use crate::causal::{Actor, Partition};
+use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::Maintenance;
 

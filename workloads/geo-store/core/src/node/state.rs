@@ -13,9 +13,10 @@ use super::message::{self, Dots, Message, Rows};
 use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
 use super::pending::Pending;
-use super::placement::{PartitionSet, Placement};
+use super::placement::Placement;
 use super::progress::Migration;
 use crate::causal::{Actor, Partition, VersionVector};
+use crate::partition_set::PartitionSet;
 use crate::redis;
 use crate::replica::{KeyRange, Replica, ReplicaError};
 

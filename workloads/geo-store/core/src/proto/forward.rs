@@ -7,7 +7,7 @@ use prost::Message;
 use super::scalars::{decode_session, encode_session, invalid};
 use super::{request, response, v1};
 use crate::api::{Command, Error, Outcome, Request, Response};
-use crate::redis::{Pipeline, Replies};
+use crate::pipeline::{Pipeline, Replies};
 use crate::token::Tokens;
 
 const TOKENS: &Tokens = &Tokens::UNSIGNED;

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use quorate_resp::{Args, Reply};
 
 use super::Shared;
-use super::database::stored_key;
 use super::failure::{NOT_AN_INTEGER, Result, UNEXPECTED, WRONG_TYPE};
 use crate::api::{Command, DataType, Description, Error, Item, Operation, Outcome, Step, Value};
+use crate::database::stored_key;
 use crate::replica::{KeyAccess, ReplicaError};
 
 /// A command with its context. A partial reply is discarded if the command fails.
@@ -192,5 +192,14 @@ pub fn pairs(item: Option<Item>, data_type: DataType) -> Result<Vec<(Bytes, Byte
             .map(|(name, it)| Ok((name, text(it)?)))
             .collect(),
         _ => Err(WRONG_TYPE.into()),
+    }
+}
+
+/// The members of a set that was read. A missing key has none.
+pub fn members(page: Option<Item>) -> Result<Vec<Bytes>> {
+    match page.map(|it| it.value) {
+        None => Ok(Vec::new()),
+        Some(Value::Set(members)) => Ok(members),
+        Some(_) => Err(WRONG_TYPE.into()),
     }
 }

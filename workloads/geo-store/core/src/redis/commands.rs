@@ -5,49 +5,15 @@ use std::ops::RangeInclusive;
 use quorate_resp::Args;
 
 use super::call::Call;
-use super::executor::Executor;
+use super::executor::{Executor, MAX_NAME_BYTES, Run, Spec};
 use super::failure::{Failure, Result, quoted};
-use super::{
-    database, hashes, hyperloglog, keys, lists, scan, scripts, sets, sorted_sets, strings,
-};
-use crate::replica::KeyAccess;
+use super::{hashes, hyperloglog, keys, lists, scan, scripts, sets, sorted_sets, strings};
+use crate::database;
 
-/// A length that no command name exceeds.
-const MAX_NAME_BYTES: usize = 16;
 /// No upper limit on the number of arguments.
 const ANY: usize = usize::MAX;
 const READ: bool = false;
 const WRITE: bool = true;
-
-pub type KeyCommand = fn(&mut dyn KeyAccess, &mut Call<'_>) -> Result;
-type GeneralCommand = fn(&mut Executor<'_>, &mut Call<'_>) -> Result;
-
-/// A command's implementation, by where its keys are.
-#[derive(Clone, Copy)]
-pub(super) enum Run {
-    Key(KeyCommand),
-    Keys(GeneralCommand),
-    NoKey(GeneralCommand),
-    Script(GeneralCommand),
-}
-
-/// What is known about a command before it runs.
-#[derive(Clone, Copy)]
-pub struct Spec {
-    pub(super) run: Run,
-    pub(super) writes: bool,
-    name: [u8; MAX_NAME_BYTES],
-    name_bytes: usize,
-}
-
-/// Finds a client's command and checks its number of arguments. `args` must not be empty.
-pub fn lookup(args: Args<'_>) -> Result<Spec> {
-    let spec = Spec::of(args)?;
-    if matches!(spec.name(), b"pfraise" | b"keyversion") {
-        return Err(unknown_command(args));
-    }
-    Ok(spec)
-}
 
 /// Redis's error for an unknown command.
 fn unknown_command(args: Args<'_>) -> Failure {
@@ -65,7 +31,16 @@ fn unknown_command(args: Args<'_>) -> Failure {
 }
 
 impl Spec {
-    /// Like [`lookup`], and includes the commands that only members send.
+    /// Finds a client's command and checks its number of arguments. `args` must not be empty.
+    pub fn lookup(args: Args<'_>) -> Result<Self> {
+        let spec = Self::of(args)?;
+        if matches!(spec.name(), b"pfraise" | b"keyversion") {
+            return Err(unknown_command(args));
+        }
+        Ok(spec)
+    }
+
+    /// Like [`Self::lookup`], and includes the commands that only members send.
     pub(super) fn of(args: Args<'_>) -> Result<Self> {
         let (mut name, name_bytes) = ([0; MAX_NAME_BYTES], args[0].len());
         for (lower, given) in name.iter_mut().zip(&args[0]) {

@@ -6,14 +6,38 @@ use quorate_resp::{Args, Reply, Request, Version};
 use quorate_store::StateError;
 
 use super::call::Call;
-use super::commands::{KeyCommand, Run, Spec};
-use super::failure::{Failure, Result, check_reply_size};
+use super::failure::{Failure, Result, check_reply_size, needs_upgrade};
 use super::{Pipeline, Replies, Shared};
 use crate::api::{Command, Item, Outcome, Value};
+use crate::replica::KeyAccess;
 
 /// A pipeline stops early at this size of replies, or once its scripts have run for this long.
 const MAX_OUTPUT_BYTES: usize = 1 << 20;
 const MAX_SCRIPT_SHARE: Duration = Duration::from_millis(20);
+
+/// A length that no command name exceeds.
+pub const MAX_NAME_BYTES: usize = 16;
+
+pub type KeyCommand = fn(&mut dyn KeyAccess, &mut Call<'_>) -> Result;
+type GeneralCommand = fn(&mut Executor<'_>, &mut Call<'_>) -> Result;
+
+/// A command's implementation, by where its keys are.
+#[derive(Clone, Copy)]
+pub(super) enum Run {
+    Key(KeyCommand),
+    Keys(GeneralCommand),
+    NoKey(GeneralCommand),
+    Script(GeneralCommand),
+}
+
+/// What is known about a command before it runs.
+#[derive(Clone, Copy)]
+pub struct Spec {
+    pub(super) run: Run,
+    pub(super) writes: bool,
+    pub(super) name: [u8; MAX_NAME_BYTES],
+    pub(super) name_bytes: usize,
+}
 
 /// Where a key space's commands run.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -137,7 +161,7 @@ impl Executor<'_> {
 
     pub fn require_upgrade(&self) -> Result {
         if self.keyspace.mode() == Mode::OldMembers {
-            return Err(super::remote::needs_upgrade().into());
+            return Err(needs_upgrade().into());
         }
         Ok(())
     }

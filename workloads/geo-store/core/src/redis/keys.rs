@@ -4,10 +4,9 @@ use bytes::Bytes;
 use quorate_resp::Request;
 use quorate_resp::options::{ExpireCondition, TimeUnit};
 
-use super::call::{Call, get_page, integer, item, pairs, step, text, total};
+use super::call::{Call, get_page, integer, item, members, pairs, step, text, total};
 use super::executor::Executor;
 use super::failure::{Failure, Result};
-use super::sets::members;
 use crate::api::{DataType, Item, MAX_VALUE_BYTES, Operation};
 use crate::replica::KeyAccess;
 

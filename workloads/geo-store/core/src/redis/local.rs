@@ -3,13 +3,12 @@
 use quorate_store::Read;
 
 use super::call::{Call, total};
-use super::commands::KeyCommand;
-use super::database::stored_key;
-use super::executor::{Keyspace, Mode, outcome_bytes};
+use super::executor::{KeyCommand, Keyspace, Mode, outcome_bytes};
 use super::failure::{Failure, Result, check_reply_size};
 use crate::api::{Command, Operation, Outcome};
 use crate::causal::{Dot, Partition};
-use crate::node::PartitionSet;
+use crate::database::stored_key;
+use crate::partition_set::PartitionSet;
 use crate::replica::{Delta, KeyHash, Replica};
 
 /// After this many bytes of updates a pipeline stops early, and a script that goes on writing is undone.

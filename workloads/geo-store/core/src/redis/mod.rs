@@ -7,7 +7,6 @@
 mod call;
 mod commands;
 mod cursors;
-pub mod database;
 mod executor;
 mod failure;
 mod hashes;
@@ -20,38 +19,17 @@ mod remote;
 mod scan;
 mod scripts;
 mod sets;
+mod shared;
 mod sorted_sets;
 mod strings;
 
-use std::time::Duration;
-
-pub use commands::{Spec, lookup};
+pub use crate::database;
+pub use crate::pipeline::{Pipeline, Replies, Watch};
+pub use executor::Spec;
 pub(crate) use executor::execute;
 pub use failure::{Failure, quoted};
 pub(crate) use local::LocalKeyspace;
-pub use pipeline::{Pipeline, Replies, Watch};
 pub use quorate_lua::NO_SCRIPT;
 pub use remote::RemoteKeyspace;
 pub use scripts::{check_script, script_sha};
-
-/// What a member's Redis commands share, on whichever thread they run.
-pub struct Shared {
-    cursors: cursors::Cursors,
-    stopwatch: quorate_lua::Stopwatch,
-}
-
-impl Shared {
-    /// `stopwatch` reads a monotonic clock, for the time limit of scripts.
-    pub fn new(stopwatch: quorate_lua::Stopwatch) -> Self {
-        Self {
-            cursors: Default::default(),
-            stopwatch,
-        }
-    }
-}
-
-impl Default for Shared {
-    fn default() -> Self {
-        Self::new(|| Duration::ZERO)
-    }
-}
+pub use shared::Shared;

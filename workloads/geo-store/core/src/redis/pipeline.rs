@@ -1,77 +1,12 @@
-//! Redis commands and their replies as they travel between a listener and a replica.
+//! Builds and reads the commands of a [`Pipeline`].
 
 use quorate_resp::{Args, Limits, Parser, Reply, Version};
 
-use super::commands::Spec;
-use super::database::stored_key;
-use crate::api::{Command, Outcome, Response};
+use super::executor::Spec;
+use crate::api::{Command, Operation, Outcome, Response};
+use crate::database::stored_key;
+use crate::pipeline::{Pipeline, Replies};
 use crate::replica::KeyHash;
-
-/// Commands that run in order. Its owner has checked their sizes.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Pipeline {
-    /// The requests, in RESP.
-    #[prost(bytes = "vec", tag = "1")]
-    pub commands: Vec<u8>,
-    /// The hash of its first stored key, which decides the replica.
-    #[prost(fixed64, optional, tag = "2")]
-    pub key_hash: Option<u64>,
-    /// The number of commands that only read.
-    #[prost(uint32, tag = "3")]
-    pub reads: u32,
-    /// The number of commands that may write.
-    #[prost(uint32, tag = "4")]
-    pub writes: u32,
-    /// The selected database.
-    #[prost(uint32, tag = "5")]
-    pub database: u32,
-    /// Whether the replies use RESP3.
-    #[prost(bool, tag = "6")]
-    pub is_resp3: bool,
-    /// Whether it is the body of a `MULTI`, and has one reply.
-    #[prost(bool, tag = "7")]
-    pub is_transaction: bool,
-    /// The conditions of a transaction.
-    #[prost(message, repeated, tag = "8")]
-    pub watches: Vec<Watch>,
-    /// How often it has been forwarded.
-    #[prost(uint32, tag = "9")]
-    pub hops: u32,
-    /// The hash of its first key's hash tag.
-    #[prost(fixed64, optional, tag = "10")]
-    pub tag_hash: Option<u64>,
-}
-
-/// A watched key.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Watch {
-    /// The stored key.
-    #[prost(bytes = "vec", tag = "1")]
-    pub key: Vec<u8>,
-    /// The reply of the internal command `KEYVERSION`.
-    #[prost(bytes = "vec", tag = "2")]
-    pub version: Vec<u8>,
-}
-
-/// The result of a [`Pipeline`]. A long one may stop early.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct Replies {
-    /// The replies, in RESP.
-    #[prost(bytes = "vec", tag = "1")]
-    pub output: Vec<u8>,
-    /// How many commands ran.
-    #[prost(uint32, tag = "2")]
-    pub count: u32,
-    /// Whether the next command, or the transaction, needs a [`super::RemoteKeyspace`].
-    #[prost(bool, tag = "3")]
-    pub is_remote: bool,
-    /// Whether that is because a member of the region runs release 3.
-    #[prost(bool, tag = "4")]
-    pub has_old_members: bool,
-    /// Whether a later attempt may find the keys on one replica.
-    #[prost(bool, tag = "5")]
-    pub is_temporary: bool,
-}
 
 impl Pipeline {
     /// An empty pipeline.
@@ -162,7 +97,7 @@ impl Pipeline {
         true
     }
 
-    pub(crate) fn needs_space(&self) -> bool {
+    fn needs_space(&self) -> bool {
         let mut reader = self.reader();
         while let Some(args) = reader.read() {
             if Spec::of(args).is_ok_and(|spec| spec.needs_space()) {
@@ -214,6 +149,19 @@ impl Replies {
             Some(Outcome::Redis(replies)) => Ok(replies),
             _ => Err(super::failure::UNEXPECTED.into()),
         }
+    }
+}
+
+impl Command {
+    /// Whether it may add data, and is therefore refused on a full disk.
+    #[must_use]
+    pub fn needs_space(&self) -> bool {
+        use Operation::{Add, Increment, Set};
+        if let Self::Redis(pipeline) = self {
+            return pipeline.needs_space();
+        }
+        self.operations()
+            .any(|it| matches!(it, Increment { .. } | Add { .. } | Set { .. }))
     }
 }
 

@@ -3,12 +3,13 @@
 use quorate_resp::Reply;
 
 use super::call::Call;
-use super::commands::{KeyCommand, Run, Spec};
-use super::database::stored_key;
-use super::executor::{Keyspace, Mode, execute, outcome_bytes, validate_all};
-use super::failure::{Result, check_reply_size};
+use super::executor::{
+    KeyCommand, Keyspace, Mode, Run, Spec, execute, outcome_bytes, validate_all,
+};
+use super::failure::{Result, check_reply_size, needs_upgrade};
 use super::{Pipeline, Replies, Shared};
 use crate::api::{Command, Error, Outcome, Step};
+use crate::database::stored_key;
 use crate::replica::{Collections, KeyAccess, ReplicaError};
 
 /// The most commands that are submitted together. Each read can return a value of the largest size.
@@ -29,12 +30,6 @@ pub struct RemoteKeyspace<'a> {
     pub submit: Submit<'a>,
     /// See [`Replies::has_old_members`].
     pub has_old_members: bool,
-}
-
-pub fn needs_upgrade() -> Error {
-    Error::Unavailable(
-        "this command is available once all members of the region are upgraded".into(),
-    )
 }
 
 impl Replies {

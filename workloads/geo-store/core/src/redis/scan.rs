@@ -4,12 +4,12 @@ use bytes::Bytes;
 use quorate_resp::glob;
 use quorate_resp::options::Scan;
 
-use super::call::{Call, pairs, step};
+use super::call::{Call, members, pairs, step};
 use super::executor::{Executor, Mode};
 use super::failure::{Failure, Result, SYNTAX, UNEXPECTED, check_reply_size};
 use super::keys::type_name;
-use super::{database, sets};
 use crate::api::{Command, DataType, MAX_NAME_BYTES, Operation, Outcome};
+use crate::database;
 use crate::replica::{KeyAccess, cursor_bucket, cursor_generation};
 
 /// The most keys or elements that one request to the state machine asks for. `COUNT` is only a hint.
@@ -114,7 +114,7 @@ pub fn collection(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         .map_or(0, |after| cursors.insert(after));
     let is_match = |name: &Bytes| glob::matches(pattern, name);
     let found: Vec<_> = if call.name == "sscan" {
-        sets::members(page)?.into_iter().filter(is_match).collect()
+        members(page)?.into_iter().filter(is_match).collect()
     } else {
         let data_type = if call.name == "hscan" {
             DataType::OrMap

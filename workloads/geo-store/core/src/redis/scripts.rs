@@ -8,8 +8,7 @@ use quorate_resp::{Args, Version};
 
 use super::Shared;
 use super::call::Call;
-use super::commands::{Run, lookup};
-use super::executor::{Executor, Mode, reply_on_error};
+use super::executor::{Executor, Mode, Run, Spec, reply_on_error};
 use super::failure::{Failure, Result};
 
 const MAX_HEAP_BYTES: usize = 16 << 20;
@@ -98,7 +97,7 @@ impl Host for ScriptHost<'_, '_> {
         out: &mut Vec<u8>,
     ) -> std::result::Result<(), Abort> {
         let start = out.len();
-        let result = match args.get(0).map(|_| lookup(args)) {
+        let result = match args.get(0).map(|_| Spec::lookup(args)) {
             None => Err("ERR Please specify at least one argument for this redis lib call".into()),
             Some(Ok(spec)) if matches!(spec.run, Run::Script(_)) || spec.name() == b"unwatch" => {
                 Err("ERR This Redis command is not allowed from script".into())
@@ -121,6 +120,8 @@ impl Host for ScriptHost<'_, '_> {
     }
 
     fn is_permitted(&self, args: Args<'_>) -> Option<bool> {
-        args.get(0).and_then(|_| lookup(args).ok()).map(|_| true)
+        args.get(0)
+            .and_then(|_| Spec::lookup(args).ok())
+            .map(|_| true)
     }
 }

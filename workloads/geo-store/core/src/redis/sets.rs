@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 
-use super::call::{Call, step};
-use super::failure::{Result, UNEXPECTED, WRONG_TYPE, too_large};
+use super::call::{Call, members, step};
+use super::failure::{Result, UNEXPECTED, too_large};
 use super::keys::type_name;
-use crate::api::{DataType, Item, Operation, Outcome, Value};
+use crate::api::{DataType, Operation, Outcome};
 use crate::replica::KeyAccess;
 
 /// `SADD key member [member ...]` and `SREM key member [member ...]`
@@ -55,15 +55,6 @@ pub fn contains(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
         call.reply.array(flags.len());
     }
     flags.into_iter().try_for_each(|it| call.count(it.into()))
-}
-
-/// The members of a set that was read. A missing key has none.
-pub fn members(page: Option<Item>) -> Result<Vec<Bytes>> {
-    match page.map(|it| it.value) {
-        None => Ok(Vec::new()),
-        Some(Value::Set(members)) => Ok(members),
-        Some(_) => Err(WRONG_TYPE.into()),
-    }
 }
 
 fn elements(call: &Call<'_>) -> Vec<Bytes> {

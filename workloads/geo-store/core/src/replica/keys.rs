@@ -13,7 +13,7 @@ use super::entry::Kind;
 use super::{KeyHash, KeyRange, Layout};
 use crate::api::{MAX_DEPTH, MAX_NAME_BYTES};
 use crate::causal::Partition;
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 
 /// The prefix of everything that is not a row. No key is long enough for its length to start with FF FF.
 pub const METADATA: [u8; 4] = [0xff; 4];

@@ -10,7 +10,7 @@ use quorate_store::Read;
 use super::{Layout, Replica, keys};
 use crate::api::Command;
 use crate::causal::Partition;
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 
 /// A scan's cursor holds a bucket below this bit, and the number of moved sources from it on.
 const GENERATION_SHIFT: u32 = 24;

@@ -9,7 +9,7 @@ use super::buffer::WriteBuffer;
 use super::encoding::VERSION;
 use super::keys::METADATA;
 use crate::causal::{Actor, Dot, Partition, VersionVector};
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 
 const FORMAT: &[u8] = b"f";
 const LOCAL_STATE: &[u8] = b"l";

@@ -20,7 +20,7 @@ use super::transaction::Transaction;
 use super::{Replica, ReplicaError, keys};
 use crate::api::{Context, Error};
 use crate::causal::{Actor, Dot, Partition, VersionVector};
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 
 /// The rows that are decoded at a time.
 const CHUNK_ROWS: usize = 1024;

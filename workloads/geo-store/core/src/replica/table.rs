@@ -22,7 +22,7 @@ use super::tombstone_runs::TombstoneRuns;
 use super::{Layout, ReplicaStats, keys, metadata};
 use crate::api::DataType;
 use crate::causal::Partition;
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 
 /// A row with its storage key.
 #[derive(Clone, Debug)]

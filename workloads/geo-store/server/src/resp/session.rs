@@ -4,7 +4,7 @@ use std::mem::take;
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
-use quorate_geo_store_core::redis::{Failure, Pipeline, lookup, quoted};
+use quorate_geo_store_core::redis::{Failure, Pipeline, Spec, quoted};
 use quorate_member_runtime::resp::Handler;
 use quorate_resp::{Args, Limits, Parser};
 
@@ -159,7 +159,7 @@ impl Session {
 
     /// Adds a command for a replica to the transaction or to the batch.
     fn queue(&mut self, args: Args<'_>, output: &mut Vec<u8>) -> Result {
-        let spec = lookup(args)?;
+        let spec = Spec::lookup(args)?;
         if spec.name().starts_with(b"eval") {
             self.client.resources.scripts.insert(&args[1]);
         }

@@ -7,7 +7,7 @@ use super::*;
 use crate::api::{Command, Context, Value};
 use crate::causal::Dependencies;
 use crate::node::backup::{export, import, import_moved};
-use crate::node::placement::PartitionSet;
+use crate::partition_set::PartitionSet;
 use crate::redis::{Pipeline, Replies, Watch};
 use crate::replica::{Layout, Replica, ReplicaError};
 

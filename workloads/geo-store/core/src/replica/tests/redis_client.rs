@@ -1,7 +1,7 @@
 //! Redis commands on a replica without a node.
 
 use super::harness::*;
-use crate::node::PartitionSet;
+use crate::partition_set::PartitionSet;
 use crate::redis::{self, LocalKeyspace, Pipeline, Replies, Shared};
 use crate::replica::Delta;
 

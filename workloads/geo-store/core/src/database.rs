@@ -2,8 +2,7 @@
 
 use std::borrow::Cow;
 
-use super::call::integer;
-use super::failure::Failure;
+use quorate_resp::integer;
 
 /// The number of databases that `SELECT` accepts.
 pub const COUNT: u32 = 16;
@@ -30,9 +29,8 @@ pub fn split(stored: &[u8]) -> (u32, &[u8]) {
 }
 
 /// Parses the argument of `SELECT`.
-pub fn parse(argument: &[u8]) -> Result<u32, Failure> {
-    let database = u32::try_from(integer(argument)?)
-        .ok()
-        .filter(|it| *it < COUNT);
-    Ok(database.ok_or("ERR DB index is out of range")?)
+pub fn parse(argument: &[u8]) -> Result<u32, &'static str> {
+    let number = integer(argument).ok_or("ERR value is not an integer or out of range")?;
+    let database = u32::try_from(number).ok().filter(|it| *it < COUNT);
+    database.ok_or("ERR DB index is out of range")
 }
