@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata;
 use quorate_rate_limiter_core::admission::PeerMessage;
+use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
-    DecideResponse, Machine, Message, Notification, ProcessId, Ring, is_replicated_key,
+    DecideResponse, Machine, ProcessId, Ring, is_replicated_key,
 };
 use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
 

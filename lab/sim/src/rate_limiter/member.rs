@@ -4,8 +4,9 @@
 use std::time::Duration;
 
 use quorate_rate_limiter_core::lease::LeaseRequest;
+use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
-use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Message, Notification, Ring};
+use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring};
 use quorate_rate_limiter_core::{
     CounterOp, Counters, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult, Sharing, Source, Usage,
     decide_local_fallback,

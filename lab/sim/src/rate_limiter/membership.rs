@@ -5,9 +5,10 @@ use std::time::Duration;
 
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
+use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::controller::{Controller, Event as ControllerEvent, Output};
 use quorate_rate_limiter_core::ring::{
-    Command, FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, Notification, Ring,
+    Command, FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, Ring,
 };
 
 use super::oracle::UsageInFlight;

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_rate_limiter_core::ring::{DecideRequest, Notification};
+use quorate_rate_limiter_core::notification::Notification;
+use quorate_rate_limiter_core::ring::DecideRequest;
 use quorate_rate_limiter_core::{CounterOp, Decision, DecisionMode, OpResult, TwoPhaseReservation};
 
 use super::member::{REQUEST_TIMEOUT, RETRY_INTERVAL};

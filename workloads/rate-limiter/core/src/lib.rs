@@ -15,6 +15,7 @@ mod counters;
 pub mod gossip;
 pub mod lease;
 mod local_fallback;
+pub mod notification;
 mod overdraft;
 pub mod overrides;
 mod planted;

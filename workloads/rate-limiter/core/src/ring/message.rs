@@ -9,7 +9,7 @@ use crate::codec::{Malformed, Reader, index_of, put_quota, put_text};
 use crate::{Action, CounterOp, DecisionMode, OnPartition, OpResult, Sharing, Source};
 
 /// The first byte of a request. Notifications use other values.
-pub(super) const KIND: u8 = 0;
+pub(crate) const KIND: u8 = 0;
 
 /// In wire order.
 const ON_PARTITION: [OnPartition; 3] = [OnPartition::Local, OnPartition::Deny, OnPartition::Allow];
@@ -164,7 +164,7 @@ impl DecideResponse {
 }
 
 /// Encodes a ring.
-pub(super) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
+pub(crate) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
     out.extend(ring.version.to_be_bytes());
     out.extend((ring.members.len() as u16).to_be_bytes());
     for (name, incarnation) in &ring.members {
@@ -174,7 +174,7 @@ pub(super) fn put_ring(out: &mut Vec<u8>, ring: &Ring) {
 }
 
 /// Decodes a ring, which must end the message.
-pub(super) fn ring(mut reader: Reader<'_>) -> Result<Ring, Malformed> {
+pub(crate) fn ring(mut reader: Reader<'_>) -> Result<Ring, Malformed> {
     let (version, count) = (reader.u64()?, reader.u16()?);
     let members = reader.read_to_end(count, |reader| Ok((reader.text()?, reader.u64()?)))?;
     Ok(Ring {

@@ -10,7 +10,6 @@
 //! | `message` | the request and response between members |
 //! | `change` | which counters move where when the ring changes |
 //! | `loss_tracker` | which counters may have lost usage |
-//! | `notification` | one-way messages between members |
 //!
 //! # Why a counter never has two active owners
 //! A member decides by the latest ring that it read from the Raft group, for [`OWNERSHIP_LEASE`] from the start of the read.
@@ -29,8 +28,7 @@ mod machine;
 mod membership;
 #[cfg(test)]
 mod membership_tests;
-mod message;
-mod notification;
+pub(crate) mod message;
 mod ownership_lease;
 
 use std::collections::BTreeMap;
@@ -48,7 +46,6 @@ pub use loss_tracker::{HandoverComplete, LossTracker};
 pub use machine::{Machine, Metadata};
 pub use membership::Membership;
 pub use message::{DecideRequest, DecideResponse};
-pub use notification::{Message, Notification};
 pub use ownership_lease::{OWNERSHIP_LEASE, OwnershipLease, TAKEOVER_DELAY};
 
 /// The secret with which counter keys are hashed. It is derived from the cluster's UID, so all members agree and clients cannot

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
-use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Notification, Ring};
+use quorate_rate_limiter_core::notification::Notification;
+use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring};
 use quorate_rate_limiter_core::{CounterOp, DecisionMode, OpResult};
 use quorate_server_base::trace::{self, Span, SpanKind, TraceContext};
 use tokio::sync::{mpsc, oneshot, watch};

@@ -8,7 +8,8 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_rate_limiter_core::ring::{Notification, Ring};
+use quorate_rate_limiter_core::notification::Notification;
+use quorate_rate_limiter_core::ring::Ring;
 use quorate_rate_limiter_core::{
     CounterOp, Decision, DecisionMode, OpResult, Sharing, TwoPhaseReservation,
     decide_local_fallback,

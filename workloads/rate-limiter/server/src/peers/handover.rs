@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::join_all;
-use quorate_rate_limiter_core::ring::{Notification, RingChange};
+use quorate_rate_limiter_core::notification::Notification;
+use quorate_rate_limiter_core::ring::RingChange;
 use tokio::time::timeout;
 
 use super::connection::PeerConnection;

@@ -5,7 +5,8 @@ use std::sync::Arc;
 
 use quorate_member_runtime::Incoming;
 use quorate_rate_limiter_core::admission::PeerMessage;
-use quorate_rate_limiter_core::ring::{DecideResponse, Message};
+use quorate_rate_limiter_core::notification::Message;
+use quorate_rate_limiter_core::ring::DecideResponse;
 use quorate_server_base::trace::{Span, SpanKind};
 use tokio::net::TcpListener;
 

@@ -29,8 +29,9 @@ use quorate_member_runtime::peer::{PeerConfig, PeerLimits};
 use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
+use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::{
-    self, ForwardedResponse, LossTracker, Membership, Notification, ProcessId, Ring, controller,
+    self, ForwardedResponse, LossTracker, Membership, ProcessId, Ring, controller,
 };
 use quorate_wire::rate_limiter::VOTERS;
 use tokio::sync::{Notify, mpsc, oneshot};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use quorate_rate_limiter_core::LEASE_EXPIRY;
 use quorate_rate_limiter_core::gossip::INTERVAL;
 use quorate_rate_limiter_core::lease::LeaseRequest;
-use quorate_rate_limiter_core::ring::Notification;
+use quorate_rate_limiter_core::notification::Notification;
 use tokio::time::{MissedTickBehavior, interval};
 
 use super::{Peers, lock};

@@ -1,10 +1,10 @@
 //! One-way messages between RateLimiter members, and their encoding. They may be lost.
 
-use super::message::{put_ring, ring};
-use super::{DecideRequest, HandoverComplete, ProcessId, Ring, message};
 use crate::codec::{Malformed, Reader, put_quota, put_text};
 use crate::gossip::{GossipMessage, UsageBatch};
 use crate::lease::LeaseRequest;
+use crate::ring::message::{put_ring, ring};
+use crate::ring::{DecideRequest, HandoverComplete, ProcessId, Ring, message};
 use crate::{LeaseGrant, Usage};
 
 /// A message from another member.
