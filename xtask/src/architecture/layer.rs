@@ -20,7 +20,7 @@ pub enum Layer {
     Backup,
     /// `libs/telemetry`
     Telemetry,
-    /// `libs/net-client`
+    /// `clients/net`
     NetClient,
     /// `libs/etcd-proto`
     EtcdProto,
@@ -122,7 +122,7 @@ impl Layer {
             ["libs", "certificates"] => Certificates,
             ["libs", "backup"] => Backup,
             ["libs", "telemetry"] => Telemetry,
-            ["libs", "net-client"] => NetClient,
+            ["clients", "net"] => NetClient,
             ["libs", "planted"] => Planted,
             ["libs", "etcd-proto"] => EtcdProto,
             ["libs", "h2-authority"] => H2Authority,
@@ -179,7 +179,8 @@ impl Layer {
             | NetPolicy | Requirements | Formats(_) => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Backup | Certificates => matches!(used, Wire),
-            Telemetry | NetClient => matches!(used, Wire | Certificates),
+            Telemetry => matches!(used, Wire | Certificates),
+            NetClient => matches!(used, Wire | Certificates) || *used == Sans("resp".into()),
             Client => reaches(&Telemetry, used),
             Plan => matches!(used, Api | Wire | StreamSql),
             Engine => reaches(&Plan, used),
@@ -286,7 +287,7 @@ impl fmt::Display for Layer {
             Certificates => f.write_str("libs/certificates"),
             Backup => f.write_str("libs/backup"),
             Telemetry => f.write_str("libs/telemetry"),
-            NetClient => f.write_str("libs/net-client"),
+            NetClient => f.write_str("clients/net"),
             EtcdProto => f.write_str("libs/etcd-proto"),
             H2Authority => f.write_str("libs/h2-authority"),
             StreamSql => f.write_str("libs/stream-sql"),

@@ -1,7 +1,6 @@
 //! Redis Cluster proxy: rewrites member addresses in redirects and in the replies to topology
 //! commands. A reply is identified by its request, never by its content, which may be a value.
 
-mod frame;
 mod pipeline;
 mod rewrite;
 #[cfg(test)]
@@ -11,11 +10,11 @@ use std::sync::Mutex;
 
 use anyhow::{Result, ensure};
 use quorate_resp::Parser;
+use quorate_resp::frame::{Frame, Scanner};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 
 use super::profile::PortMap;
 use super::upstream::Stream;
-use frame::{Frame, Scanner};
 use pipeline::Pipeline;
 
 const BUFFER_BYTES: usize = 64 * 1024;

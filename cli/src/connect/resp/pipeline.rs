@@ -4,8 +4,8 @@
 use std::collections::VecDeque;
 
 use quorate_resp::Args;
+use quorate_resp::frame::Frame;
 
-use super::frame::Frame;
 use super::rewrite::Layout;
 
 /// Commands that are confirmed under the same name: two each for channels, patterns and shards.

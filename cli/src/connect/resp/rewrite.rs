@@ -1,9 +1,9 @@
 //! Replaces member addresses in RESP replies with local ones.
 
 use anyhow::Result;
+use quorate_resp::frame::Frame;
 use quorate_resp::{Reply, Version};
 
-use super::frame::Frame;
 use crate::connect::profile::{LOOPBACK, PortMap};
 
 /// Where a reply has addresses. Any reply can be a redirect instead.

@@ -1,5 +1,5 @@
 //! The server side of RESP, the Redis protocol: [`Parser`] reads requests without copying, and [`Reply`] writes replies.
-//! [`Connection`] handles the handshake and authentication.
+//! [`Connection`] handles the handshake and authentication. Clients read replies with [`frame`].
 //!
 //! The crate does no I/O. [`Limits`] bounds all client input.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -7,6 +7,7 @@
 mod args;
 mod connection;
 pub mod double;
+pub mod frame;
 pub mod glob;
 mod hash_tag;
 pub mod hyperloglog;

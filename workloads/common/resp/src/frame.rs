@@ -1,11 +1,18 @@
-//! Splits RESP2 and RESP3 replies into frames without decoding them. `quorate_resp` parses only
-//! requests.
+//! Splits RESP2 and RESP3 replies into frames without decoding them.
 
-use anyhow::{Context, Result, bail};
+use crate::number::integer;
+
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum FrameError {
+    #[error("invalid length in a RESP reply")]
+    Length,
+    #[error("unknown RESP type '{}'", .0.escape_ascii())]
+    Type(u8),
+}
 
 /// Finds the end of a frame incrementally, so that a large reply is scanned once.
 #[derive(Default)]
-pub(super) struct Scanner {
+pub struct Scanner {
     offset: usize,
     /// The number of elements that follow the one at `offset`.
     remaining: usize,
@@ -13,22 +20,24 @@ pub(super) struct Scanner {
 
 impl Scanner {
     /// The length of the first frame, once it is complete. Until then, `bytes` may only grow.
-    pub fn scan(&mut self, bytes: &[u8]) -> Result<Option<usize>> {
+    pub fn scan(&mut self, bytes: &[u8]) -> Result<Option<usize>, FrameError> {
         loop {
             let Some(header) = first_line(&bytes[self.offset..]) else {
                 return Ok(None);
             };
             // `None` is RESP2's null.
             let length = || {
-                let length = quorate_resp::integer(header[1..].trim_ascii_end());
-                anyhow::Ok(usize::try_from(length.context("invalid length in a RESP reply")?).ok())
+                let length = integer(header[1..].trim_ascii_end());
+                length
+                    .map(|it| usize::try_from(it).ok())
+                    .ok_or(FrameError::Length)
             };
             let (body, children) = match header[0] {
                 b'+' | b'-' | b':' | b'_' | b',' | b'#' | b'(' => (0, 0),
                 b'$' | b'=' | b'!' => (length()?.map_or(0, |length| length + 2), 0),
                 b'*' | b'~' | b'>' => (0, length()?.unwrap_or(0)),
                 b'%' => (0, length()?.unwrap_or(0) * 2),
-                other => bail!("unknown RESP type '{}'", other.escape_ascii()),
+                other => return Err(FrameError::Type(other)),
             };
             let end = self.offset + header.len() + body;
             if end > bytes.len() {
@@ -48,7 +57,7 @@ impl Scanner {
 
 /// One complete value.
 #[derive(Clone, Copy)]
-pub(super) struct Frame<'a> {
+pub struct Frame<'a> {
     /// The first line, with its CRLF.
     pub header: &'a [u8],
     pub body: &'a [u8],
