@@ -1,10 +1,11 @@
 //! One RESP2 connection.
 
-use std::io::{BufRead, Write};
 use std::ops::Range;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
+use quorate_resp::Version;
+use quorate_resp::frame::{Frame, Scanner};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
@@ -25,6 +26,15 @@ pub enum Reply {
 }
 
 impl Reply {
+    fn of(frame: Frame<'_>) -> Result<Self> {
+        Ok(match frame.kind() {
+            _ if frame.is_null() => Self::Null,
+            b':' => Self::Integer(frame.text().parse()?),
+            b'*' => Self::List(frame.items().map(Self::of).collect::<Result<_>>()?),
+            _ => Self::Text(str::from_utf8(scalar(frame)?)?.to_owned()),
+        })
+    }
+
     /// The value of an integer, or of a string that holds one.
     pub fn integer(&self) -> Option<i64> {
         match self {
@@ -77,13 +87,9 @@ impl Connection {
 
     /// Queues a command.
     pub fn push(&mut self, arguments: &[&[u8]]) {
-        // Writing to a vector cannot fail.
-        let _ = write!(self.output, "*{}\r\n", arguments.len());
-        for argument in arguments {
-            let _ = write!(self.output, "${}\r\n", argument.len());
-            self.output.extend_from_slice(argument);
-            self.output.extend_from_slice(b"\r\n");
-        }
+        let mut out = quorate_resp::Reply::new(&mut self.output, Version::Resp2);
+        out.array(arguments.len());
+        arguments.iter().for_each(|argument| out.bulk(argument));
         self.queued += 1;
     }
 
@@ -93,11 +99,10 @@ impl Connection {
         let count = self.write_queued().await?;
         let (mut replies, mut at) = (Vec::with_capacity(count), 0);
         for _ in 0..count {
-            let (kind, content) = self.read_frame(&mut at).await?;
-            ensure!(kind != b'*', "a pipelined command returned an array");
-            replies.push(content);
+            replies.push(self.read_frame(&mut at).await?);
         }
-        Ok(replies.into_iter().map(|it| &self.input[it]).collect())
+        let frames = replies.into_iter().map(|it| Frame::new(&self.input[it]));
+        frames.map(scalar).collect()
     }
 
     /// Sends one command, and waits up to a second for its reply.
@@ -105,7 +110,8 @@ impl Connection {
         assert_eq!(self.queued, 0, "queued commands must be flushed first");
         self.push(&Vec::from_iter(arguments.iter().map(|it| it.as_bytes())));
         self.write_queued().await?;
-        timeout(REPLY_TIMEOUT, self.read_reply(&mut 0)).await?
+        let frame = timeout(REPLY_TIMEOUT, self.read_frame(&mut 0)).await??;
+        Reply::of(Frame::new(&self.input[frame]))
     }
 
     async fn write_queued(&mut self) -> Result<usize> {
@@ -117,33 +123,17 @@ impl Connection {
         Ok(count)
     }
 
-    async fn read_frame(&mut self, at: &mut usize) -> Result<Frame> {
+    async fn read_frame(&mut self, at: &mut usize) -> Result<Range<usize>> {
+        let mut scanner = Scanner::default();
         loop {
-            if let Some((frame, end)) = parse_frame(&self.input, *at)? {
-                *at = end;
-                return Ok(frame);
+            if let Some(length) = scanner.scan(&self.input[*at..])? {
+                *at += length;
+                return Ok(*at - length..*at);
             }
             self.input.reserve(4096);
             let read = self.stream.read_buf(&mut self.input).await?;
             ensure!(read > 0, "the server closed the connection");
         }
-    }
-
-    async fn read_reply(&mut self, at: &mut usize) -> Result<Reply> {
-        let (kind, content) = self.read_frame(at).await?;
-        let content = str::from_utf8(&self.input[content])?;
-        Ok(match kind {
-            b'_' => Reply::Null,
-            b':' => Reply::Integer(content.parse()?),
-            b'*' => {
-                let mut list = Vec::new();
-                for _ in 0..content.parse::<usize>()? {
-                    list.push(Box::pin(self.read_reply(at)).await?);
-                }
-                Reply::List(list)
-            }
-            _ => Reply::Text(content.to_owned()),
-        })
     }
 
     /// Reads counters. A missing one is 0.
@@ -159,40 +149,18 @@ impl Connection {
     }
 }
 
-/// A scalar or an array header: its type byte (`_` for null), and the position of its content.
-type Frame = (u8, Range<usize>);
-
-/// The frame that starts at `at` and its end, or `None` if it is incomplete.
-fn parse_frame(input: &[u8], at: usize) -> Result<Option<(Frame, usize)>> {
-    let end = at + (&input[at..]).skip_until(b'\n')?;
-    let [kind, line @ .., b'\r', b'\n'] = &input[at..end] else {
-        return Ok(None);
-    };
-    match (*kind, line) {
-        (b'$' | b'*', b"-1") => Ok(Some(((b'_', end..end), end))),
-        (b'+' | b':' | b'*', _) => Ok(Some(((*kind, at + 1..end - 2), end))),
-        (b'$', _) => {
-            let content = end..end + str::from_utf8(line)?.parse::<usize>()?;
-            let end = content.end + 2;
-            Ok((end <= input.len()).then_some(((b'$', content), end)))
-        }
-        (b'-', _) => bail!("{}", String::from_utf8_lossy(line)),
-        _ => bail!("invalid reply: {}", input[at..end].escape_ascii()),
+fn scalar(frame: Frame<'_>) -> Result<&[u8]> {
+    match frame.kind() {
+        _ if frame.is_null() => Ok(&[]),
+        b'-' => bail!("{}", String::from_utf8_lossy(frame.content())),
+        b'+' | b':' | b'$' => Ok(frame.content()),
+        _ => bail!("expected a scalar: {}", frame.header.escape_ascii()),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_partial_frame_is_incomplete() {
-        let input = b"$4\r\na\r\nb\r\n";
-        for length in 0..input.len() {
-            assert_eq!(parse_frame(&input[..length], 0).unwrap(), None);
-        }
-        assert_eq!(parse_frame(input, 0).unwrap(), Some(((b'$', 4..8), 10)));
-    }
 
     #[tokio::test]
     async fn a_pipeline_returns_its_replies_in_order() {

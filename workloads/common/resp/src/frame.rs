@@ -82,14 +82,23 @@ impl<'a> Frame<'a> {
         b"*~>%".contains(&self.kind())
     }
 
+    pub fn is_null(self) -> bool {
+        matches!(self.header, [b'_', ..] | [b'$' | b'*', b'-', ..])
+    }
+
     /// The content of a scalar. It is empty if it is not UTF-8.
     pub fn text(self) -> &'a str {
+        str::from_utf8(self.content()).unwrap_or("")
+    }
+
+    /// The content of a scalar.
+    pub fn content(self) -> &'a [u8] {
         let content = match self.kind() {
             b'$' => self.body,
             b'=' => self.body.strip_prefix(b"txt:").unwrap_or(self.body),
             _ => &self.header[1..],
         };
-        str::from_utf8(content.strip_suffix(b"\r\n").unwrap_or(content)).unwrap_or("")
+        content.strip_suffix(b"\r\n").unwrap_or(content)
     }
 
     /// The elements of an aggregate. A map alternates keys and values.
@@ -105,4 +114,24 @@ impl<'a> Frame<'a> {
 fn first_line(bytes: &[u8]) -> Option<&[u8]> {
     let end = bytes.iter().position(|byte| *byte == b'\n')?;
     Some(&bytes[..=end])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_frame_is_found_once_it_is_complete() {
+        let input = b"*3\r\n$4\r\na\r\nb\r\n$-1\r\n:-1\r\n";
+        let mut scanner = Scanner::default();
+        for length in 0..input.len() {
+            assert_eq!(scanner.scan(&input[..length]), Ok(None));
+        }
+        assert_eq!(scanner.scan(input), Ok(Some(input.len())));
+        let items = Frame::new(input)
+            .items()
+            .map(|it| (it.text(), it.is_null()));
+        assert!(items.eq([("a\r\nb", false), ("", true), ("-1", false)]));
+        assert_eq!(scanner.scan(b"$x\r\n"), Err(FrameError::Length));
+    }
 }

@@ -1,6 +1,7 @@
 //! Parses Redis (RESP) replies for callers inside the Cache server, such as the HTTP API.
 
 use bytes::Bytes;
+use quorate_resp::frame::{Frame, Scanner};
 use quorate_resp::integer;
 
 /// A parsed RESP2 reply.
@@ -23,25 +24,20 @@ pub enum RespValue {
 impl RespValue {
     /// Parses and consumes the next reply.
     pub fn parse(bytes: &mut Bytes) -> Option<Self> {
-        let end = bytes.windows(2).position(|end| end == b"\r\n")?;
-        let line = bytes.split_to(end + 2).slice(..end);
-        let (kind, rest) = line.split_first()?;
-        let count = || usize::try_from(integer(rest)?).ok();
-        Some(match kind {
+        let length = Scanner::default().scan(bytes).ok()??;
+        let reply = bytes.split_to(length);
+        Self::of(Frame::new(&reply), &reply)
+    }
+
+    fn of(frame: Frame<'_>, reply: &Bytes) -> Option<Self> {
+        let items = frame.items().map(|it| Self::of(it, reply));
+        Some(match frame.kind() {
+            _ if frame.is_null() => Self::Null,
             b'+' => Self::Status,
-            b'-' => Self::Error(String::from_utf8_lossy(rest).into_owned()),
-            b':' => Self::Integer(integer(rest)?),
-            b'$' => match count() {
-                Some(length) if length + 2 <= bytes.len() => {
-                    Self::Bulk(bytes.split_to(length + 2).slice(..length))
-                }
-                Some(_) => return None,
-                None => Self::Null,
-            },
-            b'*' => match count() {
-                Some(count) => Self::Array((0..count).map_while(|_| Self::parse(bytes)).collect()),
-                None => Self::Null,
-            },
+            b'-' => Self::Error(String::from_utf8_lossy(frame.content()).into_owned()),
+            b':' => Self::Integer(integer(frame.content())?),
+            b'$' => Self::Bulk(reply.slice_ref(frame.content())),
+            b'*' => Self::Array(items.collect::<Option<_>>()?),
             _ => return None,
         })
     }
