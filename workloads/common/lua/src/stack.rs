@@ -7,7 +7,7 @@
 use std::ffi::{CStr, c_int};
 
 use mlua::ffi::{self, lua_State};
-use quorate_resp::{Decimal, Reply, Request, double, integer};
+use quorate_resp::{Reply, Request, double, integer};
 
 use super::convert::MAX_DEPTH;
 use super::limits::{Abort, Limits};
@@ -44,7 +44,7 @@ pub(super) unsafe fn read_request(
                 ffi::LUA_TSTRING => request.push(string(state, index)),
                 ffi::LUA_TNUMBER => match ffi::lua_tonumber(state, index) {
                     whole if whole as i64 as f64 == whole => {
-                        request.push(Decimal::of(whole as i64).bytes())
+                        request.push(itoa::Buffer::new().format(whole as i64).as_bytes())
                     }
                     number => request.push(double::format(number).as_bytes()),
                 },

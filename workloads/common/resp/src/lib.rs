@@ -21,6 +21,6 @@ pub mod sorted_set;
 pub use args::{Args, Request, Span};
 pub use connection::{Connection, PasswordCheck, ServerInfo};
 pub use hash_tag::hash_tag;
-pub use number::{Decimal, integer};
+pub use number::integer;
 pub use parser::{Limits, Parser, ProtocolError};
 pub use reply::{Reply, Version};

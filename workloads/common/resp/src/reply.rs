@@ -3,8 +3,6 @@
 use std::fmt::Display;
 use std::io::Write;
 
-use crate::Decimal;
-
 /// The client's protocol version. HELLO changes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Version {
@@ -81,8 +79,8 @@ impl<'a> Reply<'a> {
     }
 
     fn long_header(&mut self, kind: u8, number: i64) {
-        let decimal = Decimal::of(number);
-        let digits = decimal.bytes();
+        let mut buffer = itoa::Buffer::new();
+        let digits = buffer.format(number).as_bytes();
         if !self.fits(digits.len() + 3) {
             return;
         }

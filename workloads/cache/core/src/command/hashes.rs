@@ -1,7 +1,7 @@
 //! Redis hash commands: `HSET`, `HGET`, `HSCAN` and others.
 
 use quorate_resp::options::Scan;
-use quorate_resp::{Decimal, Version, double, glob, integer};
+use quorate_resp::{Version, double, glob, integer};
 
 use super::{Call, CommandError, Done, numbers};
 use crate::keyspace::Key;
@@ -148,7 +148,7 @@ pub(super) fn hincrby(call: &mut Call<'_>) -> Done {
         None => 0,
     };
     let new = old.checked_add(by).ok_or(CommandError::Overflow)?;
-    set_one(call, &key, hash, Decimal::of(new).bytes())?;
+    set_one(call, &key, hash, itoa::Buffer::new().format(new).as_bytes())?;
     call.reply.integer(new);
     Ok(())
 }

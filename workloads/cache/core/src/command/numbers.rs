@@ -1,6 +1,6 @@
 //! Redis counter commands (`INCR` and its variants), and the float arithmetic of `INCRBYFLOAT` and `HINCRBYFLOAT`.
 
-use quorate_resp::{Decimal, double, integer};
+use quorate_resp::{double, integer};
 
 use super::{Call, CommandError, Done};
 use crate::memory::Kind;
@@ -23,15 +23,15 @@ pub(super) fn incr(call: &mut Call<'_>) -> Done {
         None => 0,
     };
     let new = old.checked_add(by).ok_or(CommandError::Overflow)?;
-    let digits = Decimal::of(new);
+    let mut buffer = itoa::Buffer::new();
+    let digits = buffer.format(new).as_bytes();
     match found {
         Some(addr) => {
             let length = call.entry(addr).value().len();
-            call.keyspace
-                .splice(&key, addr, 0..length, digits.bytes())?;
+            call.keyspace.splice(&key, addr, 0..length, digits)?;
         }
         None => {
-            call.keyspace.set(&key, digits.bytes(), None)?;
+            call.keyspace.set(&key, digits, None)?;
         }
     }
     call.reply.integer(new);

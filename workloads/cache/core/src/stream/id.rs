@@ -1,6 +1,6 @@
 //! The ID of a stream entry.
 
-use quorate_resp::{Decimal, Reply};
+use quorate_resp::Reply;
 
 /// Milliseconds in the high half, and a sequence number in the low half.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -66,14 +66,13 @@ impl StreamId {
     }
 
     pub fn reply(self, reply: &mut Reply<'_>) {
-        let (millis, sequence) = (
-            Decimal::unsigned(self.millis()),
-            Decimal::unsigned(self.0 as u64),
-        );
-        let (mut text, dash) = ([b'-'; 41], millis.bytes().len());
-        let end = dash + 1 + sequence.bytes().len();
-        text[..dash].copy_from_slice(millis.bytes());
-        text[dash + 1..end].copy_from_slice(sequence.bytes());
+        let [first, second] = &mut [itoa::Buffer::new(); 2];
+        let millis = first.format(self.millis()).as_bytes();
+        let sequence = second.format(self.0 as u64).as_bytes();
+        let (mut text, dash) = ([b'-'; 41], millis.len());
+        let end = dash + 1 + sequence.len();
+        text[..dash].copy_from_slice(millis);
+        text[dash + 1..end].copy_from_slice(sequence);
         reply.bulk(&text[..end]);
     }
 }
