@@ -12,39 +12,41 @@ use tokio::sync::mpsc;
 use tokio::task::spawn_local;
 use tokio::time::timeout;
 
-use crate::peer::{PeerConfig, PeerLimits, PeerStream};
+use crate::link::{LIMITS, Link, LinkLimits};
+use crate::peer::{PeerConfig, PeerLimits};
 
 /// A member's name.
 type Name = Arc<str>;
 
-/// Messages queued per peer. On overflow the message is lost and the connection is replaced.
-const QUEUE_CAPACITY: usize = 1024;
-/// The limits of an outbound connection, which receives nothing.
-pub(crate) const LIMITS: PeerLimits = PeerLimits {
-    max_frame_bytes: 0,
-    buffer_bytes: 64 << 10,
-    write_timeout: Duration::from_secs(5),
-};
-/// The sender closes a connection that is idle for this long.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-/// The receiver closes a silent connection after this long. It exceeds `IDLE_TIMEOUT`, so the sender must be dead.
+/// The receiver closes a silent connection after this long. It exceeds a link's idle timeout,
+/// so the sender must be dead.
 const READ_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Connections to and from peers. Outbound ones are opened on demand. All tasks run on the current thread.
+/// A [`Link`] to each peer, by its name. Links are opened on demand.
 #[derive(Debug)]
 pub struct Bus {
     config: PeerConfig,
-    connections: BTreeMap<Name, mpsc::Sender<Bytes>>,
-    disconnected: mpsc::UnboundedSender<Name>,
+    limits: LinkLimits,
+    links: BTreeMap<Name, Link>,
+    losses: Option<mpsc::UnboundedSender<Name>>,
 }
 
 impl Bus {
-    /// Creates a bus. `disconnected` receives the name of each peer whose connection ends.
-    pub fn new(config: PeerConfig, disconnected: mpsc::UnboundedSender<Name>) -> Self {
+    pub fn new(config: PeerConfig, limits: LinkLimits) -> Self {
         Self {
             config,
-            connections: BTreeMap::new(),
-            disconnected,
+            limits,
+            links: BTreeMap::new(),
+            losses: None,
+        }
+    }
+
+    /// Reports the name of a peer whenever messages to it may have been lost.
+    #[must_use]
+    pub fn with_losses(self, losses: mpsc::UnboundedSender<Name>) -> Self {
+        Self {
+            losses: Some(losses),
+            ..self
         }
     }
 
@@ -68,54 +70,25 @@ impl Bus {
 
     /// Queues a message. Delivery is not guaranteed.
     pub fn send(&mut self, to: &Name, message: Bytes) {
-        self.connections.retain(|_, sender| !sender.is_closed());
-        let sender = self.connections.entry(to.clone()).or_insert_with(|| {
-            let (sender, queue) = mpsc::channel(QUEUE_CAPACITY);
-            let (config, disconnected) = (self.config.clone(), self.disconnected.clone());
-            spawn_local(run_connection(config, to.clone(), queue, disconnected));
-            sender
+        let link = self.links.entry(to.clone()).or_insert_with(|| {
+            let address = format!("{to}{}:{}", self.config.domain, self.config.port);
+            let losses = self.losses.clone();
+            let to = to.clone();
+            Link::spawn(self.config.clone(), address, self.limits, move || {
+                report(losses.as_ref(), &to);
+                std::future::ready(())
+            })
         });
-        if sender.try_send(message).is_err() {
-            self.connections.remove(to);
+        if !link.send(message) {
+            report(self.losses.as_ref(), to);
         }
     }
 }
 
-async fn run_connection(
-    config: PeerConfig,
-    to: Name,
-    mut queue: mpsc::Receiver<Bytes>,
-    disconnected: mpsc::UnboundedSender<Name>,
-) {
-    let name = &to;
-    let written = async move { write_all(config.connect(name, LIMITS).await?, &mut queue).await };
-    if let Err(error) = written.await {
-        tracing::debug!(%to, %error, "a connection between members ended");
-    }
-    // Fails only if the receiver has shut down.
-    let _ = disconnected.send(to);
-}
-
-/// Writes the queued messages until the queue is closed or idle. Fails as soon as the peer closes the connection: a write to a
-/// closed connection succeeds, so the first message to a restarted peer would otherwise be lost.
-pub(crate) async fn write_all(
-    mut stream: PeerStream,
-    queue: &mut mpsc::Receiver<Bytes>,
-) -> io::Result<()> {
-    loop {
-        let next = tokio::select! {
-            biased;
-            next = timeout(IDLE_TIMEOUT, queue.recv()) => next,
-            received = stream.recv() => return received.and(Err(io::Error::other("unexpected message on an outbound connection"))),
-        };
-        let Ok(Some(message)) = next else {
-            return stream.shutdown().await;
-        };
-        stream.feed(&message).await?;
-        while let Ok(message) = queue.try_recv() {
-            stream.feed(&message).await?;
-        }
-        stream.flush().await?;
+fn report(losses: Option<&mpsc::UnboundedSender<Name>>, peer: &Name) {
+    if let Some(losses) = losses {
+        // Fails only if the receiver has shut down.
+        let _ = losses.send(peer.clone());
     }
 }
 

@@ -1,7 +1,5 @@
-//! A best-effort outbound connection to one address, for members whose peers do not share a DNS domain or a network.
-//!
-//! Unlike a [`Bus`](crate::bus::Bus), a link bounds its queue in bytes, paces its connection attempts, and can be used from any
-//! thread. The receiving side is [`read_all`](crate::bus::read_all).
+//! A best-effort outbound connection to one peer. It bounds its queue in bytes, and paces its
+//! connection attempts. The receiving side is [`read_all`](crate::bus::read_all).
 
 use std::io;
 use std::sync::Arc;
@@ -10,11 +8,18 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep_until, timeout};
 
-use crate::bus::{LIMITS, write_all};
-use crate::peer::PeerConfig;
+use crate::peer::{PeerConfig, PeerLimits, PeerStream};
 
+/// The limits of an outbound connection, which receives nothing.
+pub(crate) const LIMITS: PeerLimits = PeerLimits {
+    max_frame_bytes: 0,
+    buffer_bytes: 64 << 10,
+    write_timeout: Duration::from_secs(5),
+};
+/// The sender closes a connection that is idle for this long.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most queued messages, however small they are.
 const MAX_QUEUED_MESSAGES: usize = 1 << 16;
 /// The minimum time between the starts of two connection attempts.
@@ -24,6 +29,30 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(200);
 const USER_TIMEOUT: Duration = Duration::from_secs(2);
 /// The minimum time between two warnings about one address.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
+
+#[derive(Clone, Copy, Debug)]
+pub struct LinkLimits {
+    max_queued_bytes: usize,
+    /// Replaces the dialler's `TCP_USER_TIMEOUT`.
+    user_timeout: Option<Duration>,
+}
+
+impl LinkLimits {
+    /// For replication streams, which have their own flow control and are costly to restart. The
+    /// user timeout also ends a connection whose peer is too busy to read, so it is not shortened.
+    pub const STREAM: Self = Self {
+        max_queued_bytes: 512 << 20,
+        user_timeout: None,
+    };
+
+    /// For messages that are cheap to send again.
+    pub const fn messages(max_queued_bytes: usize) -> Self {
+        Self {
+            max_queued_bytes,
+            user_timeout: Some(USER_TIMEOUT),
+        }
+    }
+}
 
 /// The sending side of a link. Dropping it closes the connection after the queued messages.
 #[derive(Debug)]
@@ -42,15 +71,15 @@ impl Link {
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         config: PeerConfig,
         address: String,
-        max_queued_bytes: usize,
+        limits: LinkLimits,
         on_failure: impl Fn() -> F + Send + 'static,
     ) -> Self {
         let (queue, messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
-        tokio::spawn(run(config, address, messages, on_failure));
+        tokio::spawn(run(config, address, limits, messages, on_failure));
         Self {
             queue,
             queued_bytes: Arc::default(),
-            max_queued_bytes,
+            max_queued_bytes: limits.max_queued_bytes,
         }
     }
 
@@ -80,13 +109,14 @@ impl Drop for Queued {
 async fn run<F: Future<Output = ()>>(
     config: PeerConfig,
     address: String,
+    limits: LinkLimits,
     mut messages: mpsc::Receiver<Bytes>,
     on_failure: impl Fn() -> F,
 ) {
     let mut warned_at: Option<Instant> = None;
     while let Some(first) = messages.recv().await {
         let started = Instant::now();
-        let Err(error) = connection(&config, &address, first, &mut messages).await else {
+        let Err(error) = connection(&config, &address, limits, first, &mut messages).await else {
             continue;
         };
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
@@ -102,14 +132,35 @@ async fn run<F: Future<Output = ()>>(
 async fn connection(
     config: &PeerConfig,
     address: &str,
+    limits: LinkLimits,
     first: Bytes,
     messages: &mut mpsc::Receiver<Bytes>,
 ) -> io::Result<()> {
-    let stream = config.connect_to(address, LIMITS, Some(USER_TIMEOUT));
+    let stream = config.connect_to(address, LIMITS, limits.user_timeout);
     let mut stream = stream.await?;
     stream.send(&first).await?;
     drop(first);
     write_all(stream, messages).await
+}
+
+/// Writes the queued messages until the queue is closed or idle. Fails as soon as the peer closes the connection: a write to a
+/// closed connection succeeds, so the first message to a restarted peer would otherwise be lost.
+async fn write_all(mut stream: PeerStream, queue: &mut mpsc::Receiver<Bytes>) -> io::Result<()> {
+    loop {
+        let next = tokio::select! {
+            biased;
+            next = timeout(IDLE_TIMEOUT, queue.recv()) => next,
+            received = stream.recv() => return received.and(Err(io::Error::other("unexpected message on an outbound connection"))),
+        };
+        let Ok(Some(message)) = next else {
+            return stream.shutdown().await;
+        };
+        stream.feed(&message).await?;
+        while let Ok(message) = queue.try_recv() {
+            stream.feed(&message).await?;
+        }
+        stream.flush().await?;
+    }
 }
 
 #[cfg(test)]
@@ -144,7 +195,12 @@ mod tests {
             failed.send(()).unwrap();
             ready(())
         };
-        let link = Link::spawn(config.clone(), address.to_string(), 4, on_failure);
+        let link = Link::spawn(
+            config.clone(),
+            address.to_string(),
+            LinkLimits::messages(4),
+            on_failure,
+        );
         let queued = ["abc", "defg", "h"].map(|it| link.send(it.into()));
         assert_eq!(queued, [true, true, false]);
         failures.recv().await.unwrap();

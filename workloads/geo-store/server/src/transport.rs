@@ -11,7 +11,7 @@ use futures::FutureExt;
 use prometheus::{IntCounter, IntCounterVec, Opts};
 use quorate_geo_store_core::node::{Input, MAX_MESSAGE_BYTES, MemberId};
 use quorate_member_runtime::bus::read_all;
-use quorate_member_runtime::link::Link;
+use quorate_member_runtime::link::{Link, LinkLimits};
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_server_base::metrics::{Registry, register};
 use quorate_wire::geo_store::Topology;
@@ -24,7 +24,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The limit on inbound connections. It leaves room for those that a partition has left half open.
 const MAX_INBOUND_CONNECTIONS: usize = 2048;
 /// The bytes queued per peer. Beyond them messages are dropped, and the state machine sends them again.
-const MAX_QUEUED_BYTES: usize = 8 << 20;
+const LINK_LIMITS: LinkLimits = LinkLimits::messages(8 << 20);
 /// The minimum time between two warnings about refused peers.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -113,7 +113,7 @@ impl Transport {
         };
         let config = self.config.clone();
         Peer {
-            link: Link::spawn(config, address.clone(), MAX_QUEUED_BYTES, on_failure),
+            link: Link::spawn(config, address.clone(), LINK_LIMITS, on_failure),
             address,
             sent_bytes: self.sent_bytes.with_label_values(&[&*to.region]),
         }

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_kv_store_core::node::{Input, MAX_MESSAGE_BYTES};
 use quorate_member_runtime::bus::read_all;
-use quorate_member_runtime::link::Link;
+use quorate_member_runtime::link::{Link, LinkLimits};
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_raft::MemberAddress;
 use quorate_server_base::resolve::split;
@@ -21,7 +21,7 @@ use crate::handle::{Event, Handle};
 /// Short, so that the next attempt starts soon after a partition ends.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The bytes queued per peer. Beyond them messages are dropped, and the node sends them again.
-const MAX_OUTBOUND_BYTES: usize = 64 << 20;
+const LINK_LIMITS: LinkLimits = LinkLimits::messages(64 << 20);
 /// The received bytes that may wait for the driver. Beyond them TCP slows the peers down.
 const MAX_INBOUND_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
@@ -71,7 +71,7 @@ impl Transport {
             Link::spawn(
                 self.config.clone(),
                 format!("{host}:{}", self.config.port),
-                MAX_OUTBOUND_BYTES,
+                LINK_LIMITS,
                 on_failure,
             )
         });

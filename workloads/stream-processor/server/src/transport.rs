@@ -1,13 +1,13 @@
 //! The bus port: messages between workers and coordinators, and requests for checkpoint files.
 
-use std::collections::HashMap;
-use std::future::{pending, ready};
+use std::future::pending;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use quorate_member_runtime::link::Link;
+use quorate_member_runtime::bus::Bus;
+use quorate_member_runtime::link::LinkLimits;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_stream_processor_core::MAX_MESSAGE_BYTES;
 use quorate_wire::stream_processor::MAX_MEMBERS;
@@ -23,7 +23,7 @@ pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Inbound connections: from each member's worker, coordinator and checkpoint tasks.
 pub const MAX_CONNECTIONS: usize = 8 * MAX_MEMBERS;
 /// The bytes queued per peer. Beyond them messages are dropped.
-const MAX_OUTBOUND_BYTES: usize = 64 << 20;
+const LINK_LIMITS: LinkLimits = LinkLimits::messages(64 << 20);
 /// The received bytes that may wait for the worker. Beyond them TCP slows the peers down.
 const MAX_INBOUND_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 const LIMITS: PeerLimits = PeerLimits {
@@ -33,29 +33,17 @@ const LIMITS: PeerLimits = PeerLimits {
 };
 
 /// Outbound links by member name, which are opened on demand.
-pub struct Links {
-    config: PeerConfig,
-    links: HashMap<String, Link>,
-}
+pub struct Links(Bus);
 
 impl Links {
     pub fn new(config: PeerConfig) -> Self {
-        Self {
-            config,
-            links: HashMap::new(),
-        }
+        Self(Bus::new(config, LINK_LIMITS))
     }
 
     /// Queues a message. It is lost if the peer is unreachable or does not keep up.
     pub fn send(&mut self, to: String, message: Bytes) {
         assert_ne!(message.first(), Some(&remote::REQUEST_PREFIX));
-        let link = self.links.entry(to).or_insert_with_key(|to| {
-            let address = format!("{to}{}:{}", self.config.domain, self.config.port);
-            Link::spawn(self.config.clone(), address, MAX_OUTBOUND_BYTES, || {
-                ready(())
-            })
-        });
-        link.send(message);
+        self.0.send(&to.into(), message);
     }
 }
 

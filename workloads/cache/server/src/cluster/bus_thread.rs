@@ -11,6 +11,7 @@ use quorate_cache_core::cluster::{
     ControllerRequest, Envelope, Keepalive, MAX_FRAME, Message, Name, Role,
 };
 use quorate_member_runtime::bus::{Bus, read_all};
+use quorate_member_runtime::link::LinkLimits;
 use quorate_member_runtime::metadata::QUEUE_CAPACITY;
 use quorate_wire::cache::MAX_MEMBERS;
 use tokio::runtime::{Builder, LocalOptions};
@@ -105,7 +106,7 @@ async fn run(
         ..
     } = context;
     // Only replication reacts to a broken connection.
-    let mut bus = Bus::new(peer_config.clone(), mpsc::unbounded_channel().0);
+    let mut bus = Bus::new(peer_config.clone(), LinkLimits::STREAM);
     let (acceptor, inbound) = (
         peer_config.acceptor(listener, MAX_CONNECTIONS),
         router.clone(),

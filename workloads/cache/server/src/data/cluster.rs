@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_cache_core::cluster::Envelope;
 use quorate_cache_core::cluster::member::Input;
 use quorate_member_runtime::bus::Bus;
+use quorate_member_runtime::link::LinkLimits;
 use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_local;
 
@@ -20,7 +21,7 @@ type Shared = Rc<RefCell<Server>>;
 /// Starts the node and the bus thread. Returns a receiver of the node's status.
 pub fn start(server: &Shared, context: ClusterContext) -> io::Result<watch::Receiver<NodeStatus>> {
     let (lost, mut disconnects) = mpsc::unbounded_channel();
-    let bus = Bus::new(context.peer_config.clone(), lost);
+    let bus = Bus::new(context.peer_config.clone(), LinkLimits::STREAM).with_losses(lost);
     let node = (
         context.id.clone(),
         context.endpoint.clone(),

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use quorate_member_runtime::bus::Bus;
-use tokio::sync::mpsc;
+use quorate_member_runtime::link::LinkLimits;
 use tokio::task::spawn_local;
 
 use super::shard::Shard;
@@ -26,8 +26,8 @@ pub fn connect(shard: &Rc<RefCell<Shard>>, links: ClusterLinks, broker_id: i32) 
         mut from_controller,
     } = links;
     // Lost messages need no handling, because the protocol resends.
-    let (lost, _) = mpsc::unbounded_channel();
-    let (bus, receiver) = (Bus::new(peers, lost), Rc::clone(shard));
+    let bus = Bus::new(peers, LinkLimits::STREAM);
+    let receiver = Rc::clone(shard);
     bus.listen(
         listener,
         MAX_CONNECTIONS,
