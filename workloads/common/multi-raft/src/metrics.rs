@@ -1,11 +1,7 @@
 //! Prometheus metrics of the Raft groups, in seconds and bytes. Label cardinality is bounded by the number of members.
 
-use prometheus::core::Collector;
-use prometheus::{
-    Error, Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, IntGaugeVec, Opts,
-    exponential_buckets,
-};
-use quorate_server_base::metrics::Registry;
+use prometheus::{Error, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
+use quorate_server_base::metrics::{Registrar, Registry};
 
 /// The collectors.
 #[derive(Debug)]
@@ -54,27 +50,27 @@ pub(crate) struct PeerMetrics {
 impl Metrics {
     /// Registers all of them.
     pub(crate) fn new(registry: &Registry) -> Result<Self, Error> {
-        let add = Registrar(registry);
+        let add = Registrar::new(registry, "quorate_group");
+        // From 50 us to 13 s.
+        let seconds = |name, help| add.histogram(name, help, 50e-6, 19);
         Ok(Self {
             requests: add.counters(
                 "requests_total",
                 "Completed requests, by kind and outcome",
                 &["kind", "outcome"],
             )?,
-            request_seconds: add
-                .seconds("request_seconds", "Write latency from admission to reply")?,
-            commit_seconds: add.seconds(
+            request_seconds: seconds("request_seconds", "Write latency from admission to reply")?,
+            commit_seconds: seconds(
                 "commit_seconds",
                 "Time from local append to commit",
             )?,
-            apply_seconds: add.seconds(
+            apply_seconds: seconds(
                 "apply_seconds",
                 "Time from commit to applied",
             )?,
-            apply_batch_seconds: add
-                .seconds("apply_batch_seconds", "Time to apply one batch of entries")?,
-            flush_seconds: add.seconds("flush_seconds", "Time to flush the applied state")?,
-            fsync_seconds: add.seconds("fsync_seconds", "WAL fsync latency")?,
+            apply_batch_seconds: seconds("apply_batch_seconds", "Time to apply one batch of entries")?,
+            flush_seconds: seconds("flush_seconds", "Time to flush the applied state")?,
+            fsync_seconds: seconds("fsync_seconds", "WAL fsync latency")?,
             fsync_rounds: add.histogram(
                 "fsync_rounds",
                 "Event loop rounds per WAL fsync (group commit size)",
@@ -93,18 +89,18 @@ impl Metrics {
             lag: add.gauges(
                 "peer_lag_entries",
                 "Largest replication lag in entries across the groups that this member leads, by peer",
-                "peer",
+                &["peer"],
             )?,
             leader_changes: add.counter("leader_changes_total", "Leader changes seen by this member")?,
             degraded_alias: add.gauges(
                 "ailing",
                 "1 if the member's disk is slow, full or stalled (label value still)",
-                "ailment",
+                &["ailment"],
             )?,
             degraded: add.gauges(
                 "degraded",
                 "1 while a disk problem makes this member unfit to lead, by reason",
-                "reason",
+                &["reason"],
             )?,
             term: add.gauge("term", "Highest Raft term among this member's groups")?,
             commit_lag: add.gauge(
@@ -120,7 +116,7 @@ impl Metrics {
                 "Leadership transfers started because this member was degraded, by cause",
                 &["ailment"],
             )?,
-            queue: add.gauges("queue_depth", "Pending items, by queue", "queue")?,
+            queue: add.gauges("queue_depth", "Pending items, by queue", &["queue"])?,
             incoming: add.gauge("incoming_peers", "Peers connected to this member")?,
             connections: add.counter("peer_connections_total", "Connections made to peers")?,
             received: add.counter("peer_messages_received_total", "Messages received from peers")?,
@@ -148,52 +144,6 @@ impl Metrics {
             connections: self.connections.clone(),
         }
     }
-}
-
-struct Registrar<'a>(&'a Registry);
-
-impl Registrar<'_> {
-    fn add<C: Collector + Clone + 'static>(&self, collector: C) -> Result<C, Error> {
-        self.0.register(Box::new(collector.clone()))?;
-        Ok(collector)
-    }
-
-    fn counter(&self, name: &str, help: &str) -> Result<IntCounter, Error> {
-        self.add(IntCounter::new(full(name), help)?)
-    }
-
-    fn counters(&self, name: &str, help: &str, labels: &[&str]) -> Result<IntCounterVec, Error> {
-        self.add(IntCounterVec::new(Opts::new(full(name), help), labels)?)
-    }
-
-    fn gauge(&self, name: &str, help: &str) -> Result<IntGauge, Error> {
-        self.add(IntGauge::new(full(name), help)?)
-    }
-
-    fn gauges(&self, name: &str, help: &str, label: &str) -> Result<IntGaugeVec, Error> {
-        self.add(IntGaugeVec::new(Opts::new(full(name), help), &[label])?)
-    }
-
-    /// From 50 us to 13 s.
-    fn seconds(&self, name: &str, help: &str) -> Result<Histogram, Error> {
-        self.histogram(name, help, 50e-6, 19)
-    }
-
-    fn histogram(
-        &self,
-        name: &str,
-        help: &str,
-        first: f64,
-        buckets: usize,
-    ) -> Result<Histogram, Error> {
-        let options =
-            HistogramOpts::new(full(name), help).buckets(exponential_buckets(first, 2.0, buckets)?);
-        self.add(Histogram::with_opts(options)?)
-    }
-}
-
-fn full(name: &str) -> String {
-    format!("quorate_group_{name}")
 }
 
 #[cfg(test)]

@@ -1,9 +1,14 @@
 //! The Prometheus registry of a server process.
 
+mod registrar;
+mod table;
+
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{IntGauge, IntGaugeVec, Opts, TextEncoder};
 pub use quorate_telemetry::metrics::Registry;
+pub use registrar::{Registrar, register};
+pub use table::{Row, Table};
 
 /// Creates a registry with the build info and resident memory metrics.
 pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error> {
@@ -19,16 +24,6 @@ pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error
     registry.register(Box::new(build))?;
     registry.register(Box::new(ResidentMemory::new()?))?;
     Ok(registry)
-}
-
-/// Registers a newly constructed metric and returns it.
-pub fn register<C: Collector + Clone + 'static>(
-    registry: &Registry,
-    metric: Result<C, prometheus::Error>,
-) -> Result<C, prometheus::Error> {
-    let metric = metric?;
-    registry.register(Box::new(metric.clone()))?;
-    Ok(metric)
 }
 
 /// Collects the process's resident memory at each scrape.

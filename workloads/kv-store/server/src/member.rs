@@ -24,7 +24,6 @@ use tokio::time::{sleep, timeout};
 use crate::driver::{self, Driver};
 use crate::handle::{Event, Handle};
 use crate::metrics::RequestMetrics;
-use crate::node_metrics::NodeMetrics;
 use crate::read_budget::ReadBudget;
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
@@ -100,7 +99,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             handle.clone(),
         )?,
         status: watch::Sender::default(),
-        metrics: NodeMetrics::new(&member.registry)?,
+        metrics: crate::node_metrics::register(&member.registry)?,
     };
     let status = StatusReporter {
         metadata: GroupStatusSource {

@@ -1,12 +1,10 @@
 //! Prometheus metrics of ranges, routing and eventual replication.
 
-use prometheus::{IntCounter, IntGauge};
 use quorate_kv_store_core::node::NodeStatus;
-use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::metrics::{Registrar, Registry, Row, Table};
 use quorate_wire::kv_store::KvStorePlacement;
 
-/// A metric's name without the prefix, its help text and its value.
-type Definition = (&'static str, &'static str, fn(&NodeStatus) -> u64);
+type Definition = Row<NodeStatus>;
 
 const GAUGES: &[Definition] = &[
     ("replicas", "Range replicas on this member", |it| {
@@ -109,36 +107,9 @@ fn placement(status: &NodeStatus) -> KvStorePlacement {
     status.ranges.placement.unwrap_or_default()
 }
 
-pub struct NodeMetrics {
-    gauges: Vec<IntGauge>,
-    counters: Vec<IntCounter>,
-}
+pub type NodeMetrics = Table<NodeStatus>;
 
-impl NodeMetrics {
-    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
-        let prefixed = |name| format!("quorate_kv_store_{name}");
-        let gauges = GAUGES
-            .iter()
-            .map(|(name, help, _)| register(registry, IntGauge::new(prefixed(name), *help)));
-        let counters = COUNTERS
-            .iter()
-            .map(|(name, help, _)| register(registry, IntCounter::new(prefixed(name), *help)));
-        Ok(Self {
-            gauges: gauges.collect::<Result<_, _>>()?,
-            counters: counters.collect::<Result<_, _>>()?,
-        })
-    }
-
-    pub fn clear_gauges(&self) {
-        self.gauges.iter().for_each(|gauge| gauge.set(0));
-    }
-
-    pub fn update(&self, status: &NodeStatus) {
-        for (gauge, (.., value)) in self.gauges.iter().zip(GAUGES) {
-            gauge.set(value(status) as i64);
-        }
-        for (counter, (.., value)) in self.counters.iter().zip(COUNTERS) {
-            counter.inc_by(value(status) - counter.get());
-        }
-    }
+pub fn register(registry: &Registry) -> prometheus::Result<NodeMetrics> {
+    let add = Registrar::new(registry, "quorate_kv_store");
+    Table::new(&add, COUNTERS, GAUGES)
 }

@@ -3,7 +3,6 @@
 use quorate_server_base::surface::Surface;
 
 use crate::metrics::RequestMetrics;
-use crate::node_metrics::NodeMetrics;
 use crate::{admin, http};
 
 /// Adds the routes and metrics to `surface`.
@@ -13,6 +12,6 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     surface.routes(http::table());
     surface.routes(admin::table());
     RequestMetrics::new(&surface.registry)?;
-    NodeMetrics::new(&surface.registry)?;
+    crate::node_metrics::register(&surface.registry)?;
     Ok(())
 }

@@ -1,9 +1,9 @@
 //! The RateLimiter's Prometheus metrics. The SLO compares `capacity_rejections`, requests refused only because the counter table
 //! was full, with all `decisions`.
 
-use prometheus::{IntCounter, IntCounterVec, IntGauge, Opts};
+use prometheus::{IntCounter, IntCounterVec, IntGauge};
 use quorate_rate_limiter_core::{CounterOp, OpResult, Rule, Source};
-use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::metrics::{Registrar, Registry};
 
 use crate::rules::OVERRIDE_NAME;
 
@@ -31,36 +31,13 @@ impl Metrics {
     /// Creates and registers the metrics.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         crate::errors::register_metric(registry)?;
-        let decisions = IntCounterVec::new(
-            Opts::new(
-                "quorate_rate_limiter_decisions_total",
-                "Rate limit decisions by rule and outcome",
-            ),
-            &["rule", "outcome"],
-        );
-        let counters = IntGauge::new(
-            "quorate_rate_limiter_counters",
-            "Counters in memory, including expired ones that can be reused",
-        );
-        let capacity_rejections_counter = IntCounter::new(
-            "quorate_rate_limiter_crowded_out_total",
-            "Requests refused because the counter table was full",
-        );
-        let capacity_rejections = IntCounter::new(
-            "quorate_rate_limiter_capacity_rejections_total",
-            "Requests rejected because limits.maxCounters was reached",
-        );
-        let in_doubt = IntCounter::new(
-            "quorate_rate_limiter_in_doubt_total",
-            "Decisions that used the rule's onPartition because earlier usage may have been lost",
-        );
-        Ok(Self {
-            counters: register(registry, counters)?,
-            capacity_rejections_alias: register(registry, capacity_rejections_counter)?,
-            capacity_rejections: register(registry, capacity_rejections)?,
-            in_doubt: register(registry, in_doubt)?,
-            decisions: register(registry, decisions)?,
-        })
+        let add = Registrar::new(registry, "quorate_rate_limiter");
+        Ok(Self {decisions: add.counters("decisions_total", "Rate limit decisions by rule and outcome", &["rule", "outcome"])?,
+counters: add.gauge("counters", "Counters in memory, including expired ones that can be reused")?,
+capacity_rejections_alias: add.counter("crowded_out_total", "Requests refused because the counter table was full")?,
+capacity_rejections: add.counter("capacity_rejections_total", "Requests rejected because limits.maxCounters was reached")?,
+in_doubt: add.counter("in_doubt_total", "Decisions that used the rule's onPartition because earlier usage may have been lost")?,
+})
     }
 
     /// The decision counters for a rule set. A rule that keeps its name keeps its series.

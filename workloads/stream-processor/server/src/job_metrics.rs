@@ -2,17 +2,16 @@
 
 use std::time::Duration;
 
-use prometheus::{Gauge, Histogram, HistogramOpts, IntCounter, exponential_buckets};
-use quorate_server_base::metrics::{Registry, register};
+use prometheus::core::AtomicF64;
+use prometheus::{Gauge, Histogram, IntCounter};
+use quorate_server_base::metrics::{Registrar, Registry, Row, Table};
 use quorate_stream_processor_core::{Now, WorkerStatus};
 use quorate_wire::stream_processor::{CheckpointStatus, JobPhase};
-
-use crate::metrics::options;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A metric's name, help text and value.
-type Definition<T> = (&'static str, &'static str, fn(&WorkerStatus) -> T);
+type Definition<T> = Row<WorkerStatus, T>;
 
 const COUNTERS: [Definition<u64>; 4] = [
     ("records_in_total", "Rows that the sources emitted", |it| {
@@ -83,8 +82,7 @@ fn checkpoint(status: &WorkerStatus) -> Option<CheckpointStatus> {
 pub struct JobMetrics {
     pub restore_seconds: Histogram,
     pub move_pause_seconds: Histogram,
-    counters: Vec<IntCounter>,
-    gauges: Vec<Gauge>,
+    table: Table<WorkerStatus, AtomicF64>,
     checkpoint_age: Gauge,
     freshness: Gauge,
     checks: IntCounter,
@@ -99,15 +97,8 @@ pub struct JobMetrics {
 
 impl JobMetrics {
     pub fn new(registry: &Registry, objective: Duration) -> prometheus::Result<Self> {
-        let counter = |name, help| register(registry, IntCounter::with_opts(options(name, help)));
-        let gauge = |name, help| register(registry, Gauge::with_opts(options(name, help)));
-        let histogram = |name, help| {
-            let buckets = exponential_buckets(0.003_125, 2.0, 17)?;
-            register(
-                registry,
-                Histogram::with_opts(HistogramOpts::from(options(name, help)).buckets(buckets)),
-            )
-        };
+        let add = Registrar::new(registry, "quorate_stream_processor");
+        let histogram = |name, help| add.histogram(name, help, 0.003_125, 17);
         Ok(Self {
             restore_seconds: histogram(
                 "restore_duration_seconds",
@@ -117,24 +108,17 @@ impl JobMetrics {
                 "move_pause_seconds",
                 "Pause of the key groups that moved to this member",
             )?,
-            counters: COUNTERS
-                .iter()
-                .map(|it| counter(it.0, it.1))
-                .collect::<Result<_, _>>()?,
-            gauges: GAUGES
-                .iter()
-                .map(|it| gauge(it.0, it.1))
-                .collect::<Result<_, _>>()?,
-            checkpoint_age: gauge(
+            table: Table::new(&add, &COUNTERS, &GAUGES)?,
+            checkpoint_age: add.gauge(
                 "checkpoint_age_seconds",
                 "Time since the last checkpoint completed",
             )?,
-            freshness: gauge(
+            freshness: add.gauge(
                 "freshness_seconds",
                 "Age of the oldest unread input or unpublished output",
             )?,
-            checks: counter("freshness_checks_total", "Freshness checks, one per second")?,
-            violations: counter(
+            checks: add.counter("freshness_checks_total", "Freshness checks, one per second")?,
+            violations: add.counter(
                 "freshness_violations_total",
                 "Freshness checks that exceeded the objective",
             )?,
@@ -146,12 +130,7 @@ impl JobMetrics {
     }
 
     pub fn update(&mut self, status: &WorkerStatus, has_script: bool, now: Now) {
-        for (counter, (.., value)) in self.counters.iter().zip(COUNTERS) {
-            counter.inc_by(value(status).saturating_sub(counter.get()));
-        }
-        for (gauge, (.., value)) in self.gauges.iter().zip(GAUGES) {
-            gauge.set(value(status));
-        }
+        self.table.update(status);
         let age = |time: Option<i64>| {
             Duration::from_millis(time.map_or(0, |time| {
                 now.unix_ms.saturating_sub(time).max(0).unsigned_abs()

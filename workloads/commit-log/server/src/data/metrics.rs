@@ -1,8 +1,8 @@
 //! The CommitLog broker's Prometheus metrics.
 
-use prometheus::{Histogram, HistogramOpts, IntCounter, IntCounterVec, IntGauge, Opts};
+use prometheus::{Histogram, IntCounter, IntCounterVec, IntGauge};
 use quorate_commit_log_core::{Broker, Millis, ProduceOutcome, Task};
-use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::metrics::{Registrar, Registry};
 
 use super::Report;
 use super::offset_metrics::OffsetMetrics;
@@ -56,116 +56,111 @@ pub struct Metrics {
 impl Metrics {
     /// Registers them.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let counter = |name: &str, help: &str| register(registry, IntCounter::new(name, help));
-        let gauge = |name: &str, help: &str| register(registry, IntGauge::new(name, help));
-        let histogram = |name: &str, help: &str, first: f64| {
-            let buckets = prometheus::exponential_buckets(first, 2.0, 18)?;
-            let options = HistogramOpts::new(name, help).buckets(buckets);
-            register(registry, Histogram::with_opts(options))
-        };
-        let options = Opts::new(
-            "quorate_commit_log_background_errors_total",
+        let add = Registrar::new(registry, "quorate_commit_log");
+        let histogram = |name, help, first| add.histogram(name, help, first, 18);
+        let errors = add.counters(
+            "background_errors_total",
             "Storage errors, failed deletions and undecodable internal records; the log has the cause",
-        );
-        let errors = register(registry, IntCounterVec::new(options, &["operation"]))?;
+            &["operation"],
+        )?;
         for task in Task::ALL {
             errors.with_label_values(&[task.label()]).reset();
         }
         Ok(Self {
             errors,
-            requests: counter(
-                "quorate_commit_log_requests_total",
+            requests: add.counter(
+                "requests_total",
                 "Kafka requests received",
             )?,
-            produced: counter(
-                "quorate_commit_log_produced_total",
+            produced: add.counter(
+                "produced_total",
                 "Completed produce requests",
             )?,
-            unserved: counter(
-                "quorate_commit_log_unserved_total",
+            unserved: add.counter(
+                "unserved_total",
                 "Produce requests that failed with a server error or timed out",
             )?,
             produce_seconds: histogram(
-                "quorate_commit_log_produce_seconds",
+                "produce_seconds",
                 "Produce latency, from request to response",
                 0.001,
             )?,
-            malformed: counter(
-                "quorate_commit_log_malformed_requests_total",
+            malformed: add.counter(
+                "malformed_requests_total",
                 "Malformed or unsupported requests; each closes its connection",
             )?,
-            acks0_failures: counter(
-                "quorate_commit_log_acks0_failures_total",
+            acks0_failures: add.counter(
+                "acks0_failures_total",
                 "Produce requests with acks=0 that failed: their records were dropped and the connection closed",
             )?,
-            authentication_failures: counter(
-                "quorate_commit_log_authentication_failures_total",
+            authentication_failures: add.counter(
+                "authentication_failures_total",
                 "Connections on which SASL authentication failed",
             )?,
-            throttled: counter(
-                "quorate_commit_log_throttled_requests_total",
+            throttled: add.counter(
+                "throttled_requests_total",
                 "Requests that exceeded a byte-rate quota",
             )?,
-            refused: counter(
-                "quorate_commit_log_refused_connections_total",
+            refused: add.counter(
+                "refused_connections_total",
                 "Connections refused because maxClients was reached",
             )?,
-            evicted: counter(
-                "quorate_commit_log_dismissed_connections_total",
+            evicted: add.counter(
+                "dismissed_connections_total",
                 "Stalled connections closed to free buffer memory",
             )?,
-            held_bytes: gauge(
-                "quorate_commit_log_held_bytes",
+            held_bytes: add.gauge(
+                "held_bytes",
                 "Bytes buffered for incomplete requests and unsent responses",
             )?,
             flush_seconds: histogram(
-                "quorate_commit_log_flush_seconds",
+                "flush_seconds",
                 "Duration of one fsync round over all partitions with new records",
                 0.000_05,
             )?,
-            verified_bytes: counter(
-                "quorate_commit_log_verified_bytes_total",
+            verified_bytes: add.counter(
+                "verified_bytes_total",
                 "Log bytes whose checksums were verified by scrubbing",
             )?,
-            damaged: counter(
-                "quorate_commit_log_damaged_total",
+            damaged: add.counter(
+                "damaged_total",
                 "Corruptions found by scrubbing",
             )?,
-            partitions: gauge(
-                "quorate_commit_log_partitions",
+            partitions: add.gauge(
+                "partitions",
                 "Partition replicas on this broker",
             )?,
-            offline: gauge(
-                "quorate_commit_log_offline_partitions",
+            offline: add.gauge(
+                "offline_partitions",
                 "Offline partitions: corrupt, failed or without a leader. The lowest live broker adds those with no live replica",
             )?,
-            lagging: gauge(
-                "quorate_commit_log_lagging_partitions",
+            lagging: add.gauge(
+                "lagging_partitions",
                 "Under-replicated partitions in which this broker is a follower outside the ISR",
             )?,
-            unassigned: gauge(
-                "quorate_commit_log_unread_partitions",
+            unassigned: add.gauge(
+                "unread_partitions",
                 "Partitions that a consumer group subscribes to but has not assigned for a minute",
             )?,
-            clients: gauge("quorate_commit_log_clients", "Connected clients")?,
-            leaders: gauge(
-                "quorate_commit_log_leader_partitions",
+            clients: add.gauge("clients", "Connected clients")?,
+            leaders: add.gauge(
+                "leader_partitions",
                 "Partitions that this broker leads",
             )?,
-            under_replicated: gauge(
-                "quorate_commit_log_under_replicated_partitions",
+            under_replicated: add.gauge(
+                "under_replicated_partitions",
                 "Partitions led by this broker with a replica outside the ISR",
             )?,
-            under_min_isr: gauge(
-                "quorate_commit_log_under_min_isr_partitions",
+            under_min_isr: add.gauge(
+                "under_min_isr_partitions",
                 "Partitions led by this broker whose ISR is smaller than min.insync.replicas",
             )?,
-            open_transactions: gauge(
-                "quorate_commit_log_open_transactions",
+            open_transactions: add.gauge(
+                "open_transactions",
                 "Open transactions in the partitions that this broker leads, counted once per partition",
             )?,
-            moving: gauge(
-                "quorate_commit_log_moving_partitions",
+            moving: add.gauge(
+                "moving_partitions",
                 "Partitions of the cluster that are being reassigned",
             )?,
             offsets: OffsetMetrics::new(registry)?,

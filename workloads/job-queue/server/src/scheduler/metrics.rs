@@ -25,76 +25,52 @@ pub(super) struct Metrics {
 impl Metrics {
     pub fn new(registry: &Registry) -> prometheus::Result<Self> {
         register(registry, Ok(BackgroundTask::errors()))?;
+        // They are registered together, as `Self`.
+        let gauge = |name: &str, help: &str, labels: &[&str]| {
+            GaugeVec::new(Opts::new(name, help).namespace("quorate_job_queue"), labels)
+        };
         let gauges = vec![
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_pending_jobs",
-                    "Jobs that wait for resources",
-                ),
+            gauge("pending_jobs", "Jobs that wait for resources", QUEUE)?,
+            gauge("running_jobs", "Jobs that hold resources", QUEUE)?,
+            gauge(
+                "dominant_share",
+                "The largest fraction of any resource that a queue holds",
                 QUEUE,
             )?,
-            GaugeVec::new(
-                Opts::new("quorate_job_queue_running_jobs", "Jobs that hold resources"),
+            gauge(
+                "head_wait_seconds",
+                "How long the same job has been the oldest in its queue",
                 QUEUE,
             )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_dominant_share",
-                    "The largest fraction of any resource that a queue holds",
-                ),
-                QUEUE,
-            )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_head_wait_seconds",
-                    "How long the same job has been the oldest in its queue",
-                ),
-                QUEUE,
-            )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_pending_demand",
-                    "Cores, bytes or units that pending jobs request",
-                ),
+            gauge(
+                "pending_demand",
+                "Cores, bytes or units that pending jobs request",
                 &["tenant", "queue", "resource"],
             )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_capacity",
-                    "Cores, bytes or units that all nodes offer",
-                ),
+            gauge(
+                "capacity",
+                "Cores, bytes or units that all nodes offer",
                 &["resource"],
             )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_allocated",
-                    "Cores, bytes or units that jobs hold",
-                ),
+            gauge(
+                "allocated",
+                "Cores, bytes or units that jobs hold",
                 &["resource"],
             )?,
-            GaugeVec::new(
-                Opts::new("quorate_job_queue_workers", "Workers with a lease"),
+            gauge("workers", "Workers with a lease", &["pool"])?,
+            gauge(
+                "needed_workers",
+                "The size that a pool should have",
                 &["pool"],
             )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_needed_workers",
-                    "The size that a pool should have",
-                ),
+            gauge(
+                "unhealthy_workers",
+                "Workers that are out of service because they cannot run jobs",
                 &["pool"],
             )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_unhealthy_workers",
-                    "Workers that are out of service because they cannot run jobs",
-                ),
-                &["pool"],
-            )?,
-            GaugeVec::new(
-                Opts::new(
-                    "quorate_job_queue_cordoned_workers",
-                    "Workers that an administrator has cordoned or drained",
-                ),
+            gauge(
+                "cordoned_workers",
+                "Workers that an administrator has cordoned or drained",
                 &["pool"],
             )?,
         ];

@@ -1,9 +1,9 @@
 //! Prometheus metrics of the key-value store.
 
-use prometheus::{IntCounter, IntGauge, IntGaugeVec, Opts};
+use prometheus::{IntCounter, IntGauge, IntGaugeVec};
 use quorate_etcd_proto::AlarmType;
 use quorate_raft_cluster_core::View;
-use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::metrics::{Registrar, Registry};
 use quorate_store::StateError;
 
 /// The collectors.
@@ -20,13 +20,16 @@ pub struct StoreMetrics {
 impl StoreMetrics {
     /// Registers all of them.
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
-        let opts = |name: &str, help: &str| Opts::new(format!("quorate_raft_cluster_{name}"), help);
-        let gauge = |name, help| register(registry, IntGauge::with_opts(opts(name, help)));
-        let hash_checks = opts("hash_checks_total", "Hashes that this member has reported");
-        let alarm = opts("alarm", "Whether an alarm is active in the cluster");
+        let add = Registrar::new(registry, "quorate_raft_cluster");
+        let gauge = |name, help| add.gauge(name, help);
         Ok(Self {
-            hash_checks: register(registry, IntCounter::with_opts(hash_checks))?,
-            alarm: register(registry, IntGaugeVec::new(alarm, &["alarm"]))?,
+            hash_checks: add
+                .counter("hash_checks_total", "Hashes that this member has reported")?,
+            alarm: add.gauges(
+                "alarm",
+                "Whether an alarm is active in the cluster",
+                &["alarm"],
+            )?,
             revision: gauge("revision", "The store's revision")?,
             compact_revision: gauge("compact_revision", "The oldest readable revision")?,
             history_bytes: gauge("history_bytes", "Size of the history before compression")?,

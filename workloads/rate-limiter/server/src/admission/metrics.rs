@@ -2,12 +2,10 @@
 
 use std::sync::Arc;
 
-use prometheus::{
-    GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, Opts,
-};
+use prometheus::{GaugeVec, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec};
 use quorate_rate_limiter_core::Micros;
 use quorate_rate_limiter_core::admission::{Decision, LimitReason, Service, ShedReason, Verdict};
-use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::metrics::{Registrar, Registry, register};
 
 const OUTCOMES: [&str; 5] = ["admitted", "degraded", "shadow", "shed", "cancelled"];
 const QUEUE_BUCKETS: [f64; 12] = [
@@ -44,80 +42,75 @@ pub(super) struct PriorityMetrics {
 impl AdmissionMetrics {
     /// Creates and registers the metrics.
     pub fn new(registry: &Registry) -> prometheus::Result<Self> {
-        let gauge = |name: &str, help: &str, labels: &[&str]| {
-            register(registry, GaugeVec::new(Opts::new(name, help), labels))
-        };
-        let counter = |name: &str, help: &str, labels: &[&str]| {
-            register(registry, IntCounterVec::new(Opts::new(name, help), labels))
-        };
+        let add = Registrar::new(registry, "quorate_rate_limiter");
         let (service, priority) = (&["protected_service"], &["protected_service", "priority"]);
         let queue_duration = HistogramOpts::new(
             "quorate_rate_limiter_queue_duration_seconds",
             "Time that admitted requests waited for a permit",
         );
         Ok(Self {
-            limit: gauge(
-                "quorate_rate_limiter_concurrency_limit",
+            limit: add.gauges(
+                "concurrency_limit",
                 "The concurrency limit of all members together",
                 service,
             )?,
-            share: gauge(
-                "quorate_rate_limiter_concurrency_share",
+            share: add.gauges(
+                "concurrency_share",
                 "This member's share of the concurrency limit",
                 service,
             )?,
-            leased: gauge(
-                "quorate_rate_limiter_share_leased",
+            leased: add.gauges(
+                "share_leased",
                 "1 while the share is leased, 0 while onPartition applies",
                 service,
             )?,
-            breaker_open: gauge(
-                "quorate_rate_limiter_breaker_open",
+            breaker_open: add.gauges(
+                "breaker_open",
                 "1 while the circuit breaker is open",
                 service,
             )?,
-            baseline: gauge(
-                "quorate_rate_limiter_baseline_latency_seconds",
+            baseline: add.gauges(
+                "baseline_latency_seconds",
                 "The estimated latency of the service without queueing",
                 service,
             )?,
-            rate_scale: gauge(
-                "quorate_rate_limiter_rate_scale",
+            rate_scale: add.gauges(
+                "rate_scale",
                 "The factor on the rules that scale with the service",
                 service,
             )?,
-            reason: gauge(
-                "quorate_rate_limiter_limit_reason",
+            reason: add.gauges(
+                "limit_reason",
                 "1 for the reason of the concurrency limit's last change",
                 &["protected_service", "reason"],
             )?,
-            in_flight: gauge(
-                "quorate_rate_limiter_in_flight_requests",
+            in_flight: add.gauges(
+                "in_flight_requests",
                 "Requests that hold a permit",
                 priority,
             )?,
-            queued: gauge(
-                "quorate_rate_limiter_queued_requests",
+            queued: add.gauges(
+                "queued_requests",
                 "Requests that wait for a permit",
                 priority,
             )?,
-            signal_errors: counter(
-                "quorate_rate_limiter_signal_errors_total",
+            signal_errors: add.counters(
+                "signal_errors_total",
                 "Prometheus queries without a usable result",
                 service,
             )?,
-            expired: counter(
-                "quorate_rate_limiter_permits_expired_total",
+            expired: add.counters(
+                "permits_expired_total",
                 "Permits whose lease ended before their release",
                 service,
             )?,
-            admissions: counter(
-                "quorate_rate_limiter_admissions_total",
+            admissions: add.counters(
+                "admissions_total",
                 "Requests for a permit, by outcome",
                 &["protected_service", "priority", "outcome"],
             )?,
-            shed: counter(
-                "quorate_rate_limiter_shed_total",
+            shed: add.counters(
+                "shed_total",
                 "Shed requests, by reason",
                 &["protected_service", "priority", "reason"],
             )?,
