@@ -23,7 +23,8 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
 /// A client with one connection per broker.
 pub struct Client {
-    pub(super) inner: sans_io::Client,
+    /// Its operations need [`Self::run`].
+    pub inner: sans_io::Client,
     bootstrap_servers: Vec<String>,
     security: Security,
     transport: Transport,
@@ -162,7 +163,7 @@ impl Client {
     }
 
     /// Blocks until an operation of the inner client ends.
-    pub(super) fn run<T>(&self, operation: impl Future<Output = sans_io::Result<T>>) -> Result<T> {
+    pub fn run<T>(&self, operation: impl Future<Output = sans_io::Result<T>>) -> Result<T> {
         match self
             .pool
             .get_or_init(|| self.new_pool())

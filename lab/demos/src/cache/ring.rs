@@ -21,8 +21,7 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
     // The brief demo only adds one shard.
     for shards in &[4, 5, 3][..if harness.brief { 1 } else { 3 }] {
         harness.pause(5).await;
-        let writes = load.writes();
-        load.take_longest_gap();
+        let from = load.recorder.now();
         harness.say(format!("scaling to {shards} shards"));
         harness.scale(*shards).await?;
         harness.wait_ready().await?;
@@ -34,17 +33,17 @@ pub(super) async fn show(harness: &Harness) -> anyhow::Result<Vec<Assertion>> {
             Ok(is_even.holds.then_some(now))
         });
         let now = shared.await?;
-        let longest = load.take_longest_gap();
+        let to = load.recorder.now();
         harness.say(format!(
-            "{} writes during resharding; no key went more than {:.2} s without one",
-            load.writes() - writes,
-            longest.as_secs_f64()
+            "{} writes during resharding; at most {:.2} s passed without one",
+            load.recorder.acknowledged(from, to).1,
+            load.recorder.longest_without_writes(from, to) as f64 / 1e6
         ));
         now.draw(harness);
         assertions.extend(now.check(&before, count));
         before = now;
     }
-    assertions.extend(load.verify(harness).await?);
+    assertions.extend(load.verify().await?);
     Ok(assertions)
 }
 

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering::Relaxed};
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
-use quorate_kafka::apis::*;
-use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
+use anyhow::Result;
+use quorate_kafka::NewRecord;
+use quorate_kafka_client::Producer;
 use quorate_kind_clients::commit_log::client::Client;
 use rustix::process::Signal;
 
 use super::topic::{
-    ClientThread, REQUEST_TIMEOUT, TOPIC, create, described, pod, read_all, wait, wait_in_sync,
+    ClientThread, REQUEST_TIMEOUT, TOPIC, create, pod, read_all, wait, wait_in_sync,
     wait_next_leader,
 };
 use crate::harness::{Assertion, Harness};
@@ -83,63 +83,16 @@ pub(super) async fn show(harness: &Harness) -> Result<Vec<Assertion>> {
     Ok(verdicts.into())
 }
 
-fn check(error: ErrorCode) -> Result<()> {
-    ensure!(error == ErrorCode::NONE, "{error}");
-    Ok(())
-}
-
 /// One life of the application. It returns `Ok` only when the demo is over.
 fn run(client: &mut Client, progress: &Progress) -> Result<()> {
-    let partitions = described(client)?
-        .pop()
-        .context("the topic is missing")?
-        .partitions;
-    let mut find = |kind| {
-        client
-            .request_any(
-                3,
-                &FindCoordinatorRequest {
-                    key: NAME.into(),
-                    kind,
-                    keys: Vec::new(),
-                },
-            )
-            .map(|found| found.broker)
-    };
-    let (transactions, groups) = (
-        find(FindCoordinatorRequest::TRANSACTION)?,
-        find(FindCoordinatorRequest::GROUP)?,
-    );
-    let given = client.request(
-        transactions,
-        5,
-        &InitProducerIdRequest {
-            transaction: Some(NAME.into()),
-            transaction_timeout_ms: 60_000,
-            ..Default::default()
-        },
-    )?;
-    check(given.error)?;
-    let stored = client.request(
-        groups,
-        7,
-        &OffsetFetchRequest {
-            group: NAME.into(),
-            ..Default::default()
-        },
-    )?;
-    check(stored.error)?;
-    let first = stored
-        .topics
-        .iter()
-        .flat_map(|topic| &topic.partitions)
-        .next()
-        .map_or(0, |one| one.offset);
+    client.inner.invalidate();
+    let mut producer = client.run(Producer::transactional(&client.inner, NAME, 60_000))?;
+    let stored = client.run(client.inner.committed_offsets(NAME))?;
+    let first = stored.into_values().next().unwrap_or(0);
     progress.next.store(first, Relaxed);
     if progress.is_over.load(Relaxed) {
         return Ok(());
     }
-    let (mut producer, mut epoch) = (given.producer, given.epoch);
     for number in first.. {
         let text = number.to_string();
         let record = NewRecord {
@@ -147,66 +100,13 @@ fn run(client: &mut Client, progress: &Progress) -> Result<()> {
             key: None,
             value: Some(text.as_bytes()),
         };
-        for partition in &partitions {
-            let batch = build_transactional_batch(
-                &[record],
-                ProducerStamp {
-                    producer,
-                    epoch,
-                    sequence: 0,
-                },
-            );
-            let request = ProduceRequest {
-                transaction: Some(NAME.into()),
-                ..ProduceRequest::single(TOPIC, partition.index, batch, 1000)
-            };
-            check(
-                client
-                    .request(partition.leader, 12, &request)?
-                    .base_offset()
-                    .err()
-                    .unwrap_or_default(),
-            )?;
-        }
-        let topics = vec![TxnCommitTopic {
-            name: TOPIC.into(),
-            partitions: vec![TxnCommitPartition {
-                offset: number + 1,
-                ..Default::default()
-            }],
-        }];
-        let committed = client.request(
-            groups,
-            5,
-            &TxnOffsetCommitRequest {
-                transaction: NAME.into(),
-                group: NAME.into(),
-                producer,
-                epoch,
-                topics,
-                ..Default::default()
-            },
-        )?;
-        committed
-            .topics
-            .iter()
-            .flat_map(|topic| &topic.partitions)
-            .try_for_each(|one| check(one.error))?;
+        let records = [0, 1].map(|index| ((TOPIC.to_owned(), index), vec![(record, &[][..])]));
+        client.run(producer.write(&records.into()))?;
+        client.run(producer.send_offset(NAME, (TOPIC.into(), 0), number + 1))?;
         if number == first + TRANSACTIONS_PER_RUN {
             break;
         }
-        let ended = client.request(
-            transactions,
-            5,
-            &EndTxnRequest {
-                transaction: NAME.into(),
-                producer,
-                epoch,
-                commits: true,
-            },
-        )?;
-        check(ended.error)?;
-        (producer, epoch) = (ended.producer, ended.epoch);
+        client.run(producer.commit())?;
     }
     progress.crashes.fetch_add(1, Relaxed);
     anyhow::bail!("the application crashes")

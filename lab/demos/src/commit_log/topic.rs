@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 use quorate_kind_clients::commit_log::client::Client;
 use quorate_kind_clients::commit_log::endpoints;
@@ -70,23 +69,14 @@ pub async fn create(harness: &Harness, partitions: i32, settings: &[(&str, &str)
         name: (*name).to_owned(),
         value: Some((*value).to_owned()),
     });
-    let request = CreateTopicsRequest {
-        topics: vec![NewTopic {
-            name: TOPIC.into(),
-            partitions,
-            replicas: BROKERS as i16,
-            settings: settings.collect(),
-            ..NewTopic::default()
-        }],
-        ..CreateTopicsRequest::default()
+    let topic = NewTopic {
+        name: TOPIC.into(),
+        partitions,
+        replicas: BROKERS as i16,
+        settings: settings.collect(),
+        ..NewTopic::default()
     };
-    let create = move |client: &mut Client| {
-        let made = client.request_any(5, &request)?.topics.pop();
-        let error = made.context("the response contains no topic")?.error;
-        let exists = [ErrorCode::NONE, ErrorCode::TOPIC_ALREADY_EXISTS].contains(&error);
-        ensure!(exists, "{error}");
-        Ok(Some(()))
-    };
+    let create = move |it: &mut Client| it.run(it.inner.create_topic(topic.clone())).map(Some);
     wait(harness, "the topic is created", create).await
 }
 

@@ -76,20 +76,7 @@ impl Brokers {
             replicas,
             ..NewTopic::default()
         };
-        let request = CreateTopicsRequest {
-            topics: vec![topic],
-            timeout_ms: self.timeout_ms(),
-            validate_only: false,
-        };
-        let errors = self
-            .client
-            .request_any(5, &request)?
-            .topics
-            .into_iter()
-            .map(|it| it.error);
-        let created = errors
-            .filter(|it| *it != ErrorCode::TOPIC_ALREADY_EXISTS)
-            .try_for_each(check);
+        let created = self.client.run(self.client.inner.create_topic(topic));
         created.with_context(|| format!("cannot create a topic with {replicas} replicas"))
     }
 

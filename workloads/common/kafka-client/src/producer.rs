@@ -239,6 +239,47 @@ impl Producer {
         }
     }
 
+    /// Adds a group's offset to the transaction, which must have written records.
+    pub async fn send_offset(
+        &self,
+        group: &str,
+        (name, index): Partition,
+        offset: i64,
+    ) -> Result<()> {
+        let open = self
+            .transaction
+            .as_ref()
+            .filter(|it| !it.partitions.is_empty());
+        let Transaction {
+            id, coordinator, ..
+        } = open.expect("a transaction is open");
+        let client = &self.client;
+        let add = AddOffsetsToTxnRequest {
+            transaction: id.clone(),
+            producer: self.id,
+            epoch: self.epoch,
+            group: group.into(),
+        };
+        let added = client.request_at(coordinator, 3, &add).await?;
+        check(added.error, "transaction", id)?;
+        let partitions = vec![TxnCommitPartition {
+            index,
+            offset,
+            ..Default::default()
+        }];
+        let commit = TxnOffsetCommitRequest {
+            transaction: id.clone(),
+            group: group.into(),
+            producer: self.id,
+            epoch: self.epoch,
+            topics: vec![TxnCommitTopic { name, partitions }],
+            ..Default::default()
+        };
+        let coordinator = client.coordinator(FindCoordinatorRequest::GROUP, group);
+        let response = client.request_at(&coordinator.await?, 3, &commit).await?;
+        check(first_error(&response.topics).1, "group", group)
+    }
+
     /// Commits what has been written since the last commit, if this producer has transactions.
     pub async fn commit(&mut self) -> Result<()> {
         let Some(transaction) = &mut self.transaction else {
