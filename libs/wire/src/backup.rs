@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::Ipv4Addr;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The name of the request `POST /admin/backup`.
@@ -146,7 +147,7 @@ pub struct BackupPart {
 }
 
 /// A member's latest backup operation.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct BackupProgress {
     /// The ID of the last request; empty before the first.
@@ -167,7 +168,7 @@ pub struct BackupProgress {
 }
 
 /// A complete backup.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct BackupSummary {
     pub name: String,
     /// When it started, in Unix seconds.

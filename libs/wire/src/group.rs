@@ -1,11 +1,12 @@
 //! The Raft section of the status that a cluster member reports to the operator at `GET /status`.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::SummaryPair;
 
 /// One raft group as one member sees it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct GroupStatus {
     /// The group's number inside the cluster.
@@ -58,7 +59,9 @@ impl GroupStatus {
 }
 
 /// A member's Raft role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum Role {
     /// Takes entries from the leader and votes.
     Follower,
@@ -73,7 +76,7 @@ pub enum Role {
 }
 
 /// A configuration, with what the leader knows of each member's progress.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfigurationStatus {
     /// The index of the entry that holds it; admin requests name the index that they were decided on.
@@ -87,7 +90,7 @@ pub struct ConfigurationStatus {
 }
 
 /// One member of a configuration.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct ConfiguredMember {
     /// Its identity: 16 hexadecimal digits.
@@ -108,7 +111,9 @@ pub struct ConfiguredMember {
 }
 
 /// A member's voting status in a configuration.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum Suffrage {
     /// Votes, in the only or in both halves.
     Voter,

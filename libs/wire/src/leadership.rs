@@ -1,12 +1,13 @@
 //! The operator's request to rebalance leadership in clusters with a leader per shard or partition. A restarted member leads
 //! nothing and gets no requests, so it must regain leadership before canary analysis.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
 
 /// Leadership that a member should have but lacks.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct LeadershipDeficit {
     /// Description, such as `it is not the primary of shard 2`.

@@ -1,5 +1,6 @@
 //! The status document that every cluster member serves at `GET /status`, and that the operator polls.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -9,7 +10,7 @@ use crate::{BackupProgress, GroupStatus, LeadershipDeficit, SummaryPair};
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
 
 /// The status that a member reports.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberStatus {
     /// Always [`STATUS_VERSION`].
@@ -73,7 +74,9 @@ pub struct MemberStatus {
 pub const MAX_LISTED_GROUPS: usize = 16;
 
 /// A member's lifecycle state.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
 pub enum MemberState {
     /// It has an identity and belongs to no group yet: it waits to be bootstrapped or to be added.
     Empty,
@@ -86,7 +89,7 @@ pub enum MemberState {
 }
 
 /// Something that is wrong with a member that runs.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct MemberProblem {
     /// A stable name, as [`DISK_FULL`].
@@ -116,7 +119,7 @@ pub const BAD_CERTIFICATES: &str = "BadCertificates";
 pub const EXPIRED_CERTIFICATES: &str = "ExpiredCertificates";
 
 /// One reason not to restart a member now.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RestartBlocker {
     /// A stable name, such as `Leader`, `CatchingUp`, `SendingSnapshot`, `JointConfiguration`.

@@ -1,9 +1,10 @@
 //! The named values, such as the Raft term, that a cluster member reports for the CLI's tables.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// One named value of a member's summary.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct SummaryPair {
     /// The column heading, such as `term`.

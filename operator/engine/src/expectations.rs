@@ -268,6 +268,8 @@ impl Expectations {
 
 #[cfg(test)]
 mod tests {
+    use quorate_plan::Reason;
+
     use super::*;
     use quorate_plan::{Observed, StatusResponse};
     use quorate_wire::MemberRequest;
@@ -385,7 +387,7 @@ mod tests {
         let mut expectations = Expectations::default();
         let refused = Event {
             warning: true,
-            reason: "NoLeader",
+            reason: Reason::NO_LEADER,
             message: "there is no leader".into(),
         };
         assert!(expectations.is_new_event(&refused));

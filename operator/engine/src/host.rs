@@ -8,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, DependencyKey, Env, Event, ManagedCertificate, Object, Observed,
-    TokenSecret,
+    Reason, TokenSecret,
 };
 use quorate_wire::Problem;
 use serde_json::Value;
@@ -63,9 +63,9 @@ impl HostError {
     /// The warning event for this error. `None` for transient errors.
     pub(crate) fn event(&self) -> Option<Event> {
         let reason = match self {
-            HostError::NotOwned(_) => "ForeignObject",
-            HostError::Denied(_) => "RequestDenied",
-            HostError::Refused(_) => "MemberRefused",
+            HostError::NotOwned(_) => Reason::FOREIGN_OBJECT,
+            HostError::Denied(_) => Reason::REQUEST_DENIED,
+            HostError::Refused(_) => Reason::MEMBER_REFUSED,
             HostError::Conflict(_) | HostError::Unavailable(_) => return None,
         };
         Some(Event {

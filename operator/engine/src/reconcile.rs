@@ -8,7 +8,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use quorate_api::{ConditionType, Status, condition, set_condition};
 use quorate_plan::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyKey, Event, Maintenance,
-    ManagedCertificate, Object, Objects, Observed, Refused, Rejected,
+    ManagedCertificate, Object, Objects, Observed, Reason, Refused, Rejected,
 };
 use serde_json::Value;
 
@@ -227,7 +227,7 @@ fn set_failure_conditions(
             &mut conditions,
             type_,
             holds,
-            reason,
+            reason.name(),
             &message,
             generation,
             now,
@@ -242,7 +242,7 @@ fn set_failure_conditions(
         &mut conditions,
         type_,
         true,
-        reason,
+        reason.name(),
         &message,
         generation,
         Time(now),
@@ -371,7 +371,7 @@ async fn reject<H: Host>(
     let text = rejected.to_string();
     let event = Event {
         warning: true,
-        reason: "InvalidSpec",
+        reason: Reason::INVALID_SPEC,
         message: text.clone(),
     };
     let (Snapshot { resource, observed }, now) = (seen, host.now());
@@ -542,7 +542,7 @@ mod tests {
             };
             let event = Event {
                 warning: false,
-                reason: "Repairing",
+                reason: Reason::REPAIRING,
                 message: String::new(),
             };
             Decision {
@@ -653,7 +653,7 @@ mod tests {
         }
 
         async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
-            self.done.push(event.reason);
+            self.done.push(event.reason.name());
             Ok(())
         }
 

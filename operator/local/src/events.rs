@@ -46,7 +46,7 @@ fn is_startup_noise(
 ) -> bool {
     let waits = Refusal::ALL
         .iter()
-        .any(|refusal| refusal.name() == event.reason && !refusal.needs_attention());
+        .any(|refusal| refusal.name() == event.reason.name() && !refusal.needs_attention());
     let created = resource["metadata"]["creationTimestamp"].as_str();
     let created = created
         .and_then(|time| time.parse().ok())
@@ -85,7 +85,7 @@ fn record(
             "name": key.name, "namespace": key.namespace, "uid": uid,
         },
         "type": if event.warning { "Warning" } else { "Normal" },
-        "reason": event.reason, "message": event.message, "count": 1,
+        "reason": event.reason.name(), "message": event.message, "count": 1,
         "firstTimestamp": now(), "lastTimestamp": now(),
         "source": { "component": "quorate" },
     });
@@ -106,6 +106,8 @@ fn record(
 
 #[cfg(test)]
 mod tests {
+    use quorate_plan::Reason;
+
     use super::*;
     use crate::resources::resource_types;
 
@@ -122,12 +124,16 @@ mod tests {
             let now = started_at + SignedDuration::from_secs(seconds);
             is_startup_noise(&event(reason, false), &resource(ready), started_at, now)
         };
-        for reason in ["MemberSilent", "CachesBehind", "ChangeInFlight"] {
+        for reason in [
+            Refusal::MemberSilent.into(),
+            Refusal::CachesBehind.into(),
+            Refusal::ChangeInFlight.into(),
+        ] {
             assert!(quiet(reason, "Unknown", 29), "{reason}");
             assert!(!quiet(reason, "Unknown", 30), "{reason}");
             assert!(!quiet(reason, "True", 1), "{reason}");
         }
-        for reason in ["Forming", "NoLeader", "MemberDamaged"] {
+        for reason in [Reason::FORMING, Reason::NO_LEADER, Reason::MEMBER_DAMAGED] {
             assert!(!quiet(reason, "Unknown", 1), "{reason}");
         }
         // A resource that is applied later has its own startup period.
@@ -135,7 +141,7 @@ mod tests {
         late["metadata"]["creationTimestamp"] = json!("2026-11-23T13:00:00Z");
         let now = started_at + SignedDuration::from_secs(3605);
         assert!(is_startup_noise(
-            &event("MemberSilent", false),
+            &event(Refusal::MemberSilent.into(), false),
             &late,
             started_at,
             now
@@ -154,7 +160,7 @@ mod tests {
         let emit_message = |message: String| {
             let event = Event {
                 warning: true,
-                reason: "MemberDamaged",
+                reason: Reason::MEMBER_DAMAGED,
                 message,
             };
             record(&store, &key, &demo, &event).unwrap()

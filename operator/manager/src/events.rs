@@ -50,7 +50,7 @@ impl Reporter {
             action: Some("Reconcile".to_owned()),
             event_time: Some(MicroTime(now)),
             note: Some(note),
-            reason: Some(event.reason.to_owned()),
+            reason: Some(event.reason.to_string()),
             regarding: Some(about.clone()),
             reporting_controller: Some("quorate.dev/operator".to_owned()),
             reporting_instance: Some(self.instance.clone()),

@@ -18,9 +18,9 @@ use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, DependencyKey, Env, Event, ManagedCertificate, Object,
-    Observed, StoredObjects, TokenSecret, admin_secret_name, analysis_run, certificate_names,
-    co_owner_reference, component, health_addresses, is_analysed, is_member_service, is_pod_of,
-    label_uid, owner_reference,
+    Observed, Reason, StoredObjects, TokenSecret, admin_secret_name, analysis_run,
+    certificate_names, co_owner_reference, component, health_addresses, is_analysed,
+    is_member_service, is_pod_of, label_uid, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -700,7 +700,7 @@ impl Host for KubeHost {
             self.shared.metrics.drifted(kind, drift);
             let event = Event {
                 warning: true,
-                reason: "DriftRepaired",
+                reason: Reason::DRIFT_REPAIRED,
                 message: format!("{kind} {name} was {drift} outside the operator: it is restored"),
             };
             // A lost event does not fail the reconcile.
@@ -790,13 +790,13 @@ impl Host for KubeHost {
             kind = about.kind.as_deref(),
             namespace = seen.key.namespace,
             name = seen.key.name,
-            reason = event.reason,
+            reason = event.reason.name(),
             "{}",
             event.message
         );
         let emitted = self.shared.reporter.emit(&about, event).await;
         if let Err(error) = &emitted {
-            tracing::warn!(%error, reason = event.reason, "cannot record an event");
+            tracing::warn!(%error, reason = event.reason.name(), "cannot record an event");
         }
         emitted.map_err(|error| failure("event", error))
     }

@@ -7,6 +7,7 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use crate::digest::short;
+use crate::reason::Reason;
 use crate::{Action, AnalysisRun, Refusal, Stage};
 
 /// What one reconcile does and reports.
@@ -43,7 +44,7 @@ impl Refused {
     pub fn event(&self) -> Event {
         Event {
             warning: self.refusal.needs_attention(),
-            reason: self.refusal.name(),
+            reason: self.refusal.into(),
             message: self.message.clone(),
         }
     }
@@ -54,8 +55,7 @@ impl Refused {
 pub struct Event {
     /// Whether the type is `Warning` instead of `Normal`.
     pub warning: bool,
-    /// In CamelCase, stable.
-    pub reason: &'static str,
+    pub reason: Reason,
     /// The human-readable message.
     pub message: String,
 }
@@ -65,7 +65,7 @@ impl Event {
     #[must_use]
     pub fn name(&self, about: &str, uid: &str) -> String {
         let mut digest = Sha256::new();
-        for part in [uid, self.reason, &self.message] {
+        for part in [uid, self.reason.name(), &self.message] {
             digest.update(part);
             digest.update([0]);
         }

@@ -25,6 +25,7 @@ pub mod planted;
 mod pod;
 mod pool;
 mod prometheus_rule;
+mod reason;
 mod reference;
 mod refusal;
 mod registry;

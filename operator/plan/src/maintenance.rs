@@ -81,7 +81,7 @@ pub fn running(resource: &Value) -> Value {
 pub(crate) fn running_spec(resource: &Value) -> Value {
     let status = &resource["status"];
     let mut conditions = status["conditions"].as_array().into_iter().flatten();
-    let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.0);
+    let is_rolled_back = conditions.any(|it| it["reason"] == Reason::ROLLED_BACK.name());
     let stable = status["stableSpec"].as_str().filter(|_| is_rolled_back);
     stable
         .and_then(|spec| serde_json::from_str(spec).ok())
@@ -110,7 +110,7 @@ pub(crate) fn is_reported_invalid(resource: &Value) -> bool {
         .into_iter()
         .flatten();
     conditions.any(|it| {
-        it["reason"] == Reason::INVALID_SPEC.0
+        it["reason"] == Reason::INVALID_SPEC.name()
             && it["observedGeneration"] == resource["metadata"]["generation"]
     })
 }

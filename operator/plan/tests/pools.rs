@@ -250,8 +250,8 @@ fn all_serve_and_nothing_is_done() {
 #[test]
 fn kind_specific_problems_are_reported() {
     for (code, ready) in [
-        ("Ill", "Ill"),
-        ("Bored", "AsSpecified"),
+        ("DataOffline", "DataOffline"),
+        ("PartitionsUnread", "AsSpecified"),
         ("Other", "AsSpecified"),
     ] {
         let mut scenario = running_herd(&[Serves, Serves]);

@@ -3,26 +3,24 @@
 
 mod alerts;
 mod commands;
-mod index;
-mod reasons;
 mod record;
 mod schemas;
 mod served;
-mod sources;
 mod status;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Result, ensure};
 use cargo_metadata::Metadata;
+use quorate_api::ConditionType;
+use quorate_plan::Reason;
 use quorate_testkit::release::Release;
 use serde_json::Value;
+use strum::VariantNames;
 
 use crate::shipped::Profile;
-use index::Index;
 pub use record::FILE;
-use sources::Sources;
 
 /// The first word of every entry. An empty category means that its extractor is broken.
 const CATEGORIES: [&str; 12] = [
@@ -47,7 +45,8 @@ pub fn text(
     notice: &str,
 ) -> Result<String> {
     let mut entries = from_generated(generated)?;
-    entries.extend(from_sources(workspace)?);
+    entries.extend(conditions());
+    entries.extend(status::entries());
     // The build ensures that no binary is stale.
     let binaries = Profile::Dev.build(workspace)?;
     entries.extend(commands::entries(workspace, &binaries)?);
@@ -81,21 +80,16 @@ fn from_generated(generated: &BTreeMap<PathBuf, String>) -> Result<BTreeSet<Stri
     Ok(entries)
 }
 
-fn from_sources(workspace: &Metadata) -> Result<BTreeSet<String>> {
-    let sources = Sources::read(workspace)?;
-    let mut entries = BTreeSet::new();
-    let operator = sources.with_dependencies(Path::new("operator/manager"));
-    let operator = Index::new(&operator);
-    entries.extend(reasons::entries(&operator));
-
-    let wire = sources.with_dependencies(Path::new("libs/wire"));
-    entries.extend(status::entries(&wire)?);
-
+/// The condition types, and the reasons of conditions and events.
+fn conditions() -> Vec<String> {
+    let types = ConditionType::VARIANTS.iter();
+    let mut entries: Vec<_> = types.map(|name| format!("condition {name}")).collect();
+    entries.extend(Reason::NAMES.iter().map(|name| format!("reason {name}")));
     for kind in quorate_plan::kinds() {
         let refusals = kind.refusals().iter();
         entries.extend(refusals.map(|refusal| format!("reason {}", refusal.name())));
     }
-    Ok(entries)
+    entries
 }
 
 fn check_categories(entries: &BTreeSet<String>) -> Result<()> {

@@ -1,5 +1,6 @@
 //! The operator's resharding request to a Cache cluster, and the progress that the cluster reports.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
@@ -29,7 +30,7 @@ impl From<Reshard> for MemberRequest {
 }
 
 /// A member's view of the resharding progress.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CacheLayout {
     /// The generation of the latest request; 0 before the first.

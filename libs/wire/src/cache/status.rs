@@ -1,5 +1,6 @@
 //! The Cache section of the status that a server reports to the operator, [`crate::MemberStatus`].
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::CacheLayout;
@@ -8,7 +9,7 @@ use super::CacheLayout;
 pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
 
 /// Memory use and hit statistics of a member.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CacheMemberStatus {
     /// `Primary` or `Replica` and its shard, in cluster mode.

@@ -1,5 +1,6 @@
 //! The operator's request to change a CommitLog's broker count, and the reassignment progress that the cluster reports.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
@@ -27,7 +28,7 @@ impl From<Resize> for MemberRequest {
 }
 
 /// A broker's view of the scaling progress.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CommitLogSize {
     /// The generation of the latest request; 0 before the first.

@@ -1,11 +1,12 @@
 //! The CommitLog section of the status that a broker reports to the operator, [`crate::MemberStatus`].
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::CommitLogSize;
 
 /// A broker's topic, partition and client counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CommitLogMemberStatus {
     /// How many topics there are.

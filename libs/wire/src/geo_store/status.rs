@@ -1,9 +1,10 @@
 //! The GeoStore part of a member's status.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The value of [`MemberStatus::kind_status`](crate::MemberStatus::kind_status).
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct GeoStoreMemberStatus {
     pub region: String,
@@ -30,7 +31,7 @@ pub struct GeoStoreMemberStatus {
 }
 
 /// How far one region is behind another.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct RegionDivergence {
     /// The region that has the updates.

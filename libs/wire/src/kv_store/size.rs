@@ -1,6 +1,7 @@
 //! The operator's request to change a KvStore's member count, and the progress that the placement
 //! controller reports.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MemberRequest;
@@ -28,7 +29,7 @@ impl From<Resize> for MemberRequest {
 }
 
 /// The placement controller's view of all ranges.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KvStorePlacement {
     /// The generation of the latest [`Resize`]; 0 before the first.

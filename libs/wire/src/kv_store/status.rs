@@ -1,12 +1,13 @@
 //! The KvStore section of the status that a member reports to the operator,
 //! [`crate::MemberStatus`].
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::KvStorePlacement;
 
 /// A member's range counts.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct KvStoreMemberStatus {
     /// Number of ranges with a replica on this member.

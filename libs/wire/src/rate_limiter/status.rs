@@ -1,12 +1,13 @@
 //! The RateLimiter section of the status that a server reports to the operator, [`crate::MemberStatus`].
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The [`crate::MemberProblem::code`] of a member that keeps its previous rules because the new ones are invalid.
 pub const BAD_RULES: &str = "BadRules";
 
 /// A member's rule, counter and decision statistics.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RateLimiterMemberStatus {
     /// Number of active rules.
@@ -30,7 +31,7 @@ pub struct RateLimiterMemberStatus {
 pub const MAX_LISTED_OVERRIDES: usize = 100;
 
 /// The overrides that have not expired.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OverridesStatus {
     /// Increases with every change.
@@ -42,7 +43,7 @@ pub struct OverridesStatus {
 }
 
 /// One tenant's limit under one rule.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct OverrideStatus {
     /// The rule's name.

@@ -1,12 +1,13 @@
 //! The StreamProcessor section of the status that a member reports to the operator,
 //! [`crate::MemberStatus`].
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::MemberProblem;
 
 /// A member's share of the job.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct StreamProcessorMemberStatus {
     /// Number of key groups that it runs.
@@ -19,7 +20,7 @@ pub struct StreamProcessorMemberStatus {
 }
 
 /// The coordinator's view of the job. Times are Unix milliseconds.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct JobStatus {
     /// The generation of the latest [`super::Job`] that was stored or refused; 0 before the first.
@@ -52,7 +53,7 @@ pub struct JobStatus {
 }
 
 /// A job's lifecycle state.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub enum JobPhase {
     /// It waits for a script or for its members.
     #[default]
@@ -70,7 +71,7 @@ pub enum JobPhase {
 }
 
 /// A complete checkpoint.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct CheckpointStatus {
     /// Its number.

@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use strum::AsRefStr;
+use strum::{AsRefStr, VariantNames};
 
 use super::binding::{OverlapStatus, UsedResource};
 use super::data::DataStatus;
@@ -15,7 +15,7 @@ use super::tls::TlsStatus;
 pub const UNOBSERVED_GENERATION: i64 = -1;
 
 /// The conditions of every kind.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, AsRefStr)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, AsRefStr, VariantNames)]
 pub enum ConditionType {
     /// The resource is as specified, and serves.
     Ready,

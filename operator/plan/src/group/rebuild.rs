@@ -27,7 +27,6 @@ pub const REBUILD_FROM: &str = "quorate.dev/rebuild-from";
 const SUPERSEDED_BY: &str = "quorate.dev/superseded-by";
 /// A request expires, so that one left in a manifest cannot take effect in a later outage.
 const REQUEST_LIFETIME: SignedDuration = SignedDuration::from_mins(5);
-const REBUILDING: Reason = Reason("Rebuilding");
 
 impl Group<'_> {
     /// The step of a rebuild, which replaces all other phases. `None` if none is in progress.
@@ -60,12 +59,12 @@ impl Group<'_> {
         });
         let events = vec![Event {
             warning: true,
-            reason: REBUILDING.0,
+            reason: Reason::REBUILDING,
             message: message.clone(),
         }];
         (phase == RebuildPhase::Stopping).then(|| Step {
             events,
-            ..Step::waits(REBUILDING, message)
+            ..Step::waits(Reason::REBUILDING, message)
         })
     }
 
@@ -143,7 +142,7 @@ impl Group<'_> {
 
     fn with_pods(&self, replicas: i32, message: impl Into<String>) -> Step {
         let pool = self.view.pool.name.name;
-        Step::waits(REBUILDING, message)
+        Step::waits(Reason::REBUILDING, message)
             .replicas(pool, replicas)
             .partition(pool, 0)
     }

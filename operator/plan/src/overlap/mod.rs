@@ -25,6 +25,7 @@ use quorate_api::{ConditionType, LoadedBinding, OverlapStatus, Status, UsedResou
 use serde_json::Value;
 
 use crate::binding::{Auth, BindingSpec, BoundClient, COMPONENT, Request, lagging};
+use crate::reason::Reason;
 use crate::{DependencyReader, Event, Observed, Pool, SecretChanges};
 use members::ServingMember;
 pub use report::OverlapReport;
@@ -112,7 +113,7 @@ impl<'a> Rotation<'a> {
             changes,
             event: has_expired.then(|| Event {
                 warning: true,
-                reason: "OverlapExpired",
+                reason: Reason::OVERLAP_EXPIRED,
                 message: "spec.clientOverlapSeconds has passed: bound clients are refused until they use the new credentials".into(),
             }),
             report: OverlapReport {

@@ -15,6 +15,7 @@ use super::backup_source::{BackupSource, SourceState};
 use super::observed_members::{Member, ObservedMembers};
 use super::spec::Pool;
 use super::step::Step;
+use crate::reason::Reason;
 use crate::{Action, Event, Observed};
 
 /// Annotation of a resource: `create ID` or `verify BACKUP ID`. Each new value starts one operation.
@@ -106,7 +107,7 @@ impl<'a> Backups<'a> {
         status.restore_warning = Some(message.clone());
         Some(Event {
             warning: true,
-            reason: "RestoreUnchecked",
+            reason: Reason::RESTORE_UNCHECKED,
             message,
         })
     }
@@ -120,7 +121,7 @@ impl<'a> Backups<'a> {
             return Step {
                 events: vec![Event {
                     warning: true,
-                    reason: "RestoreRefused",
+                    reason: Reason::RESTORE_REFUSED,
                     message,
                 }],
                 ..Step::default()
@@ -173,7 +174,7 @@ impl<'a> Backups<'a> {
                 status.retention_error = reports.iter().find_map(|it| it.retention_error.clone());
                 events.extend(status.retention_error.clone().map(|message| Event {
                     warning: true,
-                    reason: "BackupRetentionFailed",
+                    reason: Reason::BACKUP_RETENTION_FAILED,
                     message,
                 }));
             }
@@ -437,16 +438,16 @@ fn entry(backup: &BackupSummary, previous: &[BackupEntry]) -> BackupEntry {
 fn event(operation: &BackupOperation) -> Event {
     let (reason, outcome) = match (&operation.error, is_verification(operation)) {
         (None, false) => match &operation.warning {
-            None => ("BackupCompleted", "was written and verified".into()),
+            None => (Reason::BACKUP_COMPLETED, "was written and verified".into()),
             Some(why) => (
-                "BackupSuspect",
+                Reason::BACKUP_SUSPECT,
                 format!("was written and verified, but {why}"),
             ),
         },
-        (None, true) => ("BackupVerified", "is intact".into()),
-        (Some(error), false) => ("BackupFailed", format!("failed: {error}")),
+        (None, true) => (Reason::BACKUP_VERIFIED, "is intact".into()),
+        (Some(error), false) => (Reason::BACKUP_FAILED, format!("failed: {error}")),
         (Some(error), true) => (
-            "BackupVerificationFailed",
+            Reason::BACKUP_VERIFICATION_FAILED,
             format!("failed verification: {error}"),
         ),
     };

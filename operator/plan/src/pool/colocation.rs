@@ -150,8 +150,8 @@ impl<'s, 'a> Majority<'s, 'a> {
 
     fn reason(&self) -> Reason {
         match self.topology {
-            Topology::Node => Reason("MajorityOnOneNode"),
-            Topology::Zone => Reason("MajorityInOneZone"),
+            Topology::Node => Reason::MAJORITY_ON_ONE_NODE,
+            Topology::Zone => Reason::MAJORITY_IN_ONE_ZONE,
         }
     }
 
@@ -251,7 +251,7 @@ pub(super) fn report(sets: &[&dyn MemberSet<'_>], generation: Option<i64>, statu
         &mut status.conditions,
         ConditionType::Colocated,
         true,
-        first.reason().0,
+        first.reason().name(),
         &Vec::from_iter(found.iter().map(Majority::message)).join(". "),
         generation,
         Time(first.set.view().now),

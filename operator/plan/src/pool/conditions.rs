@@ -127,7 +127,7 @@ pub fn finish_status(pools: &[super::Pool], applied: &Objects<Applied>, status: 
     let conditions = status.conditions.iter_mut();
     for ready in conditions.filter(|c| c.type_ == "Ready" && c.status == "True") {
         ready.status = "False".into();
-        ready.reason = Reason::WAITING.0.into();
+        ready.reason = Reason::WAITING.name().into();
         ready.message = "the StatefulSet controller has not observed the latest spec yet".into();
     }
 }
@@ -157,7 +157,7 @@ pub fn set_invalid_conditions(
             &mut status.conditions,
             type_,
             holds,
-            Reason::INVALID_SPEC.0,
+            Reason::INVALID_SPEC.name(),
             &text,
             generation,
             Time(now),
@@ -189,7 +189,7 @@ fn set_conditions(
             &mut status.conditions,
             type_,
             holds,
-            reason.0,
+            reason.name(),
             &text,
             generation,
             now.clone(),
@@ -225,7 +225,7 @@ fn set_conditions(
             let text: Vec<_> = member_sets
                 .iter()
                 .map(|member_set| member_set.ready_message())
-                .chain(degraded.map(|(reason, _)| format!("degraded by {}", reason.0)))
+                .chain(degraded.map(|(reason, _)| format!("degraded by {}", reason.name())))
                 .collect();
             set(ConditionType::Ready, true, (reason, text.join("; ")));
         }
@@ -251,7 +251,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
         return Some((Reason::FOREIGN_CLAIM, foreign.message.clone()));
     }
     let found = damaged(view)
-        .or_else(|| problem(view, RESTORE_FAILED, Reason(RESTORE_FAILED)))
+        .or_else(|| problem(view, RESTORE_FAILED, Reason::RESTORE_FAILED))
         .or_else(|| stopped(member_set, step))
         .or_else(|| bad_disk(view))
         .or_else(|| bad_certificates(view))
@@ -343,7 +343,7 @@ fn degraded_event(
         !is_routine && !view.was_degraded_by(&[reason]) && view.unobserved_writes.is_empty();
     is_new.then_some(Event {
         warning: true,
-        reason: reason.0,
+        reason,
         message,
     })
 }
@@ -402,7 +402,7 @@ fn waiting_for_space(view: &View<'_>) -> Option<ReasonMessage> {
 fn kind_problem(view: &View<'_>, affects_readiness: bool) -> Option<ReasonMessage> {
     let own = view.pool.program.problems.iter();
     own.filter(|own| own.affects_readiness == affects_readiness)
-        .find_map(|own| problem(view, own.code, Reason(own.code)))
+        .find_map(|own| problem(view, own.code.name(), own.code))
 }
 
 /// The first member that reports the problem with this code.
@@ -421,7 +421,7 @@ fn problem(view: &View<'_>, code: &str, reason: Reason) -> Option<ReasonMessage>
 /// Whether this is a kind-specific problem that leaves the resource Ready.
 fn is_warning(view: &View<'_>, reason: Reason) -> bool {
     let mut own = view.pool.program.problems.iter();
-    own.any(|own| !own.affects_readiness && own.code == reason.0)
+    own.any(|own| !own.affects_readiness && own.code == reason)
 }
 
 /// Why the resource is not Ready.

@@ -23,7 +23,6 @@ use crate::{Event, Observed, Platform};
 
 /// Annotation of a resource: `status.data.reset.id` acknowledges that reset, and no later one.
 pub const RELEASE_BACKUPS: &str = "quorate.dev/release-backups";
-const DATA_RESET: &str = "DataReset";
 
 /// Which volumes a resource's data depends on.
 #[derive(Clone, Debug)]
@@ -85,14 +84,14 @@ impl ResetDetector<'_> {
             &mut status.conditions,
             ConditionType::DataReset,
             true,
-            DATA_RESET,
+            Reason::DATA_RESET.name(),
             &message,
             self.meta.generation,
             Time(self.now),
         );
         is_new.then_some(Event {
             warning: true,
-            reason: DATA_RESET,
+            reason: Reason::DATA_RESET,
             message,
         })
     }
@@ -161,7 +160,7 @@ impl ResetDetector<'_> {
         let has_no_leader = status
             .conditions
             .iter()
-            .any(|it| it.reason == Reason::NO_LEADER.0);
+            .any(|it| it.reason == Reason::NO_LEADER.name());
         // A missed poll does not bring the data back.
         let was_lost = status.data.is_none()
             && condition(&status.conditions, ConditionType::DataReset).is_some();

@@ -11,7 +11,6 @@ use super::step::{Reason, Step};
 use super::volumes;
 use crate::Refusal;
 use crate::planted::planted;
-use crate::tls_transition::CHANGING_TLS;
 
 /// The result of all phases in one reconcile.
 #[derive(Clone, Debug)]
@@ -73,7 +72,7 @@ pub fn run_phases(
     }
     if views().any(|view| view.pool.tls_state.is_changing()) {
         return only(
-            step.and(Step::waits(CHANGING_TLS, "changing spec.tls")),
+            step.and(Step::waits(Reason::CHANGING_TLS, "changing spec.tls")),
             true,
         );
     }

@@ -22,6 +22,7 @@ use crate::common::owner::Owner;
 use crate::common::tracing::Tracing;
 use crate::common::{canonical, network_policy, pods, tls};
 use crate::overlap::Upstream;
+use crate::reason::Reason;
 use crate::{Env, PoolStage, Template, TlsState};
 
 /// The validated spec fields common to all kinds.
@@ -164,8 +165,8 @@ pub struct Program {
 /// A kind-specific problem that a member may report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The code in the member's status.
-    pub code: &'static str,
+    /// The code in the member's status, which the operator reports as the reason.
+    pub code: Reason,
     /// Whether it makes the resource not Ready. False for problems that clients cause.
     pub affects_readiness: bool,
 }

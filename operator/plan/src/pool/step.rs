@@ -5,56 +5,8 @@ use std::collections::BTreeMap;
 
 use quorate_api::{GroupBootstrap, Progress};
 
+pub use crate::reason::Reason;
 use crate::{Action, AnalysisRun, Event, Refusal, Refused, ShortName};
-
-/// The reason of a condition or an event. A kind may have others than these.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Reason(pub &'static str);
-
-macro_rules! reasons {
-    ($($reason:ident = $name:literal),+ $(,)?) => {
-        impl Reason {
-            $(pub(crate) const $reason: Reason = Reason($name);)+
-        }
-    };
-}
-
-reasons! {
-    AS_SPECIFIED = "AsSpecified",
-    FORMING = "Forming",
-    ADOPTING = "Adopting",
-    REPAIRING = "Repairing",
-    JOINING = "Joining",
-    UPGRADING = "Upgrading",
-    ANALYSING = "Analysing",
-    ROLLOUT_PAUSED = "RolloutPaused",
-    ROLLED_BACK = "RolledBack",
-    SCALING = "Scaling",
-    GROWING = "Growing",
-    SPREADING = "Spreading",
-    WAITING = "Waiting",
-    PAUSED = "Paused",
-    DELETING = "Deleting",
-    NO_LEADER = "NoLeader",
-    MEMBER_UNAVAILABLE = "MemberUnavailable",
-    DEPENDENCY_UNAVAILABLE = "DependencyUnavailable",
-    MEMBER_DAMAGED = "MemberDamaged",
-    DISK_FULL = "DiskFull",
-    DISK_STALLED = "DiskStalled",
-    DISK_SLOW = "DiskSlow",
-    BAD_CERTIFICATES = "BadCertificates",
-    POD_NOT_STARTING = "PodNotStarting",
-    POD_UNSCHEDULABLE = "PodUnschedulable",
-    SPREAD_VIOLATED = "SpreadViolated",
-    POD_DENIED = "PodDenied",
-    CLAIM_UNBOUND = "ClaimUnbound",
-    VOLUME_EXPANSION_FAILED = "VolumeExpansionFailed",
-    FOREIGN_CLAIM = "ForeignClaim",
-    UPGRADE_STOPPED = "UpgradeStopped",
-    OTHER_VERSION = "OtherVersion",
-    HEALTHY = "Healthy",
-    INVALID_SPEC = "InvalidSpec",
-}
 
 /// A reason with its message.
 pub type ReasonMessage = (Reason, String);
@@ -147,7 +99,7 @@ impl Step {
         Step {
             events: vec![Event {
                 warning: false,
-                reason: reason.0,
+                reason,
                 message: message.into(),
             }],
             ..Step::default()

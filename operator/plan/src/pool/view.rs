@@ -276,7 +276,10 @@ impl<'a> View<'a> {
             .old_status
             .and_then(|old| condition(&old.conditions, ConditionType::Degraded));
         degraded.is_some_and(|condition| {
-            condition.status == "True" && reasons.iter().any(|reason| condition.reason == reason.0)
+            condition.status == "True"
+                && reasons
+                    .iter()
+                    .any(|reason| condition.reason == reason.name())
         })
     }
 

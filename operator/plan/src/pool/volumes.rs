@@ -149,7 +149,7 @@ fn expansion_error(view: &View<'_>, pod: &str, claim: &PersistentVolumeClaim) ->
         // No resizer has picked the claim up, so only our own status knows when the wait began.
         None => {
             let progressing = condition(&view.old_status?.conditions, ConditionType::Progressing);
-            let growing = progressing.filter(|it| it.reason == Reason::GROWING.0)?;
+            let growing = progressing.filter(|it| it.reason == Reason::GROWING.name())?;
             Some(&growing.last_transition_time)
         }
     };

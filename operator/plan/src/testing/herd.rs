@@ -14,6 +14,7 @@ use crate::pool::{
     self, Audience, BackupSource, CommonSpec, Durability, Independent, KindNames, Pool, PoolName,
     Port, Problem, Program, Step, View, before_all, before_scaling, rollout,
 };
+use crate::reason::Reason;
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Observed, ObservedMembers, Refusal, StatefulKind, Voters,
@@ -79,11 +80,11 @@ const EXAMPLE: Example = Example {
 
 const PROBLEMS: [Problem; 2] = [
     Problem {
-        code: "Ill",
+        code: Reason::DATA_OFFLINE,
         affects_readiness: true,
     },
     Problem {
-        code: "Bored",
+        code: Reason::PARTITIONS_UNREAD,
         affects_readiness: false,
     },
 ];

@@ -14,8 +14,6 @@ use crate::{
     Action, Decision, DependencyReader, Env, Event, KindStatus, Observed, Pool, Reason, View,
 };
 
-pub(crate) const CHANGING_TLS: Reason = Reason("ChangingTls");
-
 /// Annotation of a resource: the phase in which a change stays, for clients that are not bound.
 const HOLD: &str = "quorate.dev/hold-tls-phase";
 
@@ -74,7 +72,7 @@ impl Transition<'_> {
                 self.report(&next, &message, status);
                 decision.events.push(Event {
                     warning: false,
-                    reason: CHANGING_TLS.0,
+                    reason: Reason::CHANGING_TLS,
                     message,
                 });
             }
@@ -165,7 +163,7 @@ impl Transition<'_> {
     fn is_rolled_out(&self, status: &Status) -> bool {
         // The reason is another one while a repair, a canary or a rollout is in progress.
         let progressing = condition(&status.conditions, ConditionType::Progressing);
-        progressing.is_some_and(|it| it.reason == CHANGING_TLS.0)
+        progressing.is_some_and(|it| it.reason == Reason::CHANGING_TLS.name())
             && self.pools.iter().all(|pool| {
                 let view = View::of(pool, self.env, Some(status), self.observed, self.now);
                 view.set_is_synced()
@@ -244,7 +242,7 @@ impl Transition<'_> {
         }
         events.push(Event {
             warning: true,
-            reason: CHANGING_TLS.0,
+            reason: Reason::CHANGING_TLS,
             message: format!(
                 "spec.clientOverlapSeconds has passed: {late} must restart to connect again"
             ),
@@ -256,7 +254,7 @@ impl Transition<'_> {
         let conditions = &mut status.conditions;
         for condition in conditions
             .iter_mut()
-            .filter(|it| it.reason == CHANGING_TLS.0)
+            .filter(|it| it.reason == Reason::CHANGING_TLS.name())
         {
             condition.message = message.into();
         }

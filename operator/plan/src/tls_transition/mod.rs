@@ -19,7 +19,7 @@ mod phases;
 mod secrets;
 mod state;
 
-pub(crate) use decide::{CHANGING_TLS, Transition};
+pub(crate) use decide::Transition;
 pub use secrets::admin_secret_name;
 pub(crate) use secrets::{bundle, volume};
 pub use state::TlsState;

@@ -9,7 +9,6 @@ use std::process::{Command, Output, Stdio};
 use anyhow::{Context, Result, ensure};
 use cargo_metadata::Metadata;
 
-use super::sources::camel_case;
 use crate::shipped;
 
 /// Queries the binaries in `folder`.
@@ -185,6 +184,16 @@ fn annotation<'a>(description: &'a str, label: &str) -> Option<&'a str> {
 fn list<'a>(description: &'a str, label: &str) -> impl Iterator<Item = &'a str> + use<'a> {
     let values = annotation(description, label).into_iter();
     values.flat_map(|values| values.split(", "))
+}
+
+/// `client_port` becomes `clientPort`.
+fn camel_case(snake_case: &str) -> String {
+    let mut words = snake_case.split('_');
+    let first = words.next().unwrap_or_default().to_owned();
+    words.fold(first, |text, word| {
+        let (initial, rest) = word.split_at(word.len().min(1));
+        text + &initial.to_uppercase() + rest
+    })
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub fn chart(name: &str, schema: &Value) -> Vec<String> {
     entries
 }
 
-fn children(path: &str, schema: &Value, entries: &mut Vec<String>) {
+pub fn children(path: &str, schema: &Value, entries: &mut Vec<String>) {
     for (name, child) in members(&schema["properties"]) {
         field(&format!("{path}.{name}"), child, entries);
     }

@@ -1,153 +1,75 @@
-//! Backward compatibility check: lists the fields of the servers' `/status` document, from the serde types in `libs/wire`.
+//! Backward compatibility check: lists the fields and codes of the members' `/status` document.
 
-use anyhow::{Context, Result, bail, ensure};
-use syn::ext::IdentExt;
-use syn::{Attribute, GenericArgument, Item, LitStr, PathArguments, Type};
+use quorate_wire as wire;
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use schemars::{JsonSchema, Schema};
+use serde_json::Value;
 
-use super::index::literal;
-use super::sources::{Module, camel_case, is_pascal_case};
+use super::schemas;
 
-/// The document's type. The type of its kind-specific field has the kind's name as a prefix.
-const ROOT: &str = "MemberStatus";
+const CODES: &[&str] = &[
+    wire::BACKUP_REQUEST,
+    wire::BAD_CERTIFICATES,
+    wire::DISK_FULL,
+    wire::DISK_SLOW,
+    wire::DISK_STALLED,
+    wire::EXPIRED_CERTIFICATES,
+    wire::RESTORE_FAILED,
+    wire::cache::SNAPSHOT_FAILED,
+    wire::commit_log::DATA_OFFLINE,
+    wire::commit_log::PARTITIONS_UNREAD,
+    wire::commit_log::RETENTION_FAILING,
+    wire::commit_log::SCHEMAS_SKIPPED,
+    wire::kv_store::RANGES_UNAVAILABLE,
+    wire::rate_limiter::BAD_RULES,
+    wire::stream_processor::ALL_INPUT_LATE,
+    wire::stream_processor::BAD_RECORD,
+    wire::stream_processor::CHECKPOINT_FAILED,
+    wire::stream_processor::CONNECTOR_FAILED,
+    wire::stream_processor::INCOMPATIBLE_SQL,
+    wire::stream_processor::OUTPUT_AHEAD,
+    wire::stream_processor::WATERMARK_AHEAD,
+];
 
-/// The fields with their types and enum values, and the problem codes.
-pub fn entries(wire: &[&Module]) -> Result<Vec<String>> {
-    let items: Vec<&Item> = wire.iter().flat_map(|module| &module.items).collect();
+pub fn entries() -> Vec<String> {
+    [
+        fields::<wire::MemberStatus>(""),
+        fields::<wire::cache::CacheMemberStatus>("Cache .own"),
+        fields::<wire::commit_log::CommitLogMemberStatus>("CommitLog .own"),
+        fields::<wire::geo_store::GeoStoreMemberStatus>("GeoStore .own"),
+        fields::<wire::kv_store::KvStoreMemberStatus>("KvStore .own"),
+        fields::<wire::rate_limiter::RateLimiterMemberStatus>("RateLimiter .own"),
+        fields::<wire::stream_processor::StreamProcessorMemberStatus>("StreamProcessor .own"),
+        Vec::from_iter(CODES.iter().map(|it| format!("member-status code {it}"))),
+    ]
+    .concat()
+}
+
+/// The fields with their types and enum values.
+fn fields<T: JsonSchema>(path: &str) -> Vec<String> {
+    let mut settings = SchemaSettings::openapi3().for_serialize();
+    settings.inline_subschemas = true;
+    let settings = settings.with_transform(RecursiveTransform(simplify));
+    let schema = settings.into_generator().into_root_schema_for::<T>();
     let mut entries = Vec::new();
-    for item in &items {
-        match item {
-            Item::Struct(root) => {
-                let path = match root.ident.to_string().strip_suffix(ROOT) {
-                    Some("") => "member-status ".to_owned(),
-                    Some(kind) => format!("member-status {kind} .own"),
-                    None => continue,
-                };
-                fields(&items, &path, root, &mut entries)?;
-            }
-            Item::Const(constant) => {
-                let code = literal(&constant.expr).filter(|code| is_pascal_case(code));
-                entries.extend(code.map(|code| format!("member-status code {code}")));
-            }
-            _ => {}
-        }
+    let path = format!("member-status {path}");
+    schemas::children(&path, schema.as_value(), &mut entries);
+    entries
+}
+
+fn simplify(schema: &mut Schema) {
+    // Users do not write a status, so its defaults are no promise.
+    schema.remove("default");
+    // An optional enum is a choice between the enum and null.
+    if let Some(Value::Array(mut choices)) = schema.remove("anyOf") {
+        *schema = choices.remove(0).try_into().expect("a choice is a schema");
     }
-    Ok(entries)
-}
-
-fn fields(
-    items: &[&Item],
-    path: &str,
-    definition: &syn::ItemStruct,
-    entries: &mut Vec<String>,
-) -> Result<()> {
-    let context = || format!("cannot list the fields of `{}`", definition.ident);
-    let container = Serde::parse(&definition.attrs).with_context(context)?;
-    for field in &definition.fields {
-        let serde = Serde::parse(&field.attrs).with_context(context)?;
-        let name = field.ident.as_ref().with_context(context)?;
-        let name = name.unraw().to_string();
-        let name = match serde.rename {
-            _ if serde.skip => continue,
-            Some(name) => name,
-            None if container.camel_case => camel_case(&name),
-            None => name,
-        };
-        value(items, &format!("{path}.{name}"), &field.ty, entries).with_context(context)?;
-    }
-    Ok(())
-}
-
-fn value(items: &[&Item], path: &str, type_: &Type, entries: &mut Vec<String>) -> Result<()> {
-    let unsupported = || format!("the type of `{path}` is not supported");
-    let Type::Path(type_) = type_ else {
-        bail!(unsupported());
-    };
-    let segment = type_.path.segments.last().with_context(unsupported)?;
-    let inner = match &segment.arguments {
-        PathArguments::AngleBracketed(list) => list.args.last(),
-        _ => None,
-    };
-    let json_type = match (segment.ident.to_string().as_str(), inner) {
-        ("Option" | "Box", Some(GenericArgument::Type(inner))) => {
-            return value(items, path, inner, entries);
-        }
-        ("Vec", Some(GenericArgument::Type(inner))) => {
-            value(items, &format!("{path}[]"), inner, entries)?;
-            "array"
-        }
-        ("BTreeMap" | "HashMap", Some(GenericArgument::Type(inner))) => {
-            value(items, &format!("{path}.*"), inner, entries)?;
-            "object"
-        }
-        ("String", _) => "string",
-        ("bool", _) => "boolean",
-        ("u8" | "u16" | "u32" | "u64" | "usize" | "i16" | "i32" | "i64", _) => "integer",
-        ("f32" | "f64", _) => "number",
-        ("Value", _) => "any",
-        (name, _) => named(items, path, name, entries).with_context(unsupported)?,
-    };
-    entries.push(format!("{path} {json_type}"));
-    Ok(())
-}
-
-/// Adds the contents of a struct or an enum, and returns its JSON type.
-fn named(
-    items: &[&Item],
-    path: &str,
-    name: &str,
-    entries: &mut Vec<String>,
-) -> Result<&'static str> {
-    let definitions = items.iter().copied().filter(|item| match item {
-        Item::Struct(definition) => definition.ident == name,
-        Item::Enum(definition) => definition.ident == name,
-        _ => false,
-    });
-    match definitions.collect::<Vec<_>>()[..] {
-        [Item::Struct(definition)] => fields(items, path, definition, entries).map(|()| "object"),
-        [Item::Enum(definition)] => {
-            let container = Serde::parse(&definition.attrs)?;
-            for variant in &definition.variants {
-                let is_plain = variant.fields.is_empty() && !container.camel_case;
-                ensure!(is_plain, "`{name}` has `rename_all` or variants with data");
-                let value = Serde::parse(&variant.attrs)?.rename;
-                let value = value.unwrap_or_else(|| variant.ident.to_string());
-                entries.push(format!("{path} enum {value}"));
-            }
-            Ok("string")
-        }
-        _ => bail!("expected one definition of `{name}`"),
-    }
-}
-
-/// The `#[serde(..)]` attributes that affect serialized names.
-#[derive(Default)]
-struct Serde {
-    rename: Option<String>,
-    camel_case: bool,
-    skip: bool,
-}
-
-impl Serde {
-    fn parse(attributes: &[Attribute]) -> syn::Result<Self> {
-        let mut serde = Self::default();
-        for attribute in attributes.iter().filter(|a| a.path().is_ident("serde")) {
-            attribute.parse_nested_meta(|meta| {
-                let key = meta.path.require_ident()?.to_string();
-                let value = match meta.input.peek(syn::Token![=]) {
-                    true => Some(meta.value()?.parse::<LitStr>()?.value()),
-                    false => None,
-                };
-                match (key.as_str(), value.as_deref()) {
-                    ("rename", Some(name)) => serde.rename = Some(name.to_owned()),
-                    ("rename_all", Some("camelCase")) => serde.camel_case = true,
-                    ("skip" | "skip_serializing", None) => serde.skip = true,
-                    ("alias" | "default" | "deny_unknown_fields" | "skip_serializing_if", _) => {}
-                    _ => return Err(meta.error(format!("serde's `{key}` is not supported"))),
-                }
-                Ok(())
-            })?;
-        }
-        Ok(serde)
+    // Each documented variant of an enum has a schema of its own.
+    if let Some(Value::Array(variants)) = schema.remove("oneOf") {
+        let values = variants.iter().filter_map(|it| it["enum"].as_array());
+        schema.insert("enum".into(), values.flatten().cloned().collect());
+        schema.insert("type".into(), variants[0]["type"].clone());
     }
 }
 
@@ -156,36 +78,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn fields_have_their_serialized_names() {
-        let module = Module::of(
-            r#"
-            #[serde(rename_all = "camelCase")]
-            struct MemberStatus {
-                raft_groups: Vec<Group>,
-                #[serde(skip)] hidden: bool,
-            }
-            struct Group { #[serde(default, rename = "role", alias = "part")] kind: Option<Role> }
-            enum Role { Leader, #[serde(rename = "Follower")] Replica }
-            struct ThingMemberStatus { key_count: u64 }
-            const DISK_FULL: &str = "DiskFull";"#,
-        );
-        let expected = [
-            "member-status .raftGroups[].role enum Leader",
-            "member-status .raftGroups[].role enum Follower",
-            "member-status .raftGroups[].role string",
-            "member-status .raftGroups[] object",
-            "member-status .raftGroups array",
-            "member-status Thing .own.key_count integer",
-            "member-status code DiskFull",
-        ];
-        assert_eq!(entries(&[&module]).unwrap(), expected);
-    }
-
-    #[test]
-    fn an_unknown_type_or_attribute_fails() {
-        for field in ["a: Unknown", "#[serde(flatten)] a: Value"] {
-            let module = Module::of(&format!("struct MemberStatus {{ {field} }}"));
-            assert!(entries(&[&module]).is_err(), "{field}");
+    fn fields_have_their_serialized_names_and_enum_values() {
+        let entries = entries();
+        for entry in [
+            ".groups[].role enum Leader",
+            ".groups[].role string",
+            ".own any",
+            "StreamProcessor .own.job.lastCheckpoint object",
+        ] {
+            assert!(
+                entries.contains(&format!("member-status {entry}")),
+                "{entry}"
+            );
         }
     }
 }

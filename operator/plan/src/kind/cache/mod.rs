@@ -13,7 +13,7 @@ mod validate;
 
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus, MemberSummary, Status};
-use quorate_wire::cache::{CacheMemberStatus, Reshard, SNAPSHOT_FAILED};
+use quorate_wire::cache::{CacheMemberStatus, Reshard};
 use quorate_wire::{FailoverRequest, GroupRequest};
 use serde_json::Value;
 
@@ -22,6 +22,7 @@ use crate::group::{self, Voters};
 use crate::pool::{
     self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
 };
+use crate::reason::Reason;
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
@@ -83,7 +84,7 @@ impl StatefulKind for Caches {
             live_file: Some(config::hot_keys(valid)),
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[Problem {
-                code: SNAPSHOT_FAILED,
+                code: Reason::SNAPSHOT_FAILED,
                 affects_readiness: false,
             }],
         };

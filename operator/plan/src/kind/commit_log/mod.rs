@@ -14,16 +14,14 @@ mod validate;
 use jiff::Timestamp;
 use quorate_api::{CommitLog, CommitLogBroker, CommitLogStatus, MemberSummary, Status};
 use quorate_wire::GroupRequest;
-use quorate_wire::commit_log::{
-    CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD, RETENTION_FAILING, Resize,
-    SCHEMAS_SKIPPED,
-};
+use quorate_wire::commit_log::{CommitLogMemberStatus, Resize};
 use serde_json::Value;
 
 use crate::group::{self, GroupSpec, Voters};
 use crate::pool::{
     self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
 };
+use crate::reason::Reason;
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
@@ -41,23 +39,23 @@ const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 /// Problems that affect only some partitions or clients.
 const PROBLEMS: [Problem; 5] = [
     Problem {
-        code: DATA_OFFLINE,
+        code: Reason::DATA_OFFLINE,
         affects_readiness: true,
     },
     Problem {
-        code: "NoExternalAddress",
+        code: Reason::NO_EXTERNAL_ADDRESS,
         affects_readiness: true,
     },
     Problem {
-        code: RETENTION_FAILING,
+        code: Reason::RETENTION_FAILING,
         affects_readiness: false,
     },
     Problem {
-        code: SCHEMAS_SKIPPED,
+        code: Reason::SCHEMAS_SKIPPED,
         affects_readiness: false,
     },
     Problem {
-        code: PARTITIONS_UNREAD,
+        code: Reason::PARTITIONS_UNREAD,
         affects_readiness: false,
     },
 ];

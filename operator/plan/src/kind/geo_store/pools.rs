@@ -12,6 +12,7 @@ use crate::common::auth::with_password;
 use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
 use crate::pool::{ExternalPort, LiveFile, Pool, Port, Problem, Program};
+use crate::reason::Reason;
 
 /// Opening a large database after a crash is slow on a slow disk.
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
@@ -19,19 +20,19 @@ const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 /// A member keeps serving while it cannot reach another region, or cannot load a new topology.
 const PROBLEMS: [Problem; 4] = [
     Problem {
-        code: "AwaitingFirstCopy",
+        code: Reason::AWAITING_FIRST_COPY,
         affects_readiness: true,
     },
     Problem {
-        code: "CorruptionRepaired",
+        code: Reason::CORRUPTION_REPAIRED,
         affects_readiness: false,
     },
     Problem {
-        code: "BadTopology",
+        code: Reason::BAD_TOPOLOGY,
         affects_readiness: false,
     },
     Problem {
-        code: "RegionUnreachable",
+        code: Reason::REGION_UNREACHABLE,
         affects_readiness: false,
     },
 ];

@@ -11,27 +11,28 @@ use crate::common::check::Checked;
 use crate::common::hosts::pod_host;
 use crate::pool::build::network::pods_with_label;
 use crate::pool::{Credentials, LiveFile, Pool, Port, Problem, Program};
+use crate::reason::Reason;
 
 /// A scheduler keeps serving with its previous policy, and without the API server.
 const PROBLEMS: [Problem; 5] = [
     Problem {
-        code: "BadPolicy",
+        code: Reason::BAD_POLICY,
         affects_readiness: false,
     },
     Problem {
-        code: "BadToken",
+        code: Reason::BAD_TOKEN,
         affects_readiness: false,
     },
     Problem {
-        code: "KubernetesBackendFailing",
+        code: Reason::KUBERNETES_BACKEND_FAILING,
         affects_readiness: false,
     },
     Problem {
-        code: "WebhookFailing",
+        code: Reason::WEBHOOK_FAILING,
         affects_readiness: false,
     },
     Problem {
-        code: "FileStoreFailing",
+        code: Reason::FILE_STORE_FAILING,
         affects_readiness: false,
     },
 ];

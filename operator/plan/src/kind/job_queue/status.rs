@@ -79,7 +79,7 @@ pub(super) fn report_overcommit(valid: &ValidJobQueue, status: &mut JobQueueStat
         if warning != pool.warning {
             events.extend(warning.clone().map(|message| Event {
                 warning: true,
-                reason: "PoolOvercommitted",
+                reason: Reason::POOL_OVERCOMMITTED,
                 message,
             }));
         }
@@ -93,7 +93,7 @@ pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<Reaso
     if report.rollout.is_none() {
         let field = field_after_release_3(policy)?;
         let message = format!("the schedulers' release ignores {field}: upgrade spec.image");
-        return Some((Reason("UnsupportedSetting"), message));
+        return Some((Reason::UNSUPPORTED_SETTING, message));
     }
     let workers = report.workers.iter();
     let mut unhealthy = workers.filter_map(|(name, worker)| Some((name, worker.problem.as_ref()?)));
@@ -103,7 +103,7 @@ pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<Reaso
         count => format!("; status.workerPools lists {count} more"),
     };
     Some((
-        Reason("WorkerUnhealthy"),
+        Reason::WORKER_UNHEALTHY,
         format!("{name} gets no jobs: {problem}{others}"),
     ))
 }
@@ -111,7 +111,7 @@ pub(super) fn warning(policy: &Policy, report: &SchedulerStatus) -> Option<Reaso
 /// A cause for `Degraded` like [`warning`]: amounts that an earlier release accepted.
 pub(super) fn unusable_amounts(valid: &ValidJobQueue) -> Option<ReasonMessage> {
     let amounts = &valid.unusable_amounts;
-    (!amounts.is_empty()).then(|| (Reason("UnusableAmount"), amounts.join("; ")))
+    (!amounts.is_empty()).then(|| (Reason::UNUSABLE_AMOUNT, amounts.join("; ")))
 }
 
 fn field_after_release_3(policy: &Policy) -> Option<&'static str> {

@@ -14,13 +14,14 @@ mod validate;
 use jiff::Timestamp;
 use quorate_api::{KvStore, KvStoreStatus};
 use quorate_wire::GroupRequest;
-use quorate_wire::kv_store::{RANGES_UNAVAILABLE, Resize};
+use quorate_wire::kv_store::Resize;
 use serde_json::Value;
 
 use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::Voters;
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
+use crate::reason::Reason;
 use crate::slo::{AlertSpec, DiskReserve, KindPanels, RequestClass};
 use crate::{Decision, Desired, Env, Invalid, Observed, ObservedMembers, Rules, StatefulKind};
 
@@ -32,7 +33,7 @@ pub use validate::{ValidKvStore, validate};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 const PROBLEMS: [Problem; 1] = [Problem {
-    code: RANGES_UNAVAILABLE,
+    code: Reason::RANGES_UNAVAILABLE,
     affects_readiness: true,
 }];
 

@@ -3,6 +3,7 @@
 use quorate_api::{RateLimitCondition, RateLimiter};
 
 use crate::Event;
+use crate::reason::Reason;
 
 /// Warns of conditions that contain `*`. Warns once per generation: not after the status has observed it.
 pub(super) fn literal_wildcard(resource: &RateLimiter) -> Option<Event> {
@@ -50,7 +51,7 @@ pub(super) fn literal_wildcard(resource: &RateLimiter) -> Option<Event> {
     };
     Some(Event {
         warning: true,
-        reason: "LiteralWildcard",
+        reason: Reason::LITERAL_WILDCARD,
         message: format!(
             "{}{more}: '*' is matched literally, not as a wildcard. To match /api/*, write prefix: /api/",
             fields.first()?

@@ -19,8 +19,6 @@ type Desired = crate::Desired<StreamProcessors>;
 /// The brokers of a new resource may be in the same manifest, and `Degraded` fails a GitOps sync.
 const BROKER_GRACE_SECONDS: i64 = 25;
 
-const UPDATING_JOB: Reason = Reason("UpdatingJob");
-
 pub(super) fn decide(
     desired: &Desired,
     observed: &Observed,
@@ -109,10 +107,10 @@ fn after_phases(desired: &Desired, group: &Group<'_>, before: &Step) -> Step {
         .as_ref()
         .filter(|_| !step.actions.is_empty())
     {
-        step = step.and(Step::event(UPDATING_JOB, edit));
+        step = step.and(Step::event(Reason::UPDATING_JOB, edit));
     }
     step.and(Step::waits(
-        UPDATING_JOB,
+        Reason::UPDATING_JOB,
         "sending the current spec to the coordinator",
     ))
 }
@@ -129,7 +127,7 @@ fn await_running(desired: &Desired, view: &View<'_>, job: &JobStatus) -> Step {
     let outage =
         problems.find(|it| it.code == CONNECTOR_FAILED && !it.message.contains(AWAITS_TOPIC));
     if let Some(outage) = outage.filter(|_| !is_new(desired, view)) {
-        return Step::waits(Reason(CONNECTOR_FAILED), &outage.message);
+        return Step::waits(Reason::CONNECTOR_FAILED, &outage.message);
     }
     match job.phase {
         JobPhase::Running | JobPhase::Finished => Step::default(),

@@ -24,6 +24,7 @@ use crate::common::auth::{export, with_password};
 use crate::common::curl::curl;
 use crate::group::Voters;
 use crate::pool::{BackupSource, Durability, KindNames, Pool, PoolName, Problem, Program};
+use crate::reason::Reason;
 use crate::slo::{AlertSpec, DiskReserve, Indicator, KindPanels, RequestClass};
 use crate::{
     Decision, Desired, Env, Invalid, Observed, ObservedMembers, Reference, Rules, StatefulKind,
@@ -38,27 +39,27 @@ const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// The most severe first.
 const PROBLEMS: [Problem; 7] = [
-    problem(wire::OUTPUT_AHEAD),
-    problem(wire::INCOMPATIBLE_SQL),
-    problem(wire::BAD_RECORD),
-    problem(wire::CHECKPOINT_FAILED),
+    problem(Reason::OUTPUT_AHEAD),
+    problem(Reason::INCOMPATIBLE_SQL),
+    problem(Reason::BAD_RECORD),
+    problem(Reason::CHECKPOINT_FAILED),
     // Lowering it needs a feature level, which is raised only on a Ready resource.
     Problem {
-        code: wire::WATERMARK_AHEAD,
+        code: Reason::WATERMARK_AHEAD,
         affects_readiness: false,
     },
     // A job may be deployed before its topic exists.
     Problem {
-        code: wire::CONNECTOR_FAILED,
+        code: Reason::CONNECTOR_FAILED,
         affects_readiness: false,
     },
     Problem {
-        code: wire::ALL_INPUT_LATE,
+        code: Reason::ALL_INPUT_LATE,
         affects_readiness: false,
     },
 ];
 
-const fn problem(code: &'static str) -> Problem {
+const fn problem(code: Reason) -> Problem {
     Problem {
         code,
         affects_readiness: true,

@@ -21,8 +21,6 @@ const AUTOSCALER_GRACE_SECONDS: i64 = 180;
 /// The dependencies of a new resource may be in the same manifest, and `Degraded` fails a GitOps sync.
 const DEPENDENCY_GRACE_SECONDS: i64 = 30;
 
-const AUTOSCALING_FAILED: Reason = Reason("AutoscalingFailed");
-
 pub(super) fn active_pods(observed: &Observed) -> impl Iterator<Item = (&String, &Pod)> {
     observed
         .pods
@@ -60,13 +58,13 @@ pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus)
     record_revision(plan, pending.is_none(), status);
     let problem = problem(plan, now);
     let before = condition(&status.conditions, ConditionType::Degraded);
-    let is_new = |(reason, _): &ReasonMessage| before.is_none_or(|it| it.reason != reason.0);
+    let is_new = |(reason, _): &ReasonMessage| before.is_none_or(|it| it.reason != reason.name());
     let event = problem
         .clone()
         .filter(is_new)
         .map(|(reason, message)| Event {
             warning: true,
-            reason: reason.0,
+            reason,
             message,
         });
     set_conditions(plan, pending, problem, now, status);
@@ -96,7 +94,7 @@ fn set_conditions(
             &mut status.conditions,
             type_,
             holds,
-            reason.0,
+            reason.name(),
             &text,
             plan.app.metadata.generation,
             Time(now),
@@ -127,7 +125,7 @@ fn set_conditions(
             ConditionType::Ready,
             false,
             problem
-                .filter(|it| it.0 != AUTOSCALING_FAILED)
+                .filter(|it| it.0 != Reason::AUTOSCALING_FAILED)
                 .unwrap_or(work),
         ),
         None => set(ConditionType::Ready, true, (Reason::AS_SPECIFIED, ready)),
@@ -150,7 +148,7 @@ fn pending(plan: &Plan<'_>, status: &Status) -> Option<ReasonMessage> {
     let counts = format!("{ready} pods are ready, and {wanted} are wanted");
     Some(match &plan.hold {
         Some(Hold::Dependency(cause) | Hold::Starting(cause)) => (Reason::WAITING, cause.clone()),
-        Some(Hold::Budget(refused)) => (Reason(refused.refusal.name()), refused.message.clone()),
+        Some(Hold::Budget(refused)) => (refused.refusal.into(), refused.message.clone()),
         None if plan.is_updated() && is_scaled => return None,
         None if plan.is_observed() && live["phase"] == "Paused" => {
             let (name, namespace) = (app.owner.base_name(), app.owner.namespace());
@@ -243,7 +241,7 @@ fn unready_pod(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
     let text = format!(
         "{name} runs but fails its readiness probe; check that it listens on $HOST and $PORT"
     );
-    Some((Reason("PodNotReady"), text))
+    Some((Reason::POD_NOT_READY, text))
 }
 
 fn autoscaler_problem(observed: &Observed, now: Timestamp) -> Option<ReasonMessage> {
@@ -256,7 +254,7 @@ fn autoscaler_problem(observed: &Observed, now: Timestamp) -> Option<ReasonMessa
     let failure = find_condition(&autoscaler, "ScalingActive", "False")?;
     let since = failure["lastTransitionTime"].as_str()?.parse().ok()?;
     (now.duration_since(since).as_secs() >= AUTOSCALER_GRACE_SECONDS)
-        .then(|| (AUTOSCALING_FAILED, message(failure)))
+        .then(|| (Reason::AUTOSCALING_FAILED, message(failure)))
 }
 
 fn find_condition<'a>(object: &'a Value, type_: &str, status: &str) -> Option<&'a Value> {

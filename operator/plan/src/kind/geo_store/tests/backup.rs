@@ -300,7 +300,7 @@ fn a_reset_under_an_invalid_spec_is_reported_and_makes_backups_suspect() {
     let mut status = quorate_api::Status::default();
     work.report_reset(&mut status);
     assert_eq!(status.conditions[0].type_, "DataReset");
-    assert_eq!(work.events[0].reason, "DataReset");
+    assert_eq!(work.events[0].reason.name(), "DataReset");
     assert!(is_suspect_backup(
         &work.backup.unwrap().requested.unwrap().name
     ));

@@ -54,7 +54,7 @@ fn a_new_degradation_emits_one_warning() {
     let warns = |situation: &Scenario| {
         let events = situation.decide().events;
         let mut warnings = events.iter().filter(|event| event.warning);
-        warnings.any(|event| event.reason == "UpgradeStopped")
+        warnings.any(|event| event.reason.name() == "UpgradeStopped")
     };
     assert!(warns(&stopped));
     stopped.observed.unobserved_writes.push("the status".into());
