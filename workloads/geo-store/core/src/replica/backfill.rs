@@ -9,7 +9,8 @@
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
 
-use super::collection_index::{Collection, Element};
+use super::checkpoint::Checkpoint;
+use super::collection::{Collection, Element};
 use super::mask::Mask;
 use super::rank_tree::RankTree;
 use super::table::{Record, Table};
@@ -22,30 +23,6 @@ const SCAN_BYTES: usize = 16;
 const INDEX_BYTES: usize = 256;
 /// A request orders a collection of this many rows by itself instead of waiting for its index.
 const MAX_UNINDEXED_ROWS: usize = 128;
-
-/// The state of a partition's indexes. The default is not stored.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Checkpoint {
-    /// The XOR of the hashes of all indexed child rows, and of the head rows with masks.
-    pub digest: u64,
-    /// The storage key at which the backfill continues, unless it is complete.
-    pub cursor: Option<Bytes>,
-}
-
-impl Checkpoint {
-    fn decode(value: &Bytes) -> Option<Self> {
-        let (digest, cursor) = value.split_first_chunk()?;
-        Some(Self {
-            digest: u64::from_be_bytes(*digest),
-            cursor: (!cursor.is_empty()).then(|| value.slice_ref(cursor)),
-        })
-    }
-
-    fn encode(&self) -> Option<Bytes> {
-        let cursor = self.cursor.as_deref().unwrap_or_default();
-        (*self != Self::default()).then(|| [&self.digest.to_be_bytes(), cursor].concat().into())
-    }
-}
 
 impl<S: Read> Replica<S> {
     /// Indexes about `max_bytes` of rows. The call costs almost nothing if there is nothing to do.

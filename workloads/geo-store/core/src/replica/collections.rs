@@ -13,7 +13,7 @@ use quorate_resp::double;
 use quorate_store::Read;
 
 use super::codec::put_dot;
-use super::collection_index::Collection;
+use super::collection::Collection;
 use super::entry::{Entry, Kind};
 use super::rank_tree::{Member, RankTree, damaged};
 use super::row::Row;

@@ -9,7 +9,6 @@ use quorate_resp::double;
 use super::decimal::{Decimal, SCALE};
 use super::entry::{Entry, Kind};
 use super::row::Row;
-use super::value::winner;
 
 /// Larger numbers are assigned instead of incremented, so that no sum of increments overflows.
 const MAX_INCREMENTED: f64 = 1e290;
@@ -129,7 +128,9 @@ pub fn advance(total: i128, by: Sum) -> i128 {
 
 /// The register and its floating-point increments, unless the register is not a number.
 fn sum(row: &Row, parse: fn(&[u8]) -> Option<Sum>) -> Option<Sum> {
-    let base = winner(row, Kind::LWW).map_or(Some(Sum::default()), |it| parse(&it.value))?;
+    let base = row
+        .last_write()
+        .map_or(Some(Sum::default()), |it| parse(&it.value))?;
     let terms = row.live(Kind::FloatCounter).flat_map(|entry| {
         let removed = Sum::decode(entry.removal.map_or(0, |it| it.total));
         let total = Sum::decode(entry.total);

@@ -3,16 +3,6 @@
 use quorate_store::Read;
 
 use super::Replica;
-use super::table::Savepoint;
-use crate::causal::{Dot, Partition};
-
-/// What takes back one transaction on one key.
-pub struct Undo {
-    pub savepoint: Savepoint,
-    pub partition: Partition,
-    pub first: Dot,
-    pub hash: u64,
-}
 
 /// A position in the journal. It is `None` for the outermost scope.
 pub struct Scope(Option<usize>);

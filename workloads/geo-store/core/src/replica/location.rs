@@ -7,41 +7,13 @@
 use quorate_resp::hash_tag;
 use quorate_store::Read;
 
-use super::{Layout, Replica, keys};
+use super::{KeyHash, Layout, Replica, keys};
 use crate::api::Command;
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
 
 /// A scan's cursor holds a bucket below this bit, and the number of moved sources from it on.
 const GENERATION_SHIFT: u32 = 24;
-
-/// The hashes that place a key.
-#[derive(Clone, Copy)]
-pub(crate) struct KeyHash {
-    pub key: u64,
-    pub tag: Option<u64>,
-}
-
-impl KeyHash {
-    pub fn of(key: &[u8]) -> Self {
-        Self {
-            key: crate::ring::hash(key),
-            tag: hash_tag(key).map(crate::ring::hash),
-        }
-    }
-
-    /// The hashes of a command's key, or of the first one in a pipeline. A scan has none.
-    fn of_command(command: &Command) -> Option<Self> {
-        match command {
-            Command::Key { key, .. } => Some(Self::of(key)),
-            Command::Redis(pipeline) => Some(Self {
-                key: pipeline.key_hash.unwrap_or(0),
-                tag: pipeline.tag_hash,
-            }),
-            Command::Scan { .. } => None,
-        }
-    }
-}
 
 /// The bucket in a scan's cursor.
 pub(crate) fn cursor_bucket(cursor: u32) -> u32 {

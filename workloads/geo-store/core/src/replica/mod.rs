@@ -11,7 +11,7 @@
 //! | an integer LWW write and PN-counter increments | their sum |
 //! | expiries | the latest time wins, and a removed expiry wins over all |
 //! | a write and an expiry that it has not observed | see `expiry` and `mask` |
-//! | writes of two types | the type listed last in [`DataType`] wins, and the other stays readable |
+//! | writes of two types | the type listed last in [`crate::api::DataType`] wins, and the other stays readable |
 //!
 //! | files | job |
 //! |---|---|
@@ -26,7 +26,9 @@
 
 mod backfill;
 mod buffer;
+mod checkpoint;
 mod codec;
+mod collection;
 mod collection_index;
 mod collections;
 mod conflicts;
@@ -39,6 +41,7 @@ mod float;
 mod fold;
 mod journal;
 mod key_access;
+mod key_hash;
 mod keys;
 mod location;
 mod maintain;
@@ -56,6 +59,7 @@ mod relocate;
 mod row;
 mod schedule;
 mod sets;
+mod state;
 mod steps;
 mod table;
 #[cfg(test)]
@@ -63,6 +67,7 @@ pub(crate) mod tests;
 mod tombstone_runs;
 mod transaction;
 mod tree;
+mod types;
 mod validate;
 mod value;
 mod versions;
@@ -76,188 +81,23 @@ use self::buffer::WriteBuffer;
 pub(crate) use self::collections::{Collections, GROUP_REGISTERS, batches};
 pub(crate) use self::decimal::Decimal;
 pub(crate) use self::key_access::KeyAccess;
-pub(crate) use self::location::{KeyHash, cursor_bucket, cursor_generation};
+pub(crate) use self::key_hash::KeyHash;
+pub(crate) use self::location::{cursor_bucket, cursor_generation};
 pub use self::read_set::ReadSet;
 use self::reader::{Observed, Reader};
 pub(crate) use self::relocate::{Elsewhere, MOVE};
+pub use self::state::Replica;
 use self::table::Table;
 use self::transaction::Environment;
+pub use self::types::{
+    Conflict, ConflictKind, Delta, Executed, KeyRange, Layout, Maintenance, Page, ReplicaConfig,
+    ReplicaError, ReplicaStats,
+};
 pub(crate) use self::validate::validate as validate_steps;
 use self::versions::Versions;
-use crate::api::{Command, DataType, Error, Outcome};
-use crate::causal::{Actor, Dependencies, Dot, Partition, VersionVector};
+use crate::api::{Command, Error};
+use crate::causal::{Dependencies, Dot, Partition, VersionVector};
 pub(crate) use merge::added_bytes;
-
-/// How keys are divided. A key's bucket is the top `partition_bits + leaf_bits` (at most 16) of `ring::hash(key)`,
-/// unless a hash tag chooses its partition.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Layout {
-    /// Log2 of the number of partitions.
-    pub partition_bits: u32,
-    /// Log2 of the number of Merkle leaves per partition.
-    pub leaf_bits: u32,
-}
-
-impl Layout {
-    /// The layout of stored data. Simulations use smaller ones.
-    pub const STANDARD: Self = Self {
-        partition_bits: 6,
-        leaf_bits: 10,
-    };
-
-    /// The number of partitions.
-    #[must_use]
-    pub fn partitions(self) -> Partition {
-        1 << self.partition_bits
-    }
-}
-
-/// The settings of a [`Replica`].
-#[derive(Clone, Copy, Debug)]
-pub struct ReplicaConfig {
-    /// The actor of this replica's updates.
-    pub actor: Actor,
-    /// The layout, which cannot change once data is stored.
-    pub layout: Layout,
-    /// Client timestamps further ahead are refused, and the hybrid logical clock does not follow a peer's that is.
-    pub max_clock_offset_ms: u64,
-    /// How long idempotency keys are remembered.
-    pub idempotency_window_ms: u64,
-}
-
-/// An encoded delta: one update's partition, dot and changed entries.
-pub type Delta = Bytes;
-
-/// The result of a command.
-#[derive(Debug)]
-pub struct Executed {
-    /// One outcome per step.
-    pub outcomes: Vec<Outcome>,
-    /// Usually none or one. Changing many rows takes several, each of about 256 KiB.
-    pub deltas: Vec<Delta>,
-    /// Only with a session: every dot in the rows that were read or written (tombstones too) and the dependencies stored there.
-    pub observed: Dependencies,
-}
-
-/// Why a call of a [`Replica`] failed.
-#[derive(Debug, thiserror::Error)]
-pub enum ReplicaError {
-    /// The client's request failed and changed nothing.
-    #[error(transparent)]
-    Request(#[from] Error),
-    /// A peer's delta or page cannot be decoded; nothing changed.
-    #[error("malformed replication data")]
-    Malformed,
-    /// A Redis command needs an index that [`Replica::backfill`] has yet to build; nothing changed.
-    #[error("the order of this sorted set or list is being built")]
-    Unindexed,
-    /// The member must stop.
-    #[error(transparent)]
-    Store(#[from] StateError),
-}
-
-/// A range of storage keys within one partition.
-#[derive(Clone, PartialEq, Eq, prost::Message)]
-pub struct KeyRange {
-    /// Inclusive.
-    #[prost(bytes = "bytes", tag = "1")]
-    pub start: Bytes,
-    /// Exclusive.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub end: Bytes,
-}
-
-/// All rows of some ranges.
-#[derive(Clone, PartialEq, prost::Message)]
-pub struct Page {
-    /// The ranges for which the page is complete.
-    #[prost(message, repeated, tag = "1")]
-    pub ranges: Vec<KeyRange>,
-    /// The encoded rows.
-    #[prost(bytes = "bytes", tag = "2")]
-    pub rows: Bytes,
-}
-
-/// What the replication layer knows about one partition.
-#[derive(Clone, Copy)]
-pub struct Maintenance<'a> {
-    /// The causal stability frontier: every replica has these updates, and this one has all that are concurrent with them.
-    pub frontier: &'a VersionVector,
-    /// Whether a stored dependency (of any partition) is no longer needed.
-    pub is_stable: &'a dyn Fn(Partition, Dot) -> bool,
-    /// The running actors, if this is the one replica that may fold the counter entries of all other actors now.
-    pub running_actors: Option<&'a [Actor]>,
-    /// Whether this replica deletes expired keys, old idempotency keys and the markers of empty collections.
-    pub deletes_expired: bool,
-    /// A time that every replica's clock has passed, and up to which this replica has all their updates. A key that expires
-    /// later may have been renewed.
-    pub confirmed_ms: u64,
-}
-
-/// Concurrent updates that a merge has resolved.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Conflict {
-    pub key: Bytes,
-    /// The map fields below the key, and then the set element or JSON field, if any.
-    pub path: Vec<Bytes>,
-    /// What was concurrent.
-    pub kind: ConflictKind,
-    /// The winner first. Empty for a duplicate increment.
-    pub data_types: Vec<DataType>,
-    /// Register values that lost, each cut to 256 bytes.
-    pub discarded: Vec<Bytes>,
-    /// The time of the merge in Unix milliseconds.
-    pub at_ms: u64,
-}
-
-/// The kind of a [`Conflict`].
-#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr, strum::VariantArray)]
-#[strum(serialize_all = "snake_case")]
-pub enum ConflictKind {
-    /// Concurrent writes of a register.
-    ConcurrentWrite,
-    /// An update survived a concurrent delete or remove. The replicas that had the update first report it.
-    UpdateAndDelete,
-    /// Concurrent writes created two types.
-    Type,
-    /// Two replicas applied the same idempotency key before either heard of the other.
-    DuplicateIncrement,
-}
-
-/// The size of a replica's data.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ReplicaStats {
-    /// Keys with a live value or marker in their head row. Expired keys and emptied collections count until maintenance.
-    pub keys: u64,
-    /// Stored rows.
-    pub rows: u64,
-    /// Removed entries that are not pruned yet.
-    pub tombstones: u64,
-    /// Bytes of users' keys, elements and values (8 per counter).
-    pub payload_bytes: u64,
-    /// Bytes of all storage keys and rows.
-    pub stored_bytes: u64,
-}
-
-/// One member's copy of its partitions. It only reads the store; the caller writes what [`Replica::take_batch`] returns.
-///
-/// Methods that cannot return [`ReplicaError::Malformed`] panic if their partition is not in the layout.
-pub struct Replica<S> {
-    config: ReplicaConfig,
-    table: Table<S>,
-    /// By partition.
-    versions: Vec<Versions>,
-    clock: HybridClock,
-    is_new: bool,
-    uses_masks: bool,
-    allows_redis_types: bool,
-    journal: Option<Vec<journal::Undo>>,
-    watched: watched::WatchedKeys,
-    local_state: Bytes,
-    changed: Vec<u64>,
-    conflicts: Vec<Conflict>,
-    unlisted_conflicts: u64,
-}
 
 impl<S: Read> Replica<S> {
     /// Checks the format version, and rebuilds the Merkle trees and statistics by one scan.

@@ -19,6 +19,11 @@ pub struct Row {
 }
 
 impl Row {
+    /// The winning entry of the LWW register.
+    pub fn last_write(&self) -> Option<&Entry> {
+        self.live(Kind::LWW).max_by(|a, b| a.time.cmp(&b.time))
+    }
+
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.dependencies.is_empty()
     }

@@ -10,9 +10,9 @@ use quorate_replication::MerkleTree;
 use quorate_store::{Read, StateError};
 use siphasher::sip::SipHasher13;
 
-use super::backfill::Checkpoint;
 use super::buffer::{Write, WriteBuffer};
-use super::collection_index::Collection;
+use super::checkpoint::Checkpoint;
+use super::collection::Collection;
 use super::encoding::{decode_row, encode_row};
 use super::entry::Kind;
 use super::mask::Mask;

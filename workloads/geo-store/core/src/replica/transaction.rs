@@ -8,10 +8,10 @@ use quorate_store::{Read, StateError};
 
 use super::encoding::{encode_row, estimated_bytes, put_row, start_delta};
 use super::entry::{Entry, EntryId, Kind};
-use super::journal::Undo;
 use super::mask::Mask;
 use super::reader::{Observed, Reader};
 use super::row::Row;
+use super::state::Undo;
 use super::table::{Record, Savepoint, Table};
 use super::{Delta, Replica, ReplicaConfig, ReplicaError};
 use crate::api::Error;

@@ -80,10 +80,11 @@ pub fn is_member(row: &Row) -> bool {
 
 /// The winning entry of an LWW, max or min register. Of equal ones, that of the higher actor wins.
 pub fn winner(row: &Row, kind: Kind) -> Option<&Entry> {
-    row.live(kind).max_by(|a, b| match kind {
-        Kind::LWW => a.time.cmp(&b.time),
-        _ => compare_numbers(kind, &a.value, &b.value),
-    })
+    if kind == Kind::LWW {
+        return row.last_write();
+    }
+    row.live(kind)
+        .max_by(|a, b| compare_numbers(kind, &a.value, &b.value))
 }
 
 /// The integer in an LWW register, if it is written as Redis requires: in 64 bits, without a plus sign or leading zeros.
