@@ -21,6 +21,9 @@ const READ_BYTES: usize = 4096;
 /// The read buffer grows up to this size while a pipeline fills it. Larger buffers are freed after their request or reply.
 const MAX_IDLE_BUFFER_BYTES: usize = 64 << 10;
 
+/// The most input that may wait behind a blocked command.
+const MAX_BLOCKED_INPUT_BYTES: usize = 8 << 20;
+
 /// The commands of one connection.
 pub trait Handler: Send + 'static {
     /// Executes complete commands from `input`, appends their replies to `output`, and returns the bytes consumed. It may stop
@@ -34,6 +37,16 @@ pub trait Handler: Send + 'static {
 
     /// Whether the connection closes after the pending replies.
     fn is_closing(&self) -> bool;
+
+    /// Returns when [`Self::process`] has work without further input. It must be cancel-safe.
+    fn woken(&mut self) -> impl Future<Output = ()> + Send {
+        std::future::pending()
+    }
+
+    /// Whether a command waits, so that no input is consumed.
+    fn is_blocked(&self) -> bool {
+        false
+    }
 }
 
 /// A listener and its configuration.
@@ -81,26 +94,34 @@ async fn connection(
     while !handler.is_closing() {
         input.reserve(read_bytes);
         let read = tokio::select! {
+            // Reading comes before waking, so that a client that has left pops nothing.
+            biased;
             () = stop.cancelled() => break,
-            read = conn.read_buf(&mut input) => read?,
+            read = conn.read_buf(&mut input) => Some(read?),
+            () = handler.woken() => None,
         };
-        if read == 0 {
+        if read == Some(0) {
             break;
         }
-        if read >= read_bytes {
+        if handler.is_blocked() && input.len() > MAX_BLOCKED_INPUT_BYTES {
+            let error = b"-ERR too many commands wait behind a blocked one\r\n";
+            conn.write_all(error).await?;
+            break;
+        }
+        if read >= Some(read_bytes) {
             read_bytes = MAX_IDLE_BUFFER_BYTES.min(read_bytes * 2);
         }
         let mut at = 0;
-        while at < input.len() && !handler.is_closing() {
+        while !handler.is_closing() {
             let consumed = handler.process(&mut parser, &input[at..], &mut output);
             let consumed = consumed.await;
             conn.write_all(&output).await?;
             conn.flush().await?;
             output.clear();
-            if consumed == 0 {
+            at += consumed;
+            if consumed == 0 || at == input.len() {
                 break;
             }
-            at += consumed;
         }
         input.drain(..at);
         output.shrink_to(MAX_IDLE_BUFFER_BYTES);

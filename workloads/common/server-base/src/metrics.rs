@@ -26,6 +26,13 @@ pub fn registry(kind: &str, version: &str) -> Result<Registry, prometheus::Error
     Ok(registry)
 }
 
+/// The resident memory of this process.
+pub fn resident_bytes() -> Option<usize> {
+    let sizes = std::fs::read_to_string("/proc/self/statm").ok()?;
+    let pages: usize = sizes.split(' ').nth(1)?.parse().ok()?;
+    Some(pages * rustix::param::page_size())
+}
+
 /// Collects the process's resident memory at each scrape.
 struct ResidentMemory(IntGauge);
 
@@ -42,12 +49,9 @@ impl Collector for ResidentMemory {
     }
 
     fn collect(&self) -> Vec<MetricFamily> {
-        let pages = std::fs::read_to_string("/proc/self/statm").ok();
-        let pages = pages.and_then(|pages| pages.split(' ').nth(1)?.parse::<usize>().ok());
-        let Some(pages) = pages else {
+        let Some(bytes) = resident_bytes() else {
             return Vec::new();
         };
-        let bytes = pages * rustix::param::page_size();
         self.0.set(i64::try_from(bytes).unwrap_or(i64::MAX));
         self.0.collect()
     }

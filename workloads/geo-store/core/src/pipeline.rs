@@ -1,5 +1,7 @@
 //! Redis commands and their replies as they travel between a listener and a replica.
 
+use bytes::Bytes;
+
 /// Commands that run in order. Its owner has checked their sizes.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub struct Pipeline {
@@ -64,4 +66,13 @@ pub struct Replies {
     /// Whether a later attempt may find the keys on one replica.
     #[prost(bool, tag = "5")]
     pub is_temporary: bool,
+}
+
+/// The effect of a `PUBLISH`. It is sent once to each member of the region, and is not stored.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Publication {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub channel: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub payload: Bytes,
 }

@@ -179,6 +179,9 @@ impl Driver {
             self.spans.end_round(applied, synced);
         }
         self.shared.watches.notify(&ready.changed_keys);
+        for publication in &ready.published {
+            self.shared.redis.channels.deliver(publication);
+        }
         Ok(())
     }
 

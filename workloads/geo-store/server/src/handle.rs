@@ -9,6 +9,7 @@ use quorate_geo_store_core::redis;
 use quorate_geo_store_core::replica::Conflict;
 use quorate_geo_store_core::token::Tokens;
 
+use crate::channels::Channels;
 use crate::inbox::Inbox;
 pub use crate::metrics::Protocol;
 use crate::metrics::RequestMetrics;
@@ -93,7 +94,11 @@ impl Handle {
 
     /// The state of Redis commands.
     pub fn redis(&self) -> &redis::Shared {
-        &self.0.shared.redis.0
+        &self.0.shared.redis.core
+    }
+
+    pub fn channels(&self) -> &Channels {
+        &self.0.shared.redis.channels
     }
 
     /// Makes another replica run the Redis commands, before this member stops.

@@ -6,6 +6,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backup;
+mod channels;
 mod clients;
 mod conflict_log;
 mod data_dir;

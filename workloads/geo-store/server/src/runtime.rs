@@ -97,7 +97,7 @@ impl Runtime {
         if node.replica().is_new() && settings.store_id.is_none() {
             node.allow_migration();
         }
-        node.set_redis_state(Arc::clone(&shared.redis.0));
+        node.set_redis_state(Arc::clone(&shared.redis.core));
 
         let (inbox, receivers) = inbox::channel();
         let mut driver = Driver {

@@ -8,6 +8,7 @@ use quorate_geo_store_core::redis;
 use quorate_wire::geo_store::Topology;
 use tokio::sync::watch;
 
+use crate::channels::Channels;
 use crate::conflict_log::ConflictLog;
 use crate::watches::Watches;
 
@@ -28,13 +29,23 @@ pub struct Shared {
     pub redis: RedisState,
 }
 
-/// The core's Redis state, with the real clock.
-pub struct RedisState(pub Arc<redis::Shared>);
+/// The core's Redis state, with the real clock and the subscribers.
+pub struct RedisState {
+    pub core: Arc<redis::Shared>,
+    pub channels: Arc<Channels>,
+}
 
 impl Default for RedisState {
     fn default() -> Self {
         static START: LazyLock<Instant> = LazyLock::new(Instant::now);
-        Self(Arc::new(redis::Shared::new(|| START.elapsed())))
+        let channels = Arc::<Channels>::default();
+        let counted = Arc::clone(&channels);
+        let mut core = redis::Shared::new(|| START.elapsed());
+        core.count_subscribers = Box::new(move |channel| counted.count_subscribers(channel));
+        Self {
+            core: Arc::new(core),
+            channels,
+        }
     }
 }
 

@@ -9,12 +9,14 @@ use quorate_store::{Read, StateError};
 
 use super::barrier::Scope;
 use super::coordinator::is_stable;
+use super::message::Message;
 use super::peer::Peer;
 use super::pending::{Accepted, Origin};
 use super::state::Node;
 use crate::api::{Command, ReadLevel};
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
+use crate::pipeline::Publication;
 use crate::redis::{self, LocalKeyspace, Replies};
 
 /// A member that disagrees about the first replica relays a request once, and then returns it.
@@ -82,6 +84,17 @@ impl<S: Read> Node<S> {
                     .any(|it| it.lacks_redis_commands() && self.is_local(it)) =>
             {
                 self.respond(accepted.origin, Ok(Replies::mixed_releases().into()));
+                return None;
+            }
+            // An older replica would run a transaction without the commands that it does not know.
+            Command::Redis(pipeline)
+                if self
+                    .peers
+                    .iter()
+                    .any(|it| it.is_release_4() && self.is_local(it))
+                    && pipeline.needs_release_5() =>
+            {
+                self.respond(accepted.origin, Err(redis::needs_upgrade()));
                 return None;
             }
             Command::Redis(pipeline) => pipeline.hops,
@@ -175,6 +188,7 @@ impl<S: Read> Node<S> {
             used: PartitionSet::only(partition),
             deltas: Vec::with_capacity(pipeline.writes.min(512) as usize),
             delta_bytes: 0,
+            published: Vec::new(),
         };
         let mut replies = redis::execute(&mut keyspace, pipeline, &self.redis, self.now.unix_ms)?;
         if keyspace.must_wait && replies.count == 0 {
@@ -182,7 +196,12 @@ impl<S: Read> Node<S> {
             self.await_import(accepted);
             return Ok(());
         }
-        let LocalKeyspace { used, deltas, .. } = keyspace;
+        let LocalKeyspace {
+            used,
+            deltas,
+            published,
+            ..
+        } = keyspace;
         if replies.count == 0 && pipeline.count() > 0 && !replies.is_remote {
             assert!(deltas.is_empty(), "a command that waits has been undone");
             self.pending.awaiting_index.insert(pipeline.key_hash);
@@ -195,6 +214,17 @@ impl<S: Read> Node<S> {
                     .all_partitions()
                     .any(|it| !self.replica.moved().contains(it)));
         self.commit(accepted.origin, request, used, &deltas, replies.into());
+        published.into_iter().for_each(|it| self.publish(it));
         Ok(())
+    }
+
+    fn publish(&mut self, publication: Publication) {
+        for index in 0..self.peers.len() {
+            let peer = &self.peers[index];
+            if self.is_local(peer) && !peer.is_release_4() {
+                self.send(peer.id.clone(), Message::Publish(publication.clone()));
+            }
+        }
+        self.published.push(publication);
     }
 }

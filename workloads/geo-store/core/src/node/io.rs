@@ -9,7 +9,8 @@ use quorate_wire::geo_store::{RegionDivergence, Topology};
 
 use crate::api::{Error, Request, Response};
 use crate::causal::VersionVector;
-use crate::replica::{Conflict, ReplicaConfig, ReplicaStats};
+use crate::pipeline::Publication;
+use crate::replica::{Conflict, KeyCounts, ReplicaConfig, ReplicaStats};
 
 /// The largest message between members.
 pub const MAX_MESSAGE_BYTES: usize = 32 << 20;
@@ -100,6 +101,8 @@ pub struct Ready {
     pub effects: Vec<Effect>,
     /// The `ring::hash` of each key that changed on this replica, for watches.
     pub changed_keys: Vec<u64>,
+    /// The messages for this member's Pub/Sub subscribers.
+    pub published: Vec<Publication>,
 }
 
 /// A node's state, for metrics and the member's status.
@@ -107,6 +110,7 @@ pub struct Ready {
 pub struct Status {
     /// The size of the local data.
     pub replica: ReplicaStats,
+    pub key_counts: KeyCounts,
     /// Partitions that the ring assigns to this member.
     pub owned_partitions: u32,
     /// The owned partitions that have caught up within the region.

@@ -7,6 +7,7 @@ use quorate_replication::{HintAck, HintBatch};
 use super::io::{MAX_MESSAGE_BYTES, MemberId};
 use crate::causal::{Actor, Dot, VersionVector};
 use crate::partition_set::PartitionSet;
+use crate::pipeline::Publication;
 use crate::replica::{KeyRange, Page};
 
 /// Shorter messages are not compressed.
@@ -43,7 +44,7 @@ pub(super) struct Envelope {
     /// `None` if a later version sent a type that this one does not know.
     #[prost(
         oneof = "Message",
-        tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19"
+        tags = "6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 21"
     )]
     pub message: Option<Message>,
 }
@@ -79,6 +80,8 @@ pub(super) enum Message {
     Barrier(BarrierMessage),
     #[prost(message, tag = "19")]
     BarrierResponse(BarrierMessage),
+    #[prost(message, tag = "21")]
+    Publish(Publication),
 }
 
 /// A request for a member's current version vectors, or its response.

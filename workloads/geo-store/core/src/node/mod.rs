@@ -132,6 +132,7 @@ impl<S: Read> Node<S> {
             remote_actors: Vec::new(),
             last_id: crate::ring::hash(&seed.to_be_bytes()) >> 1,
             effects: Vec::new(),
+            published: Vec::new(),
             counters: Counters::default(),
             config,
         };
@@ -205,6 +206,7 @@ impl<S: Read> Node<S> {
             batch: self.replica.take_batch(),
             effects: std::mem::take(&mut self.effects),
             changed_keys: self.replica.take_changed(),
+            published: std::mem::take(&mut self.published),
         })
     }
 
@@ -280,6 +282,7 @@ impl<S: Read> Node<S> {
             Some(Message::ForwardResponse(response)) => self.on_forward_response(response),
             Some(Message::Read(read)) => self.on_read(from, &read)?,
             Some(Message::ReadResponse(response)) => self.on_read_response(from, response)?,
+            Some(Message::Publish(publication)) => self.published.push(publication),
             None => self.counters.ignored_messages += 1,
         }
         Ok(())

@@ -103,6 +103,11 @@ impl Peer {
         self.report.round > 0 && self.report.unix_ms.is_none()
     }
 
+    /// Whether its report comes from release 4 or earlier.
+    pub fn is_release_4(&self) -> bool {
+        self.report.round > 0 && self.report.migration.is_none()
+    }
+
     /// Whether its report comes from a build whose replicas do not run Redis commands.
     pub fn lacks_redis_commands(&self) -> bool {
         self.report.round > 0 && self.report.allows_redis_types.is_none()

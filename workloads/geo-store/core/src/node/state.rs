@@ -17,6 +17,7 @@ use super::placement::Placement;
 use super::progress::Migration;
 use crate::causal::{Actor, Partition, VersionVector};
 use crate::partition_set::PartitionSet;
+use crate::pipeline::Publication;
 use crate::redis;
 use crate::replica::{KeyRange, Replica, ReplicaError};
 
@@ -65,6 +66,7 @@ pub struct Node<S> {
     /// The last message ID. IDs start at a random number, so that they differ between processes.
     pub(super) last_id: u64,
     pub(super) effects: Vec<Effect>,
+    pub(super) published: Vec<Publication>,
     pub(super) counters: Counters,
 }
 

@@ -85,6 +85,7 @@ impl<S: Read> Node<S> {
             .map(|peer| (&*peer.id.region, &peer.report.divergence));
         Status {
             replica: self.replica.stats(),
+            key_counts: self.replica.key_counts(),
             owned_partitions: count(&is_owned),
             recovered: self
                 .all_partitions()

@@ -7,8 +7,12 @@ use quorate_resp::Args;
 use super::call::Call;
 use super::executor::{Executor, MAX_NAME_BYTES, Run, Spec};
 use super::failure::{Failure, Result, quoted};
-use super::{hashes, hyperloglog, keys, lists, scan, scripts, sets, sorted_sets, strings};
+use super::{
+    blocking, hashes, hyperloglog, keys, lists, scan, scripts, sets, sorted_sets, strings,
+};
+use crate::api::{MAX_NAME_BYTES as MAX_CHANNEL_BYTES, MAX_VALUE_BYTES};
 use crate::database;
+use crate::pipeline::Publication;
 
 /// No upper limit on the number of arguments.
 const ANY: usize = usize::MAX;
@@ -34,7 +38,7 @@ impl Spec {
     /// Finds a client's command and checks its number of arguments. `args` must not be empty.
     pub fn lookup(args: Args<'_>) -> Result<Self> {
         let spec = Self::of(args)?;
-        if matches!(spec.name(), b"pfraise" | b"keyversion") {
+        if matches!(spec.name(), b"lremat" | b"pfraise" | b"keyversion") {
             return Err(unknown_command(args));
         }
         Ok(spec)
@@ -48,7 +52,7 @@ impl Spec {
         }
         let (arity, writes, run) = name
             .get(..name_bytes)
-            .and_then(entry)
+            .and_then(|name| entry(name).or_else(|| release_5_entry(name)))
             .ok_or_else(|| unknown_command(args))?;
         if !arity.contains(&args.len()) {
             return Err(Failure::arity(&args[0]));
@@ -87,11 +91,23 @@ impl Spec {
                     | b"lpop"
                     | b"rpop"
                     | b"ltrim"
+                    | b"lrem"
+                    | b"lremat"
+                    | b"spop"
+                    | b"blpop"
+                    | b"brpop"
+                    | b"bzpopmin"
+                    | b"bzpopmax"
+                    | b"publish"
                     | b"expire"
                     | b"pexpire"
                     | b"expireat"
                     | b"pexpireat"
             )
+    }
+
+    pub(super) fn needs_release_5(&self) -> bool {
+        release_5_entry(self.name()).is_some()
     }
 
     /// Whether it uses exactly one key, and so never needs a second member.
@@ -196,6 +212,39 @@ fn entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
 
         _ => return None,
     })
+}
+
+/// Like [`entry`], for the commands that release 4 lacks.
+fn release_5_entry(name: &[u8]) -> Option<(RangeInclusive<usize>, bool, Run)> {
+    use Run::{Key, Keys};
+    Some(match name {
+        b"spop" => (2..=3, WRITE, Key(sets::pop)),
+        b"lrem" => (4..=4, WRITE, Key(lists::lrem)),
+        b"lremat" => (4..=4, WRITE, Key(lists::lremat)),
+        b"lmove" => (5..=5, WRITE, Keys(lists::lmove)),
+        b"rpoplpush" => (3..=3, WRITE, Keys(lists::lmove)),
+        b"blmove" => (6..=6, WRITE, Keys(blocking::lmove)),
+        b"brpoplpush" => (4..=4, WRITE, Keys(blocking::lmove)),
+        b"blpop" | b"brpop" | b"bzpopmin" | b"bzpopmax" => (3..=ANY, WRITE, Keys(blocking::pop)),
+        // A read could be repeated on another replica. The channel picks the replica, as a key does.
+        b"publish" => (3..=3, WRITE, Keys(publish)),
+        _ => return None,
+    })
+}
+
+/// `PUBLISH channel message`
+fn publish(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    if call.args[1].len() > MAX_CHANNEL_BYTES || call.args[2].len() > MAX_VALUE_BYTES {
+        return Err(format!(
+            "ERR a channel may have {MAX_CHANNEL_BYTES} bytes, and a message {MAX_VALUE_BYTES}"
+        )
+        .into());
+    }
+    let publication = Publication {
+        channel: call.args[1].to_vec().into(),
+        payload: call.args[2].to_vec().into(),
+    };
+    executor.keyspace.publish(publication, call)
 }
 
 fn echo(_: &mut Executor<'_>, call: &mut Call<'_>) -> Result {

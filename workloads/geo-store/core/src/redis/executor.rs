@@ -9,6 +9,7 @@ use super::call::Call;
 use super::failure::{Failure, Result, check_reply_size, needs_upgrade};
 use super::{Pipeline, Replies, Shared};
 use crate::api::{Command, Item, Outcome, Value};
+use crate::pipeline::Publication;
 use crate::replica::KeyAccess;
 
 /// A pipeline stops early at this size of replies, or once its scripts have run for this long.
@@ -61,6 +62,8 @@ pub trait Keyspace {
     fn run_all(&mut self, commands: Vec<Command>) -> Result<Vec<Outcome>>;
     /// Runs `KEYVERSION`.
     fn key_version(&mut self, call: &mut Call<'_>) -> Result;
+    /// Runs `PUBLISH`.
+    fn publish(&mut self, publication: Publication, call: &mut Call<'_>) -> Result;
     /// Runs `body`. If it fails, a local key space undoes its writes.
     fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result;
 }

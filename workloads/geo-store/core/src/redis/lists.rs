@@ -3,10 +3,13 @@
 use std::ops::Range;
 
 use bytes::Bytes;
+use quorate_resp::Request;
+use quorate_resp::frame::Frame;
 use quorate_resp::sorted_set::index_range;
 
 use super::call::{Call, integer};
-use super::failure::{BULK_BYTES, Result, check_reply_size};
+use super::executor::Executor;
+use super::failure::{BULK_BYTES, Failure, Result, SYNTAX, check_reply_size};
 use crate::api::DataType::List;
 use crate::replica::{Collections, KeyAccess, batches};
 
@@ -62,6 +65,98 @@ pub fn ltrim(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
     list.remove_ranks(List, kept.end..len)?;
     list.remove_ranks(List, 0..kept.start)?;
     call.ok()
+}
+
+/// `LREM key count element`
+pub fn lrem(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let count = integer(&call.args[2])?;
+    let list = key.collections()?;
+    let mut batches: Vec<_> = batches(0..list.count(List)?).collect();
+    if count < 0 {
+        batches.reverse();
+    }
+    let mut found = Vec::new();
+    'search: for batch in batches {
+        let mut members = list.members(List, batch)?;
+        if count < 0 {
+            members.reverse();
+        }
+        for (_, name) in members {
+            if list.child(List, &name)?.as_deref() == call.args.get(3) {
+                found.push(name);
+                if found.len() as u64 == count.unsigned_abs() {
+                    break 'search;
+                }
+            }
+        }
+    }
+    for name in &found {
+        list.remove_child(List, name)?;
+    }
+    call.count(found.len())
+}
+
+/// `LMOVE source destination LEFT|RIGHT LEFT|RIGHT` and `RPOPLPUSH source destination`
+///
+/// If the lists are on different members, each step is a request that can fail. The push therefore
+/// comes first: a failure can leave the element in both lists, but not in neither.
+pub fn lmove(executor: &mut Executor<'_>, call: &mut Call<'_>) -> Result {
+    executor.require_upgrade()?;
+    let args = call.args;
+    let [source, target] = [&args[1], &args[2]];
+    let [from_left, to_left] = if call.name.ends_with("rpoplpush") {
+        [false, true]
+    } else {
+        [is_left(&args[3])?, is_left(&args[4])?]
+    };
+    let index: &[u8] = if from_left { b"0" } else { b"-1" };
+    let [push, newest]: [&[u8]; 2] = if to_left {
+        [b"lpush", b"1"]
+    } else {
+        [b"rpush", b"-1"]
+    };
+    let mut run = |words: &[&[u8]]| executor.invoke(&Request::of(words));
+    loop {
+        let reply = run(&[b"lindex", source, index])?;
+        let frame = Frame::new(&reply);
+        if frame.is_null() {
+            return call.optional(None);
+        }
+        let element = frame.content();
+        run(&[push, target, element])?;
+        // Clients repeat a command after TRYAGAIN, which says that nothing was written.
+        let in_doubt = |failure| match failure {
+            Failure::Reply(text) => {
+                format!("TIMEOUT the element may be in both lists: {text}").into()
+            }
+            other => other,
+        };
+        if run(&[b"lremat", source, index, element]).map_err(in_doubt)? == b":1\r\n" {
+            return call.optional(Some(element));
+        }
+        // Another client has taken the element.
+        run(&[b"lrem", target, newest, element]).map_err(in_doubt)?;
+    }
+}
+
+/// The internal command `LREMAT key index element`, which removes the element if it is there.
+pub fn lremat(key: &mut dyn KeyAccess, call: &mut Call<'_>) -> Result {
+    let list = key.collections()?;
+    let index = integer(&call.args[2])?;
+    let ranks = index_range(index, index, list.count(List)?);
+    let is_there = elements(list, ranks.clone())?.pop().as_deref() == call.args.get(3);
+    if is_there {
+        list.remove_ranks(List, ranks)?;
+    }
+    call.count(is_there.into())
+}
+
+fn is_left(end: &[u8]) -> Result<bool> {
+    match &end.to_ascii_lowercase()[..] {
+        b"left" => Ok(true),
+        b"right" => Ok(false),
+        _ => Err(SYNTAX.into()),
+    }
 }
 
 /// The ranks from the first argument after the key to the last one.

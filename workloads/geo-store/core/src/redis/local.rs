@@ -9,6 +9,7 @@ use crate::api::{Command, Operation, Outcome};
 use crate::causal::{Dot, Partition};
 use crate::database::stored_key;
 use crate::partition_set::PartitionSet;
+use crate::pipeline::Publication;
 use crate::replica::{Delta, KeyHash, Replica};
 
 /// After this many bytes of updates a pipeline stops early, and a script that goes on writing is undone.
@@ -28,6 +29,7 @@ pub struct LocalKeyspace<'a, S> {
     pub used: PartitionSet,
     pub deltas: Vec<Delta>,
     pub delta_bytes: usize,
+    pub published: Vec<Publication>,
 }
 
 impl<S: Read> LocalKeyspace<'_, S> {
@@ -108,12 +110,22 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
         Ok(())
     }
 
+    fn publish(&mut self, publication: Publication, call: &mut Call<'_>) -> Result {
+        call.count((call.shared.count_subscribers)(&publication.channel))?;
+        self.delta_bytes +=
+            size_of::<Publication>() + publication.channel.len() + publication.payload.len();
+        self.published.push(publication);
+        Ok(())
+    }
+
     fn atomically(&mut self, body: &mut dyn FnMut(&mut dyn Keyspace) -> Result) -> Result {
         let (scope, deltas, bytes) = (self.replica.begin(), self.deltas.len(), self.delta_bytes);
+        let published = self.published.len();
         let result = body(self);
         self.replica.end(scope, result.is_err());
         if result.is_err() {
             self.deltas.truncate(deltas);
+            self.published.truncate(published);
             self.delta_bytes = bytes;
         }
         result

@@ -4,6 +4,7 @@
 //! one step on a `LocalKeyspace`. If a command needs a key of another member, it is undone there.
 //! The listener then runs it on a [`RemoteKeyspace`], which makes one request per key, or refuses it.
 
+mod blocking;
 mod call;
 mod commands;
 mod cursors;
@@ -15,6 +16,7 @@ mod keys;
 mod lists;
 mod local;
 mod pipeline;
+mod pop_positions;
 mod remote;
 mod scan;
 mod scripts;
@@ -24,9 +26,11 @@ mod sorted_sets;
 mod strings;
 
 pub use crate::database;
-pub use crate::pipeline::{Pipeline, Replies, Watch};
+pub use crate::pipeline::{Pipeline, Publication, Replies, Watch};
+pub use blocking::blocking_timeout;
 pub use executor::Spec;
 pub(crate) use executor::execute;
+pub(crate) use failure::needs_upgrade;
 pub use failure::{Failure, quoted};
 pub(crate) use local::LocalKeyspace;
 pub use quorate_lua::NO_SCRIPT;

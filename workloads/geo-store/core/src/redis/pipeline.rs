@@ -88,19 +88,21 @@ impl Pipeline {
 
     /// Whether each command has exactly one key.
     pub(crate) fn has_only_single_keys(&self) -> bool {
-        let mut reader = self.reader();
-        while let Some(args) = reader.read() {
-            if !Spec::of(args).is_ok_and(|spec| spec.has_one_key(args)) {
-                return false;
-            }
-        }
-        true
+        !self.any(|args| !Spec::of(args).is_ok_and(|it| it.has_one_key(args)))
     }
 
     fn needs_space(&self) -> bool {
+        self.any(|args| Spec::of(args).is_ok_and(|it| it.needs_space()))
+    }
+
+    pub(crate) fn needs_release_5(&self) -> bool {
+        self.any(|args| Spec::of(args).is_ok_and(|it| it.needs_release_5()))
+    }
+
+    fn any(&self, holds: fn(Args<'_>) -> bool) -> bool {
         let mut reader = self.reader();
         while let Some(args) = reader.read() {
-            if Spec::of(args).is_ok_and(|spec| spec.needs_space()) {
+            if holds(args) {
                 return true;
             }
         }

@@ -10,6 +10,7 @@ use super::failure::{Result, check_reply_size, needs_upgrade};
 use super::{Pipeline, Replies, Shared};
 use crate::api::{Command, Error, Outcome, Step};
 use crate::database::stored_key;
+use crate::pipeline::Publication;
 use crate::replica::{Collections, KeyAccess, ReplicaError};
 
 /// The most commands that are submitted together. Each read can return a value of the largest size.
@@ -131,6 +132,10 @@ impl Keyspace for RemoteKeyspace<'_> {
     }
 
     fn key_version(&mut self, call: &mut Call<'_>) -> Result {
+        self.forward(call)
+    }
+
+    fn publish(&mut self, _: Publication, call: &mut Call<'_>) -> Result {
         self.forward(call)
     }
 

@@ -3,10 +3,16 @@
 use std::time::Duration;
 
 use super::cursors::Cursors;
+use super::pop_positions::PopPositions;
+
+/// Counts this member's subscriptions that match a channel.
+type CountSubscribers = Box<dyn Fn(&[u8]) -> usize + Send + Sync>;
 
 /// What a member's Redis commands share, on whichever thread they run.
 pub struct Shared {
     pub(super) cursors: Cursors,
+    pub(super) pop_positions: PopPositions,
+    pub count_subscribers: CountSubscribers,
     pub(super) stopwatch: quorate_lua::Stopwatch,
 }
 
@@ -15,6 +21,8 @@ impl Shared {
     pub fn new(stopwatch: quorate_lua::Stopwatch) -> Self {
         Self {
             cursors: Default::default(),
+            pop_positions: Default::default(),
+            count_subscribers: Box::new(|_| 0),
             stopwatch,
         }
     }

@@ -90,8 +90,8 @@ pub use self::state::Replica;
 use self::table::Table;
 use self::transaction::Environment;
 pub use self::types::{
-    Conflict, ConflictKind, Delta, Executed, KeyRange, Layout, Maintenance, Page, ReplicaConfig,
-    ReplicaError, ReplicaStats,
+    Conflict, ConflictKind, Delta, Executed, KeyCount, KeyCounts, KeyRange, Layout, Maintenance,
+    Page, ReplicaConfig, ReplicaError, ReplicaStats,
 };
 pub(crate) use self::validate::validate as validate_steps;
 use self::versions::Versions;
@@ -335,6 +335,18 @@ impl<S: Read> Replica<S> {
             total.combine(index.stats, u64::wrapping_add);
         }
         total
+    }
+
+    #[must_use]
+    pub fn key_counts(&self) -> KeyCounts {
+        let mut totals = KeyCounts::default();
+        for index in &self.table.indexes {
+            for (total, count) in totals.iter_mut().zip(index.key_counts) {
+                total.keys += count.keys;
+                total.expires += count.expires;
+            }
+        }
+        totals
     }
 
     fn head_key(&self, key: &[u8]) -> Bytes {

@@ -19,7 +19,7 @@ use super::mask::Mask;
 use super::row::Row;
 use super::schedule::Schedule;
 use super::tombstone_runs::TombstoneRuns;
-use super::{Layout, ReplicaStats, keys, metadata};
+use super::{KeyCounts, Layout, ReplicaStats, keys, metadata};
 use crate::api::DataType;
 use crate::causal::Partition;
 use crate::partition_set::PartitionSet;
@@ -81,6 +81,7 @@ pub struct Index {
     pub has_hash_tags: bool,
     pub tree: MerkleTree,
     pub stats: ReplicaStats,
+    pub key_counts: KeyCounts,
     pub schedule: Schedule,
     pub checkpoint: Checkpoint,
     /// The checkpoint in the store.
@@ -93,6 +94,7 @@ impl Index {
             has_hash_tags: false,
             tree: MerkleTree::new(1 << layout.leaf_bits),
             stats: ReplicaStats::default(),
+            key_counts: KeyCounts::default(),
             schedule: Schedule::default(),
             checkpoint: Checkpoint::default(),
             saved_checkpoint: Checkpoint::default(),
@@ -119,8 +121,15 @@ impl Index {
                 self.checkpoint.digest ^= hasher.finish();
             }
         }
-        self.stats
-            .combine(row_stats(key, row, encoded.len()), combine);
+        let stats = row_stats(key, row, encoded.len());
+        self.stats.combine(stats, combine);
+        if stats.keys > 0
+            && let Some((database, _)) = keys::user_key(key).map(crate::database::split)
+            && let Some(count) = self.key_counts.get_mut(database as usize)
+        {
+            count.keys = combine(count.keys, 1);
+            count.expires = combine(count.expires, row.expires_at_ms().is_some().into());
+        }
     }
 
     fn note_write(&mut self, leaf: u16, key: &[u8], row: &Row, is_new: bool) {
@@ -186,6 +195,7 @@ pub struct Savepoint {
     digest: u64,
     checkpoint_digest: u64,
     stats: ReplicaStats,
+    key_counts: KeyCounts,
     /// What [`Table::put_with`] returned for each write, in order.
     pub replaced: Vec<(Bytes, Option<Write>)>,
 }
@@ -331,6 +341,7 @@ impl<S: Read> Table<S> {
             digest: index.tree.leaves()[usize::from(leaf)],
             checkpoint_digest: index.checkpoint.digest,
             stats: index.stats,
+            key_counts: index.key_counts,
             replaced: Vec::new(),
         }
     }
@@ -342,6 +353,7 @@ impl<S: Read> Table<S> {
         index.tree.update(leaf.into(), digest, savepoint.digest);
         index.checkpoint.digest = savepoint.checkpoint_digest;
         index.stats = savepoint.stats;
+        index.key_counts = savepoint.key_counts;
         for (key, replaced) in savepoint.replaced.into_iter().rev() {
             self.tombstone_runs.get_mut().forget(&key);
             self.buffer.undo(key, replaced);

@@ -142,6 +142,17 @@ pub enum ConflictKind {
     DuplicateIncrement,
 }
 
+/// The keys of a Redis database, counted as in [`ReplicaStats::keys`].
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct KeyCount {
+    pub keys: u64,
+    /// Those with an expiry time.
+    pub expires: u64,
+}
+
+/// By database.
+pub type KeyCounts = [KeyCount; crate::database::COUNT as usize];
+
 /// The size of a replica's data.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplicaStats {

@@ -1,6 +1,7 @@
 //! A Redis connection's settings, and the submission of its pipelines to the state machine.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use quorate_geo_store_core::api::{Command, ReadLevel, Request, WriteLevel};
 use quorate_geo_store_core::redis::{Failure, Pipeline, RemoteKeyspace, Replies};
@@ -8,9 +9,12 @@ use quorate_resp::Connection;
 use quorate_server_base::fault_hooks::unix_time;
 use tokio::sync::Semaphore;
 
-use super::Result;
 use super::script_cache::ScriptCache;
+use super::stats::Stats;
+use super::turns::Turns;
 use crate::handle::{Handle, Protocol};
+
+pub type Result<T = ()> = std::result::Result<T, Failure>;
 
 /// The most commands that run on a thread of their own, because they span members. Further ones wait.
 const MAX_THREADS: usize = 32;
@@ -18,6 +22,9 @@ const MAX_THREADS: usize = 32;
 /// What the connections of a member share.
 pub struct Resources {
     pub scripts: ScriptCache,
+    pub turns: Turns,
+    pub stats: Stats,
+    pub started: Instant,
     threads: Semaphore,
 }
 
@@ -25,6 +32,9 @@ impl Default for Resources {
     fn default() -> Self {
         Self {
             scripts: ScriptCache::default(),
+            turns: Turns::default(),
+            stats: Stats::default(),
+            started: Instant::now(),
             threads: Semaphore::new(MAX_THREADS),
         }
     }

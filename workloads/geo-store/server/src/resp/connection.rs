@@ -6,11 +6,10 @@ use std::str::FromStr;
 use quorate_geo_store_core::redis::{Failure, database, quoted};
 use quorate_resp::{Args, Reply, glob};
 
-use super::Result;
-use super::client::Client;
+use super::client::{Client, Result};
+use super::info::info;
+use crate::channels::Kind;
 
-/// The Redis version whose replies are imitated. Clients choose their commands by it.
-const REDIS_VERSION: &str = "7.0.15";
 /// The Redis parameters that describe this server. `redis-benchmark` reads the first two.
 const PARAMETERS: [(&str, &str); 4] = [
     ("save", ""),
@@ -31,6 +30,10 @@ pub enum ListenerCommand {
     Quit,
     /// With the name of the command that takes the source.
     EvalSha(&'static str),
+    /// With the most keys that it waits for.
+    Blocking(usize),
+    Subscribe(Kind),
+    Unsubscribe(Kind),
     Script,
     Multi,
     Exec,
@@ -49,6 +52,14 @@ impl ListenerCommand {
         }
         Some(match lower.get(..name.len())? {
             b"ping" | b"echo" | b"select" | b"unwatch" if is_in_multi => return None,
+            b"blpop" | b"brpop" | b"bzpopmin" | b"bzpopmax" if !is_in_multi => {
+                (1..=ANY, Self::Blocking(ANY))
+            }
+            b"blmove" | b"brpoplpush" if !is_in_multi => (1..=ANY, Self::Blocking(1)),
+            b"subscribe" => (2..=ANY, Self::Subscribe(Kind::Channel)),
+            b"psubscribe" => (2..=ANY, Self::Subscribe(Kind::Pattern)),
+            b"unsubscribe" => (1..=ANY, Self::Unsubscribe(Kind::Channel)),
+            b"punsubscribe" => (1..=ANY, Self::Unsubscribe(Kind::Pattern)),
             b"consistency" => (1..=5, Self::Local(consistency)),
             b"client" => (2..=ANY, Self::Local(client)),
             b"command" => (1..=ANY, Self::Local(command)),
@@ -172,50 +183,6 @@ fn config(_: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
     };
     let found = PARAMETERS.into_iter().filter(|(name, _)| is_wanted(name));
     reply_map(reply, &found.collect::<Vec<_>>())
-}
-
-/// `INFO [section ...]`. The figures are this member's.
-fn info(client: &mut Client, args: Args<'_>, reply: &mut Reply<'_>) -> Result {
-    let status = client.handle.status();
-    let version = env!("CARGO_PKG_VERSION");
-    let server = format!(
-        "redis_version:{REDIS_VERSION}\r\nredis_mode:standalone\r\ngeo_store_version:{version}\r\n"
-    );
-    let mut replication = format!(
-        "role:master\r\nowned_partitions:{}\r\nrecovering_partitions:{}\r\nunreachable_members:{}\r\n",
-        status.owned_partitions,
-        status.recovering_partitions,
-        status.unreachable.len()
-    );
-    for pair in &status.own_divergence {
-        replication += &format!("divergence_ms_{}:{}\r\n", pair.to, pair.age_ms);
-    }
-    let sections = [
-        ("Server", server),
-        (
-            "Persistence",
-            format!("loading:{}\r\n", u8::from(status.loading_partitions > 0)),
-        ),
-        ("Replication", replication),
-        (
-            "Keyspace",
-            format!("member_keys:{}\r\n", status.replica.keys),
-        ),
-    ];
-    let is_named = |name: &str| {
-        args.from(1)
-            .iter()
-            .any(|it| it.eq_ignore_ascii_case(name.as_bytes()))
-    };
-    let wants_all = args.len() == 1 || ["default", "all", "everything"].into_iter().any(is_named);
-    let wanted = sections
-        .into_iter()
-        .filter(|(name, _)| wants_all || is_named(name));
-    let texts: Vec<_> = wanted
-        .map(|(name, lines)| format!("# {name}\r\n{lines}"))
-        .collect();
-    reply.verbatim(&texts.join("\r\n"));
-    Ok(())
 }
 
 /// The error for a subcommand that is not one of the `supported` ones.

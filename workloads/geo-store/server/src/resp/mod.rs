@@ -1,16 +1,24 @@
 //! The Redis protocol front end. It keeps each connection's state, and sends its commands to the
 //! core's `redis` module in pipelines, which share an fsync.
 
+mod blocked;
 mod client;
 mod connection;
+mod info;
 mod script_cache;
 mod scripts;
 mod session;
+mod stats;
+mod subscriber;
 #[cfg(test)]
 mod tests;
 mod transaction;
+mod turns;
+#[cfg(test)]
+mod waiting_tests;
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use quorate_member_runtime::resp::RespListener;
 use quorate_resp::{Connection, Limits, PasswordCheck, ServerInfo};
@@ -21,8 +29,6 @@ use tokio_util::sync::CancellationToken;
 use crate::handle::Handle;
 use client::{Client, Resources};
 use session::Session;
-
-type Result<T = ()> = std::result::Result<T, quorate_geo_store_core::redis::Failure>;
 
 const SERVER: ServerInfo = ServerInfo {
     name: "quorate-geo-store",
@@ -35,7 +41,6 @@ pub struct Server {
     password: Option<PasswordCheck>,
     resources: Arc<Resources>,
     is_strict: bool,
-    last_client_id: i64,
 }
 
 impl Server {
@@ -46,7 +51,6 @@ impl Server {
             password,
             resources: Arc::default(),
             is_strict: false,
-            last_client_id: 0,
         }
     }
 
@@ -58,12 +62,14 @@ impl Server {
 
     /// Accepts connections until `stop`, then finishes the pending replies.
     pub async fn serve(
-        mut self,
+        self,
         listener: TcpListener,
         tls: Option<Arc<Tls>>,
         max_connections: usize,
         stop: CancellationToken,
     ) {
+        let stats = &self.resources.stats;
+        stats.max_clients.store(max_connections as u64, Relaxed);
         let listener = RespListener {
             listener,
             tls,
@@ -74,10 +80,10 @@ impl Server {
         listener.serve(stop, move || self.session()).await;
     }
 
-    fn session(&mut self) -> Session {
+    fn session(&self) -> Session {
         let mut connection = Connection::new(SERVER, self.password.clone());
-        self.last_client_id += 1;
-        connection.id = Some(self.last_client_id);
+        let earlier = self.resources.stats.connections.fetch_add(1, Relaxed);
+        connection.id = Some(earlier as i64 + 1);
         let resources = Arc::clone(&self.resources);
         Session::new(Client {
             is_strict: self.is_strict,

@@ -8,8 +8,7 @@ use quorate_geo_store_core::redis::database::SCRIPTS;
 use quorate_geo_store_core::redis::{NO_SCRIPT, check_script, script_sha};
 use quorate_resp::{Args, Request};
 
-use super::Result;
-use super::client::Client;
+use super::client::{Client, Result};
 use super::connection::unknown_subcommand;
 
 async fn find(client: &Client, sha: &[u8]) -> Result<Option<Bytes>> {

@@ -1,17 +1,22 @@
 //! Executes the commands of one Redis connection in order, and submits those of a pipeline together.
 
 use std::mem::take;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
 use quorate_geo_store_core::redis::{Failure, Pipeline, Spec, quoted};
 use quorate_member_runtime::resp::Handler;
-use quorate_resp::{Args, Limits, Parser};
+use quorate_resp::{Args, Limits, Parser, Reply, Version};
 
-use super::client::Client;
+use super::blocked::Blocked;
+use super::client::{Client, Result};
 use super::connection::ListenerCommand;
+use super::scripts;
+use super::stats::Counted;
+use super::subscriber::Subscriber;
 use super::transaction::Transaction;
-use super::{Result, scripts};
+use crate::channels::Overflow;
 
 /// The limits after authentication. They exceed the state machine's, so that a request that is somewhat too large gets an error
 /// that names the limit, and keeps its connection.
@@ -34,6 +39,9 @@ const TARGET_BATCH_BYTES: usize = 1 << 20;
 pub struct Session {
     client: Client,
     transaction: Transaction,
+    subscriber: Subscriber,
+    blocked: Option<Blocked>,
+    _counted: Counted,
     /// The batch that is not submitted yet: one pipeline if one replica has all keys, or else one per command.
     queued: Vec<Pipeline>,
     queued_commands: usize,
@@ -50,9 +58,33 @@ impl Handler for Session {
         self.client.connection.is_closing
     }
 
+    fn is_blocked(&self) -> bool {
+        self.blocked.is_some()
+    }
+
+    async fn woken(&mut self) {
+        let message = self.subscriber.mailbox.changed.notified();
+        let Some(blocked) = &mut self.blocked else {
+            return message.await;
+        };
+        tokio::select! {
+            () = message => {}
+            () = blocked.wait() => {}
+        }
+    }
+
     async fn process(&mut self, parser: &mut Parser, input: &[u8], output: &mut Vec<u8>) -> usize {
         let (mut at, started) = (0, Instant::now());
-        while !self.is_closing() && output.len() < MAX_OUTPUT_BYTES {
+        if let Some(blocked) = &mut self.blocked
+            && Box::pin(blocked.resume(&self.client, output)).await
+        {
+            self.blocked = None;
+        }
+        // Consuming nothing would mean that the input is incomplete, so one command always runs.
+        while !self.is_closing()
+            && !self.is_blocked()
+            && (at == 0 || output.len() < MAX_OUTPUT_BYTES)
+        {
             if at > 0 && !output.is_empty() && started.elapsed() > MAX_OUTPUT_DELAY {
                 break;
             }
@@ -73,6 +105,11 @@ impl Handler for Session {
             }
         }
         self.flush(output).await;
+        if self.subscriber.count() > 0 && !self.is_closing() {
+            let reply = &mut self.client.connection.reply(output);
+            let written = self.subscriber.write_messages(reply, MAX_OUTPUT_BYTES);
+            written.unwrap_or_else(|Overflow| self.disconnect_subscriber());
+        }
         at
     }
 }
@@ -81,6 +118,9 @@ impl Session {
     /// Creates the session of a new connection.
     pub fn new(client: Client) -> Self {
         Self {
+            subscriber: Subscriber::new(&client),
+            blocked: None,
+            _counted: client.resources.stats.connected.enter(),
             client,
             transaction: Transaction::default(),
             queued: Vec::new(),
@@ -97,7 +137,16 @@ impl Session {
             _ = self.client.connection.execute(args, output);
             return;
         }
-        let result = match ListenerCommand::of(&args[0], self.transaction.is_open()) {
+        self.client.resources.stats.commands.fetch_add(1, Relaxed);
+        let command = ListenerCommand::of(&args[0], self.transaction.is_open());
+        let mut reply = self.client.connection.reply(output);
+        if self.subscriber.count() > 0 && reply.version == Version::Resp2 {
+            use ListenerCommand::{Quit, Subscribe, Unsubscribe};
+            if !matches!(command, Some((_, Quit | Subscribe(_) | Unsubscribe(_)))) {
+                return reply_to_subscriber(args, &mut reply);
+            }
+        }
+        let result = match command {
             None => self.queue(args, output),
             Some((arity, _)) if !arity.contains(&args.len()) => Err(Failure::arity(&args[0])),
             Some((_, command)) => Box::pin(self.execute_here(command, args, output)).await,
@@ -118,7 +167,8 @@ impl Session {
         output: &mut Vec<u8>,
     ) -> Result {
         use ListenerCommand::{
-            Connection, Discard, EvalSha, Exec, Local, Multi, Quit, Script, Unwatch, Watch,
+            Blocking, Connection, Discard, EvalSha, Exec, Local, Multi, Quit, Script, Subscribe,
+            Unsubscribe, Unwatch, Watch,
         };
         if !matches!(command, EvalSha(_)) {
             self.flush(output).await;
@@ -151,10 +201,24 @@ impl Session {
                 self.transaction.watch(client, args).await?;
                 reply.ok();
             }
+            (Blocking(keys), false) => {
+                self.blocked = Blocked::start(client, args, keys, output).await?
+            }
+            (Subscribe(kind), false) => self.subscriber.subscribe(kind, args, &mut reply)?,
+            (Unsubscribe(kind), false) => {
+                let written = self.subscriber.unsubscribe(kind, args, &mut reply);
+                written.unwrap_or_else(|Overflow| self.disconnect_subscriber());
+            }
             (Script, false) => scripts::script(client, args, output).await?,
             (Local(run), false) => run(client, args, &mut reply)?,
         }
         Ok(())
+    }
+
+    fn disconnect_subscriber(&mut self) {
+        tracing::warn!("disconnected a Pub/Sub subscriber that does not keep up");
+        self.client.resources.stats.overflows.fetch_add(1, Relaxed);
+        self.client.connection.is_closing = true;
     }
 
     /// Adds a command for a replica to the transaction or to the batch.
@@ -197,5 +261,20 @@ impl Session {
         self.client.run(take(&mut self.queued), output).await;
         let fitting = TARGET_BATCH_BYTES * count / (output.len() - start).max(1);
         self.batch_limit = fitting.clamp(1, self.batch_limit.max(count * 4).min(MAX_BATCH_LIMIT));
+    }
+}
+
+/// A RESP2 subscriber could not tell an ordinary reply from a message.
+fn reply_to_subscriber(args: Args<'_>, reply: &mut Reply<'_>) {
+    const RULE: &str = "only (P)SUBSCRIBE / (P)UNSUBSCRIBE / PING / QUIT are allowed";
+    let name = quoted(&args[0]).to_ascii_lowercase();
+    if name == "ping" {
+        reply.array(2);
+        reply.bulk(b"pong");
+        reply.bulk(args.get(1).unwrap_or(b""));
+    } else {
+        reply.error(format!(
+            "ERR Can't execute '{name}': {RULE} in this context"
+        ));
     }
 }

@@ -100,6 +100,7 @@ async fn what_cannot_be_honoured_is_refused_and_changes_nothing() {
     client
         .check(&[
             ("SET k v", "+OK"),
+            ("LREMAT k 0 v", "-ERR unknown command"),
             ("KEYVERSION k", "-ERR unknown command"),
             (
                 "EVAL \"redis.call('del', 'k') while true do end\" 0",

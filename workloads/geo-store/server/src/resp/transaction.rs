@@ -4,8 +4,7 @@ use quorate_geo_store_core::api::MAX_REQUEST_BYTES;
 use quorate_geo_store_core::redis::{Pipeline, Spec, Watch, database};
 use quorate_resp::Args;
 
-use super::Result;
-use super::client::Client;
+use super::client::{Client, Result};
 
 /// The most bytes of a transaction's commands, and of its watched keys.
 const MAX_BYTES: usize = 2 * MAX_REQUEST_BYTES;

@@ -37,6 +37,8 @@ struct Cluster {
     /// The messages that `is_lost` selected.
     lost: Vec<Bytes>,
     sent_bytes: usize,
+    /// The member that received each Pub/Sub message.
+    notified: Vec<usize>,
     response: Option<Result<Response, Error>>,
 }
 
@@ -114,6 +116,7 @@ impl Cluster {
             isolated: Vec::new(),
             lost: Vec::new(),
             sent_bytes: 0,
+            notified: Vec::new(),
             response: None,
         };
         cluster.wait(3000);
@@ -125,6 +128,7 @@ impl Cluster {
         node.step(input, self.now).unwrap();
         let ready = node.ready(self.now).unwrap();
         store.write(ready.batch).unwrap();
+        self.notified.extend(ready.published.iter().map(|_| at));
         for effect in ready.effects {
             match effect {
                 Effect::Respond(_, result) => self.response = Some(result),

@@ -98,6 +98,7 @@ fn a_transaction_that_cannot_finish_on_its_replica_leaves_no_trace() {
             replica.version(0).clone(),
             replica.tree(0).root(),
             replica.stats(),
+            replica.key_counts(),
         )
     };
     let before = state(&cluster);
@@ -241,4 +242,65 @@ fn the_shortcuts_store_what_the_steps_do() {
         });
         assert_eq!(fast, general);
     }
+}
+
+#[test]
+fn regions_that_pop_at_once_both_receive_the_element() {
+    let mut cluster = Cluster::two_regions();
+    cluster.redis(0, "rpush l a b c, sadd s x");
+    cluster.wait(500);
+    cluster.isolated = vec![1];
+    for at in [0, 1] {
+        assert_eq!(
+            cluster.redis(at, "blpop l 0, lmove l m left left, spop s"),
+            "l a b x"
+        );
+    }
+    cluster.isolated.clear();
+    cluster.wait(5000);
+    for at in [0, 1] {
+        assert_eq!(
+            cluster.redis(at, "lrange l 0 -1, lrange m 0 -1, scard s"),
+            "c b b :0"
+        );
+    }
+}
+
+#[test]
+fn a_message_reaches_each_member_of_its_region_unless_its_transaction_is_undone() {
+    let mut cluster = Cluster::of(&[("eu", 3, 2), ("us", 1, 1)]);
+    let undone = Pipeline {
+        is_transaction: true,
+        ..pipeline("publish c m, dbsize")
+    };
+    assert!(cluster.replies(1, undone).is_remote);
+    cluster.redis(1, "publish c m");
+    cluster.wait(500);
+    cluster.notified.sort_unstable();
+    assert_eq!(cluster.notified, [0, 1, 2]);
+}
+
+#[test]
+fn newer_commands_are_refused_whole_while_a_member_runs_release_4() {
+    let mut cluster = Cluster::start();
+    cluster.nodes[1].0.peers[0].report.migration = None;
+    let request = redis_request(pipeline("incr n, lrem l 0 a"));
+    assert!(matches!(
+        cluster.send(1, request).0,
+        Err(Error::Unavailable(_))
+    ));
+    assert_eq!(cluster.redis(1, "incr n"), ":1");
+}
+
+#[test]
+fn spop_draws_from_the_whole_set_and_returns_each_member_once() {
+    let mut cluster = Cluster::of(&[("eu", 1, 1)]);
+    let members: Vec<_> = (100..500).map(|it| it.to_string()).collect();
+    cluster.redis(0, &format!("sadd s {}", members.join(" ")));
+    let first = cluster.redis(0, &["spop s"; 10].join(", "));
+    assert!(first.split(' ').any(|it| it >= "400"), "{first}");
+    let rest = cluster.redis(0, "spop s 200, spop s 150, spop s 99");
+    let mut popped: Vec<_> = first.split(' ').chain(rest.split(' ')).collect();
+    popped.sort_unstable();
+    assert_eq!(popped, members);
 }

@@ -32,6 +32,7 @@ impl Member {
             used: PartitionSet::default(),
             deltas: Vec::new(),
             delta_bytes: 0,
+            published: Vec::new(),
         };
         let replies = redis::execute(&mut keyspace, pipeline, &Shared::default(), self.now_ms);
         (replies.unwrap(), keyspace.deltas)
