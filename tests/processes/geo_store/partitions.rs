@@ -4,49 +4,39 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
 use anyhow::{Result, ensure};
-use quorate_testkit::geo_store::GeoWorkload;
-use quorate_testkit::{Expect, Load};
+use quorate_testkit::Expect;
 use serde_json::json;
 
-use super::store::{DEADLINE, Store, entries, manifest, partition, url, urls};
+use super::store::{DEADLINE, Store, entries, manifest, url};
+use crate::lab::run;
 use crate::shell::write_documents;
 use crate::test_lock::{lock_machine, quorate};
 
 /// Longer than any timeout after which a member forgets a silent peer, and than the hint age that the test sets.
 const LONG_PARTITION_SECONDS: f64 = 75.0;
 
-fn cut_off_under_load(members_per_region: u32) -> Result<()> {
-    let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
-    // Sessions that cross the partition wait for this timeout.
-    let spec = json!({ "replicas": members_per_region, "sessionTimeoutMs": 100 });
-    let store = Store::start(folder.path(), &spec)?;
-    let (inside, outside) = store.split("ap")?;
-    let members = [&inside[..], &outside].concat();
-    let load = Load::start("geo store", urls(&members), GeoWorkload::default())?;
-    load.measure_fault("a region is cut off", Expect::Service, || {
-        let cut = partition(&inside, &outside)?;
-        for side in [&inside, &outside] {
-            load.set_endpoints(urls(side));
-            load.wait_acknowledged(100)?;
-        }
-        load.set_endpoints(urls(&members));
-        load.wait_served_during_fault()?;
-        store.wait_metric(&members, "divergence_seconds", |age| age > 1.0)?;
-        cut.heal()
-    })?;
-    load.finish(&urls(&members))
+fn cut_off_under_load(members_per_region: usize) {
+    let _lock = lock_machine();
+    // Sessions that cross the partition wait for their timeout.
+    let plan = format!(
+        "target: {{kind: GeoStore, spec: {{replicas: {members_per_region}, sessionTimeoutMs: 100}}}}
+workload: {{type: crdt, routing: random}}
+duration: 5s
+nemeses: [{{fault: partition, nodes: all, among: geo-ap, interval: 1s, duration: 4s}}]"
+    );
+    let writers = run(&plan, &[]).assert_verdict("valid").writers_during(0);
+    assert_eq!(writers.len(), 3 * members_per_region, "{writers:?}");
 }
 
 #[test]
-fn a_region_is_cut_off_under_load() -> Result<()> {
-    quorate_requirements::require!(IPTABLES);
-    cut_off_under_load(1)
+fn a_region_is_cut_off_under_load() {
+    cut_off_under_load(1);
 }
 
 #[test]
 #[ignore = "runs nine members: make soak PART=regions"]
-fn one_of_three_regions_of_three_is_cut_off_under_load() -> Result<()> {
-    cut_off_under_load(3)
+fn one_of_three_regions_of_three_is_cut_off_under_load() {
+    cut_off_under_load(3);
 }
 
 #[test]

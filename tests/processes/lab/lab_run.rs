@@ -1,5 +1,6 @@
 //! Runs `quorate lab run` in a temporary folder.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::os::unix::process::CommandExt;
@@ -104,6 +105,19 @@ impl LabRun {
             self.stdout
         );
         self
+    }
+
+    /// The nodes that acknowledged a write which both began and ended during a fault.
+    pub fn writers_during(&self, fault: usize) -> BTreeSet<String> {
+        let History {
+            operations, faults, ..
+        } = self.history();
+        let span = faults[fault].started..faults[fault].ended;
+        let writes = operations
+            .into_iter()
+            .filter(|it| it.is_ok() && !it.is_read());
+        let during = writes.filter(|it| span.contains(&it.invoked) && span.contains(&it.returned));
+        during.filter_map(|it| it.node).collect()
     }
 
     /// The lab's working directory and `TMPDIR`.

@@ -1,7 +1,6 @@
 //! Test fixture: a RaftCluster under client load. It measures what clients see during each fault.
 
 use std::collections::BTreeMap;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::{Arc, MutexGuard};
 use std::time::{Duration, Instant};
@@ -152,15 +151,6 @@ impl Cluster {
             .into_values()
             .find(|m| m.name != leader.name)
             .context("no follower")
-    }
-
-    pub fn addresses_but(&self, member: &Member) -> Result<Vec<IpAddr>> {
-        Ok(self
-            .members()?
-            .into_values()
-            .filter(|m| m.name != member.name)
-            .map(|m| m.address)
-            .collect())
     }
 
     pub fn apply(&self, spec: &Spec) -> Result<()> {

@@ -1,60 +1,32 @@
 //! Tests a RaftCluster whose members are paused or partitioned: the operator restarts none.
 
-use anyhow::{Result, ensure};
-use quorate_testkit::{NetworkPartition, signal};
-use rustix::process::Signal;
+use crate::lab::run;
+use crate::test_lock::lock_machine;
 
-use super::cluster::{Cluster, DEADLINE, KIND, Spec};
-
-#[test]
-#[ignore = "a long fault run: make soak PART=processes"]
-fn a_follower_and_then_the_leader_is_paused_and_resumed() -> Result<()> {
-    let mut cluster = Cluster::start("stops", &Spec::default(), &[])?;
-    for who in ["follower", "leader"] {
-        let member = match who {
-            "leader" => cluster.leader()?,
-            _ => cluster.follower()?,
-        };
-        cluster.measure_fault(&format!("{who} stopped"), |cluster| {
-            signal(member.pid, Signal::STOP)?;
-            cluster.wait_served()?;
-            signal(member.pid, Signal::CONT)?;
-            cluster.wait_ready(DEADLINE)
-        })?;
-        let pid = cluster.members()?[&member.name].pid;
-        ensure!(
-            pid == member.pid,
-            "{} resumed as {pid}, not {}",
-            member.name,
-            member.pid
-        );
+fn serves_without_a_restart(fault: &str, nodes: &str) {
+    let _lock = lock_machine();
+    let plan = format!(
+        "target: RaftCluster
+workload: {{type: register, keys: 40, deletes: true, routing: random, timeout: 1s}}
+duration: 7s
+nemeses: [{{fault: {fault}, nodes: {nodes}, interval: 1s, duration: 6s}}]"
+    );
+    let run = run(&plan, &[]);
+    assert!(!run.assert_verdict("valid").writers_during(0).is_empty());
+    for ordinal in 0..3 {
+        let log = run.read(&format!("logs/lab-rcl-{ordinal}.log"));
+        assert_eq!(log.matches("serving").count(), 1, "{log}");
     }
-    cluster.finish()
 }
 
 #[test]
-fn the_leader_is_partitioned_and_healed() -> Result<()> {
-    quorate_requirements::require!(IPTABLES);
-    let mut cluster = Cluster::start("cuts", &Spec::default(), &[])?;
-    let leader = cluster.leader()?;
-    let others = cluster.addresses_but(&leader)?;
-    cluster.measure_fault("leader cut off", |cluster| {
-        let cut = NetworkPartition::between(leader.address, &others)?;
-        cluster.up.wait("a new leader is elected", DEADLINE, || {
-            let resource = cluster.up.get(KIND, &cluster.name)?;
-            let now = resource["status"]["leader"]
-                .as_str()
-                .unwrap_or_default()
-                .to_owned();
-            Ok(!now.is_empty() && now != leader.name)
-        })?;
-        cluster.wait_served()?;
-        cut.heal()?;
-        cluster.wait_ready(DEADLINE)
-    })?;
-    ensure!(
-        cluster.members()?[&leader.name].pid == leader.pid,
-        "a cut-off member is not restarted"
-    );
-    cluster.finish()
+#[ignore = "a long fault run: make soak PART=processes"]
+fn a_follower_and_then_the_leader_is_paused_and_resumed() {
+    serves_without_a_restart("pause", "follower");
+    serves_without_a_restart("pause", "leader");
+}
+
+#[test]
+fn the_leader_is_partitioned_and_healed() {
+    serves_without_a_restart("partition", "leader");
 }
