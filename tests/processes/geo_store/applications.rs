@@ -14,7 +14,9 @@ const SOURCES: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/../tests/processes/geo_store/suites/applications"
 );
-const INSTALL: &str = "python3 -m pip install --quiet --no-compile --target python django==5.2.20 django-redis==7.0.0 limits==5.8.0 redis==8.2.1
+const INSTALL: &str = "python3 -m pip install --quiet --no-compile --target python django==5.2.20 django-redis==7.0.0 limits==5.8.0 redis==8.2.1 saq==0.26.4 channels-redis==4.3.0
+apt-get download -qq prometheus-redis-exporter
+dpkg -x prometheus-redis-exporter_*.deb exporter
 npm install --silent --ignore-scripts --prefix . ioredis@6.2.0 redis@6.4.0 keyv@5.6.0 @keyv/redis@5.1.6 rate-limiter-flexible@11.7.1";
 const REDIS_HOST: &str = "127.0.79.30";
 
@@ -38,7 +40,7 @@ fn libraries_get_the_replies_of_redis() -> Result<()> {
 /// With fewer replicas than members, transactions and scripts span members.
 fn compare(replication_factor: u32) -> Result<()> {
     let (tools, folder) = (
-        cached("geo-store-applications-1", INSTALL)?,
+        cached("geo-store-applications-2", INSTALL)?,
         tempfile::tempdir()?,
     );
     let regions = json!([{ "name": "eu", "members": 3, "replicationFactor": replication_factor }]);
@@ -56,6 +58,8 @@ fn compare(replication_factor: u32) -> Result<()> {
         ("python3", "libraries.py"),
         ("node", "libraries.js"),
         ("python3", "random_commands.py"),
+        ("python3", "queues.py"),
+        ("bash", "exporter.sh"),
     ] {
         let run = |addresses: &str| {
             store.sh(&format!("cd '{}' && PYTHONPATH=python NODE_PATH=node_modules {program} '{SOURCES}/{file}' {addresses}", tools.display()))

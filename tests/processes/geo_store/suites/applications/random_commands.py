@@ -14,6 +14,7 @@ WORDS = {
     "N": "0 1 3",
     "F": "0 1 -2 0.5 2.25 100",
     "B": "-inf +inf 0 (0 1 (2.25 x",
+    "E": "left right",
     "O": "nx xx gt lt",
     "T": "33000000000 33000000005 34000000000",
 }
@@ -26,7 +27,8 @@ zrem K M M, zcard K, zmscore K M M, zrank K M, zrevrank K M, zcount K B B, zpopm
 zrange K I I withscores, zrevrange K I I, zrange K B B byscore rev limit N I,
 zremrangebyrank K I I, zremrangebyscore K B B, lpush K M M M, rpush K M M, lpop K, rpop K N,
 llen K, lindex K I, lrange K I I, ltrim K I I, pfadd H M I, pfadd H, pfcount H H, pfmerge H H,
-rename H H"""
+rename H H, lrem K I M, lmove K K E E, rpoplpush K K, blpop K K .001, brpop K .001,
+blmove K K E E .001, bzpopmin K K .001, bzpopmax K .001, publish K M"""
 SCRIPT = "return redis.pcall(unpack(ARGV))"
 
 templates = [command.split() for command in COMMANDS.split(",")]
