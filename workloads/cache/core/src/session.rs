@@ -228,4 +228,9 @@ impl Session {
             ..Self::new(self.id)
         };
     }
+
+    /// Whether it belongs to a Redis client, and not to an HTTP request.
+    pub fn has_connection(&self) -> bool {
+        self.address.is_some()
+    }
 }

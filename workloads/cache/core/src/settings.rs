@@ -20,8 +20,11 @@ pub struct Settings {
     pub jitter_percent: u8,
     /// Seeds the key hashes, so that clients cannot predict them, and random commands.
     pub seed: u64,
-    /// Cluster mode: only the assigned slots are served, and only database 0 exists.
+    /// Whether a cluster node assigns the role and the served slots.
     pub cluster: bool,
+    /// Whether that cluster has one shard for good, and looks like a standalone server to clients:
+    /// it has all databases, and a request's keys may be in any slots.
+    pub is_unsharded: bool,
     /// Whether changes are recorded for replication.
     pub journal: bool,
     /// The password that clients must authenticate with.
@@ -40,6 +43,13 @@ pub struct Settings {
     pub stopwatch: Stopwatch,
 }
 
+impl Settings {
+    /// Whether clients see a Redis Cluster.
+    pub(crate) fn is_sharded(&self) -> bool {
+        self.cluster && !self.is_unsharded
+    }
+}
+
 impl Default for Settings {
     fn default() -> Self {
         Self {
@@ -48,6 +58,7 @@ impl Default for Settings {
             jitter_percent: 0,
             seed: 0,
             cluster: false,
+            is_unsharded: false,
             journal: false,
             password: None,
             event_classes: EventClasses::default(),

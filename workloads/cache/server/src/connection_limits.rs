@@ -28,7 +28,7 @@ impl ConnectionLimits {
     /// Raises the open-file limit and divides it.
     pub fn new(settings: &MemberSettings) -> Result<Self, FdLimitTooLow> {
         let reserved = match settings.mode {
-            Mode::Cluster => CLUSTER_FDS + FDS_PER_PEER * RESERVED_PEERS,
+            Mode::Cluster | Mode::Replicated => CLUSTER_FDS + FDS_PER_PEER * RESERVED_PEERS,
             Mode::Standalone => ADMIN_MAX_FDS,
         };
         let reserved = reserved
@@ -37,8 +37,16 @@ impl ConnectionLimits {
         let http =
             MAX_HTTP_CONNECTIONS.min((settings.memory_bytes / MEMORY_PER_HTTP_CONNECTION) as usize);
         let http = descriptors.share(settings.max_clients.min(http), HTTP_FD_DIVISOR);
-        let redis =
-            descriptors.max_clients(reserved + http + ADMIN_MAX_FDS, settings.max_clients)?;
+        // A replica has its own clients, and two sockets for each that it forwards.
+        let per_client = if settings.mode == Mode::Replicated {
+            3
+        } else {
+            1
+        };
+        let wanted = settings.max_clients * per_client;
+        let redis = descriptors
+            .max_clients(reserved + http + ADMIN_MAX_FDS, wanted)?
+            .div_ceil(per_client);
         Ok(Self { redis, http })
     }
 }

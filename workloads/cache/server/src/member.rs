@@ -21,7 +21,7 @@ use crate::{KIND, acl_file, cluster, hot_keys, password};
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
     let _volume = match &settings.data_dir {
-        Some(dir) if settings.mode == Mode::Cluster => {
+        Some(dir) if settings.mode != Mode::Standalone => {
             Some(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?)
         }
         // Loading a snapshot needs no space. The ballast makes room for a smaller one beside it.
@@ -36,7 +36,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let health = member.bind_health().await?;
     let connections = ConnectionLimits::new(&settings)?;
     let (context, cluster) = match settings.mode {
-        Mode::Cluster => Some(cluster::start(&member, &settings).await?).unzip(),
+        Mode::Cluster | Mode::Replicated => Some(cluster::start(&member, &settings).await?).unzip(),
         Mode::Standalone => (None, None),
     };
 

@@ -36,6 +36,12 @@ pub struct MemberSettings {
     /// Port for Redis clients
     #[arg(long, default_value_t = 6379)]
     pub client_port: u16,
+    /// Port for Sentinel clients and for reads from this member, in mode Replicated
+    #[arg(long, default_value_t = 26379)]
+    pub sentinel_port: u16,
+    /// The name by which Sentinel clients ask for the primary
+    #[arg(long, default_value = "mymaster")]
+    pub sentinel_master_name: String,
     /// Port of the HTTP API
     #[arg(long, default_value_t = 7070)]
     pub http_port: u16,
@@ -109,6 +115,8 @@ pub struct MemberSettings {
 pub enum Mode {
     /// A single member.
     Standalone,
+    /// A primary or one of its replicas: a cluster of one shard that looks like a single server.
+    Replicated,
     /// A member of a sharded cluster.
     Cluster,
 }
@@ -171,8 +179,9 @@ impl MemberSettings {
             eviction: self.eviction.into(),
             jitter_percent: self.ttl_jitter_percent,
             seed: fastrand::u64(..),
-            cluster: self.mode == Mode::Cluster,
-            journal: self.mode == Mode::Cluster,
+            cluster: self.mode != Mode::Standalone,
+            is_unsharded: self.mode == Mode::Replicated,
+            journal: self.mode != Mode::Standalone,
             password,
             event_classes: self
                 .notify_keyspace_events
@@ -200,15 +209,18 @@ impl MemberSettings {
 
 impl Settings for MemberSettings {
     fn check(&self, errors: &mut ConfigErrors) {
-        let ports = [
+        let mut ports = vec![
             ("client_port", self.client_port),
             ("http_port", self.http_port),
             ("peer_port", self.raft.peer_port),
             ("admin_port", self.raft.admin_port),
             ("bus_port", self.bus_port),
         ];
+        if self.mode == Mode::Replicated {
+            ports.push(("sentinel_port", self.sentinel_port));
+        }
         self.common.check(&ports, errors);
-        if self.mode == Mode::Cluster {
+        if self.mode != Mode::Standalone {
             self.common.check_peer_address(errors);
             if self.data_dir.is_none() {
                 errors.add("data_dir", "is required in a cluster");

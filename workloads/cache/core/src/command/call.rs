@@ -28,6 +28,8 @@ pub(crate) struct Call<'a> {
     /// Whether a transaction or script runs the command, so that it cannot block.
     pub is_nested: bool,
     pub in_cluster: bool,
+    /// Whether clients see a Redis Cluster.
+    pub is_sharded: bool,
     /// The slots that this node serves.
     pub served: &'a Slots,
 }

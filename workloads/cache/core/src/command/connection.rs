@@ -131,7 +131,7 @@ pub(super) fn hello(call: &mut Call<'_>) -> Done {
     call.reply.bulk(b"id");
     call.reply.integer(call.session.id as i64);
     call.reply.bulk(b"mode");
-    call.reply.bulk(if call.in_cluster {
+    call.reply.bulk(if call.is_sharded {
         b"cluster"
     } else {
         b"standalone"

@@ -189,7 +189,7 @@ fn database(call: &Call<'_>, at: usize) -> Result<u8, CommandError> {
         .ok()
         .filter(|number| *number < DATABASES);
     number
-        .filter(|number| *number == 0 || !call.in_cluster)
+        .filter(|number| *number == 0 || !call.is_sharded)
         .ok_or(CommandError::Database)
 }
 
@@ -246,7 +246,7 @@ pub(super) fn move_key(call: &mut Call<'_>) -> Done {
 }
 
 pub(super) fn select(call: &mut Call<'_>) -> Done {
-    if call.in_cluster && call.arg(1) != b"0" {
+    if call.is_sharded && call.arg(1) != b"0" {
         return Err(CommandError::other("SELECT is not allowed in cluster mode").into());
     }
     call.session.database = database(call, 1)?;
@@ -263,7 +263,7 @@ pub(super) fn flush(call: &mut Call<'_>) -> Done {
     }
     match call.command.name {
         // Keep the slots that are being imported: this shard does not own them yet.
-        _ if call.in_cluster => call.keyspace.clear_slots(call.served),
+        _ if call.is_sharded => call.keyspace.clear_slots(call.served),
         "flushdb" => call.keyspace.clear(call.session.database),
         _ => (0..DATABASES).for_each(|database| call.keyspace.clear(database)),
     }

@@ -213,6 +213,7 @@ pub(super) static COMMANDS: &[Command] = &[
     engine("sdiff", -2, READ, Keys::ALL, "set", "Returns the difference", set_algebra::combine),
     engine("sdiffstore", -3, GROW, Keys::ALL, "set", "Stores the difference", set_algebra::combine),
     engine("select", 2, Flags::FAST, Keys::NONE, "connection", "Chooses a database", keys::select),
+    server_command("sentinel", -2, "server", "Names the primary and its replicas"),
     engine("set", -3, GROW, Keys::ONE, "string", "Sets a string", strings::set),
     engine("setbit", 4, GROW, Keys::ONE, "bitmap", "Sets a bit of a string", strings::setbit),
     engine("setex", 4, GROW, Keys::ONE, "string", "Sets a string with a TTL in seconds", strings::setex),

@@ -84,7 +84,7 @@ pub fn contents(client: &mut Client) -> Vec<String> {
 }
 
 /// Sends the journal and one chunk. Returns the chunk's size, and whether more follow.
-fn copy_step(snapshot: &mut Snapshot, from: &mut Client, to: &mut Client) -> (usize, bool) {
+pub fn copy_step(snapshot: &mut Snapshot, from: &mut Client, to: &mut Client) -> (usize, bool) {
     snapshot.observe(from.engine.journal().bytes());
     replicate(from, to);
     let mut chunk = Vec::new();

@@ -42,6 +42,8 @@ mod tier_tests;
 mod transaction;
 #[cfg(test)]
 mod transcript_tests;
+#[cfg(test)]
+mod unsharded_tests;
 mod write_through;
 
 use std::collections::BTreeMap;
@@ -120,6 +122,8 @@ pub struct Engine {
     /// The command of the latest request, if it ran.
     last_command: Option<&'static Command>,
     in_cluster: bool,
+    /// Whether clients see a Redis Cluster.
+    is_sharded: bool,
     served: Slots,
     max_reply_bytes: usize,
     pending_reply: PendingReply,
@@ -143,6 +147,7 @@ impl Engine {
                 Slots::all()
             },
             in_cluster: settings.cluster,
+            is_sharded: settings.is_sharded(),
             services: Services::new(settings.password.as_deref()),
             scripting: Scripting::new(&settings),
             origins: settings.origins,
@@ -175,6 +180,7 @@ impl Engine {
             services: &mut self.services,
             is_nested: self.is_nested,
             in_cluster: self.in_cluster,
+            is_sharded: self.is_sharded,
             served: &self.served,
             session,
             args,
@@ -270,6 +276,11 @@ impl Engine {
     /// Counts a read on a replica for this primary's eviction policy.
     pub fn touch(&mut self, name: &[u8]) {
         self.keyspace.touch_key(&self.keyspace.key(0, name));
+    }
+
+    /// Whether clients see a Redis Cluster.
+    pub fn is_sharded(&self) -> bool {
+        self.is_sharded
     }
 
     /// Sets the served slots. Keys in other slots stay until they are dropped.

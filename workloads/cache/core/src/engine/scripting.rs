@@ -164,7 +164,7 @@ impl Engine {
     }
 
     fn check_script_flags(&mut self, command: &Command, Script { flags, .. }: &Script) -> Done {
-        if flags.no_cluster && self.in_cluster {
+        if flags.no_cluster && self.is_sharded {
             return Err(CommandError::other(
                 "Can not run script on cluster, 'no-cluster' flag is set.",
             )
@@ -219,7 +219,7 @@ impl ScriptHost<'_> {
         self.check(command, args)
             .inspect_err(|_| self.engine.services.stats.of(command.index()).rejected += 1)?;
         if is_keyslot(command, args) {
-            if !self.engine.in_cluster {
+            if !self.engine.is_sharded {
                 return Err("ERR This instance has cluster support disabled".into());
             }
             Reply::new(out, self.session.version).integer(slot::of(&args[2]).into());

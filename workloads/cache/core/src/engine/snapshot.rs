@@ -160,7 +160,13 @@ impl Engine {
                 continue;
             }
             if !snapshot.is_slot_scanned {
-                let next = self.write_segment(snapshot, cursor, &mut journal);
+                let mut next = self.write_segment(snapshot, cursor, &mut journal);
+                // A resync resumes by slot, so it finishes a slot in all databases before the next.
+                if next.is_none() && !snapshot.is_standalone {
+                    let database = self.next_database(snapshot.database);
+                    snapshot.database = database.unwrap_or(0);
+                    next = database.map(|_| Cursor::at(cursor.slot));
+                }
                 snapshot.is_slot_scanned = next.is_none();
                 cursor = next.unwrap_or(cursor);
             } else if let Some(key) = snapshot.pending.front_mut() {
@@ -181,7 +187,7 @@ impl Engine {
             }
             if cursor.slot == SLOTS
                 && snapshot.is_standalone
-                && let Some(next) = (snapshot.database + 1..DATABASES).find(|it| self.len(*it) > 0)
+                && let Some(next) = self.next_database(snapshot.database)
             {
                 (snapshot.database, cursor) = (next, Cursor::default());
             }
@@ -189,6 +195,11 @@ impl Engine {
         snapshot.at = Some(cursor);
         *out = journal.into_bytes();
         cursor.slot < SLOTS
+    }
+
+    /// The next database that has keys.
+    fn next_database(&self, after: u8) -> Option<u8> {
+        (after + 1..DATABASES).find(|it| self.len(*it) > 0)
     }
 
     /// Writes the next keys of a slot, except for large collections. Returns where to continue.

@@ -151,11 +151,18 @@ impl Keyspace {
         self.journal.drop_slots(slots);
         self.events.was_flushed = true;
         let was_enabled = self.journal.pause();
-        if self.has_keys_outside(slots) {
-            slots.iter().for_each(|slot| self.clear_slot(0, slot));
-        } else if self.len(0) > 0 {
-            // Frees whole pages instead of visiting each key.
-            self.clear(0);
+        // Database 0 is usually the largest, and the last one is freed in whole pages.
+        for database in (0..DATABASES).rev() {
+            if self.len(database) == 0 {
+                continue;
+            }
+            if self.has_keys_outside(database, slots) {
+                slots
+                    .iter()
+                    .for_each(|slot| self.clear_slot(database, slot));
+            } else {
+                self.clear(database);
+            }
         }
         self.journal.resume(was_enabled);
     }

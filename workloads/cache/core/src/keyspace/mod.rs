@@ -155,13 +155,14 @@ impl Keyspace {
     pub fn new(settings: &Settings) -> Self {
         Self {
             now: 0,
-            has_level_2: !settings.cluster,
-            has_level_4: !settings.cluster,
+            // Only a sharded cluster can have members from before these levels.
+            has_level_2: !settings.is_sharded(),
+            has_level_4: !settings.is_sharded(),
             has_written: false,
             defers_eviction: false,
             events: Events::default(),
             tier: Tier::new(settings.tier_bytes),
-            collections: Collections::new(!settings.cluster),
+            collections: Collections::new(!settings.is_sharded()),
             undo: UndoLog::new(),
             is_replica: false,
             max_value_bytes: MAX_VALUE_LEN,

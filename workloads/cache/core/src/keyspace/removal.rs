@@ -109,16 +109,18 @@ impl Keyspace {
 
     /// Deletes all keys in these slots of database 0, in bulk if there are no others.
     pub fn clear_slots(&mut self, slots: &Slots) {
-        match self.has_keys_outside(slots) {
+        match self.has_keys_outside(0, slots) {
             false => self.clear(0),
             true => self.drop_slots(slots),
         }
     }
 
-    /// Whether database 0 has keys in other slots than these.
-    pub(super) fn has_keys_outside(&self, slots: &Slots) -> bool {
-        let tables = slots.iter().filter_map(|slot| self.index.table(0, slot));
-        tables.map(Table::len).sum::<usize>() < self.len(0)
+    /// Whether a database has keys in other slots than these.
+    pub(super) fn has_keys_outside(&self, database: u8, slots: &Slots) -> bool {
+        let tables = slots
+            .iter()
+            .filter_map(|slot| self.index.table(database, slot));
+        tables.map(Table::len).sum::<usize>() < self.len(database)
     }
 
     /// Deletes everything in a database.

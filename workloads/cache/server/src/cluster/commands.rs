@@ -47,7 +47,7 @@ pub fn execute(driver: &NodeDriver, engine: &Engine, args: Args<'_>, reply: &mut
 }
 
 /// The Redis Cluster node ID: 40 hex digits. It is derived from the pod name, so it survives restarts.
-fn node_id(name: &str) -> String {
+pub(super) fn node_id(name: &str) -> String {
     let digits = name.bytes().rev().fold(String::new(), |mut digits, byte| {
         let _ = write!(digits, "{byte:02x}");
         digits
@@ -247,8 +247,9 @@ pub fn role(driver: &NodeDriver, reply: &mut Reply<'_>) {
             reply.array(replicas.len());
             for (name, offset) in replicas {
                 reply.array(3);
-                reply.bulk(name.as_bytes());
-                reply.text(0);
+                let endpoint = driver.map().nodes.get(name).map(|it| &it.endpoint);
+                reply.text(endpoint.map_or(&**name, |it| it.host.as_str()));
+                reply.text(endpoint.map_or(0, |it| it.client));
                 reply.text(offset);
             }
         }

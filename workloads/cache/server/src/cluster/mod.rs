@@ -5,8 +5,11 @@ mod admin;
 pub mod bus_thread;
 mod clock;
 pub mod commands;
+pub mod forwarder;
 mod node_driver;
+mod primary_tracker;
 mod relay;
+pub mod sentinel;
 
 use std::sync::Arc;
 
@@ -18,15 +21,20 @@ use quorate_cache_core::cluster::{
 use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::{MetadataGroup, QUEUE_CAPACITY};
 use quorate_member_runtime::peer::PeerConfig;
+use quorate_server_base::dial::Dialler;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
+use tokio_util::sync::CancellationToken;
 
 pub use admin::{layout_status, table as admin_table};
 pub use clock::Clock;
 pub use node_driver::{NodeDriver, NodeStatus};
+pub use primary_tracker::primary_of;
 
-use crate::settings::MemberSettings;
+use crate::settings::{MemberSettings, Mode};
 use admin::AdminApi;
+use forwarder::Forwarder;
+use primary_tracker::PrimaryTracker;
 
 /// What the data thread and the bus thread need to run a cluster node.
 pub struct ClusterContext {
@@ -35,12 +43,42 @@ pub struct ClusterContext {
     pub settings: Settings,
     pub clock: Clock,
     pub peer_config: PeerConfig,
+    /// Set in mode Replicated.
+    pub primary_tracker: Option<PrimaryTracker>,
+    /// In mode Replicated: the Sentinel port, and what serves the client port.
+    pub forwarding: Option<(std::net::TcpListener, Forwarder)>,
     /// The cluster bus listener.
     pub listener: TcpListener,
     pub requests: mpsc::Sender<Event>,
     pub responses: mpsc::Receiver<(Name, Message)>,
     pub step_down: Arc<Notify>,
     pub node_status: watch::Sender<NodeStatus>,
+}
+
+impl ClusterContext {
+    /// Makes the client port lead to the primary, and the Sentinel port to this member.
+    async fn follow_primary(
+        &mut self,
+        member: &Member,
+        settings: &MemberSettings,
+    ) -> anyhow::Result<()> {
+        let listener = member
+            .bind_public("sentinel", settings.sentinel_port)
+            .await?;
+        let tracker = PrimaryTracker::new(settings.sentinel_master_name.clone());
+        let forwarder = Forwarder {
+            dialler: Dialler {
+                tls: None,
+                ..self.peer_config.dialler.clone()
+            },
+            location: tracker.location.subscribe(),
+            stop: CancellationToken::new(),
+        };
+        self.endpoint.client = settings.sentinel_port;
+        self.primary_tracker = Some(tracker);
+        self.forwarding = Some((listener.into_std()?, forwarder));
+        Ok(())
+    }
 }
 
 /// Handles to this process's Raft member and controller.
@@ -90,7 +128,7 @@ pub async fn start(
     // Clients cannot resolve names that are only in the members' hosts file.
     let host = settings.common.peer_host();
     let address = member.resolver.in_hosts_file(host);
-    let context = ClusterContext {
+    let mut context = ClusterContext {
         endpoint: Endpoint {
             host: address.map_or_else(|| host.to_owned(), |address| address.to_string()),
             client: settings.client_port,
@@ -99,6 +137,8 @@ pub async fn start(
         },
         id,
         peer_config: member.peer_config(settings.bus_port, cluster.replication_timeout),
+        primary_tracker: None,
+        forwarding: None,
         settings: cluster,
         clock,
         listener,
@@ -107,6 +147,9 @@ pub async fn start(
         step_down: Arc::clone(&step_down),
         node_status,
     };
+    if settings.mode == Mode::Replicated {
+        context.follow_primary(member, settings).await?;
+    }
     let admin_api = AdminApi {
         group: group.handle(),
         controller: requests,

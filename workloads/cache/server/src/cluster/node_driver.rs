@@ -18,6 +18,7 @@ use quorate_member_runtime::bus::Bus;
 use tokio::sync::{Notify, mpsc, watch};
 
 use super::clock::Clock;
+use super::primary_tracker::PrimaryTracker;
 use super::relay::Relay;
 
 /// The longest time between two rounds of an idle node.
@@ -55,6 +56,8 @@ pub struct NodeDriver {
     status: watch::Sender<NodeStatus>,
     effects: Vec<Effect>,
     relay: Relay,
+    /// Set in mode Replicated.
+    pub primary_tracker: Option<PrimaryTracker>,
     /// When the node last ran.
     last_active: Duration,
     /// The end of the pause after a stall.
@@ -83,6 +86,7 @@ impl NodeDriver {
             relay: Relay::new(settings.backlog as usize, dropped_messages),
             last_active: clock.now(),
             paused_until: None,
+            primary_tracker: None,
             node: Node::new(id, endpoint, settings, clock.now()),
             clock,
             bus,
@@ -172,6 +176,9 @@ impl NodeDriver {
         }
         self.detect_stall();
         self.publish();
+        if let Some(tracker) = &mut self.primary_tracker {
+            tracker.update(&self.node, engine, self.clock.now());
+        }
         self.relay.flush(&self.node, &mut self.bus);
         let was_paused = self
             .paused_until
@@ -309,12 +316,23 @@ impl NodeDriver {
 
     /// Whether writes wait: for slow replicas, for the end of a failover, or after a stall.
     pub fn pauses_writes(&self) -> bool {
-        self.throttles_writes || self.is_failing_over || self.pauses_all()
+        self.throttles_writes
+            || self.is_failing_over
+            || self.pauses_all()
+            || self.awaits_primary(true)
     }
 
     /// Whether reads wait too: this node has no map yet, or no lease during a failover.
     pub fn pauses_reads(&self) -> bool {
-        self.awaits_first_map() || self.is_failing_over && self.admits(false).is_err()
+        self.awaits_first_map()
+            || self.is_failing_over && self.admits(false).is_err()
+            || self.awaits_primary(false)
+    }
+
+    /// See [`PrimaryTracker::pauses`].
+    pub fn awaits_primary(&self, writes: bool) -> bool {
+        let tracker = self.primary_tracker.as_ref();
+        tracker.is_some_and(|it| it.pauses(&self.node, writes, self.clock.now()))
     }
 
     /// Whether the process has just started, and cannot tell clients where the slots are.

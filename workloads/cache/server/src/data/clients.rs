@@ -40,7 +40,7 @@ pub struct Mailbox {
     pub accounted_bytes: usize,
     /// The condition for sending that reply, and whether its request wrote.
     pub barrier: Option<(Barrier, bool)>,
-    /// The connection has ended, or must end because output was dropped.
+    /// The connection has ended, or must end at once.
     pub is_closed: bool,
 }
 
@@ -95,6 +95,12 @@ impl Client {
     /// Closes the connection after its pending requests.
     pub fn close(&self) {
         self.is_closing.set(true);
+        self.wake();
+    }
+
+    /// Closes the connection without running its pending requests.
+    pub fn abort(&self) {
+        self.mailbox.borrow_mut().is_closed = true;
         self.wake();
     }
 

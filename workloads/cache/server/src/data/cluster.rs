@@ -19,7 +19,10 @@ use crate::cluster::{ClusterContext, NodeDriver, NodeStatus, bus_thread};
 type Shared = Rc<RefCell<Server>>;
 
 /// Starts the node and the bus thread. Returns a receiver of the node's status.
-pub fn start(server: &Shared, context: ClusterContext) -> io::Result<watch::Receiver<NodeStatus>> {
+pub fn start(
+    server: &Shared,
+    mut context: ClusterContext,
+) -> io::Result<watch::Receiver<NodeStatus>> {
     let (lost, mut disconnects) = mpsc::unbounded_channel();
     let bus = Bus::new(context.peer_config.clone(), LinkLimits::STREAM).with_losses(lost);
     let node = (
@@ -30,8 +33,9 @@ pub fn start(server: &Shared, context: ClusterContext) -> io::Result<watch::Rece
     let (clock, step_down) = (context.clock, context.step_down.clone());
     let node_status = context.node_status.clone();
     let status_receiver = node_status.subscribe();
+    let primary_tracker = context.primary_tracker.take();
     let mut queues = bus_thread::start(context)?;
-    let driver = NodeDriver::new(
+    let mut driver = NodeDriver::new(
         node,
         clock,
         bus,
@@ -39,6 +43,7 @@ pub fn start(server: &Shared, context: ClusterContext) -> io::Result<watch::Rece
         node_status.clone(),
         server.borrow().metrics.dropped_messages.clone(),
     );
+    driver.primary_tracker = primary_tracker;
     let flush_needed = Rc::clone(&driver.flush_needed);
     server.borrow_mut().driver = Some(driver);
 
@@ -90,6 +95,7 @@ fn with_driver<T: Default>(
     let driver = server.driver.as_mut();
     let result = driver.map_or_else(T::default, |driver| act(driver, &mut server.engine));
     let now = now();
+    delivery::follow_primary(server);
     delivery::follow_topology(server, now);
     delivery::deliver(server, now);
     result

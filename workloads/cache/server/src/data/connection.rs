@@ -100,7 +100,7 @@ impl Connection {
             let is_killed = self.client.is_closing(cx);
             if self.client.mailbox.borrow().is_closed {
                 return Poll::Ready(Err(io::Error::other(
-                    "the output buffer limit was exceeded",
+                    "the output buffer limit was exceeded, or the primary was replaced",
                 )));
             }
             self.is_closing |= is_killed && self.client.blocked.borrow().is_some();

@@ -118,6 +118,27 @@ fn retry_blocked(server: &mut Server, client: &Client, now: Millis) {
     }
 }
 
+/// In mode Replicated, disconnects the clients of a former primary, so that they find the new one.
+pub fn follow_primary(server: &mut Server) {
+    let Some(driver) = &mut server.driver else {
+        return;
+    };
+    if driver
+        .primary_tracker
+        .as_mut()
+        .is_some_and(|it| it.take_demotion())
+    {
+        server.clients.iter().for_each(Client::abort);
+    }
+    // `follow_topology` waits as long as requests do, and another primary may take writes by then.
+    let (_, lacked_lease) = &mut server.topology;
+    if driver.awaits_primary(false) && !std::mem::replace(lacked_lease, true) {
+        server.engine.invalidate_client_caches();
+        // No map has version 0, so the blocked clients are checked after the wait.
+        server.topology.0 = 0;
+    }
+}
+
 /// After a failover, a slot migration or the loss of the lease, sends waiting clients to where their keys are now.
 pub fn follow_topology(server: &mut Server, now: Millis) {
     let Some(driver) = server

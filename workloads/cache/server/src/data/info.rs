@@ -6,7 +6,7 @@ use quorate_cache_core::{Millis, render_info};
 use rustix::param::{clock_ticks_per_second, page_size};
 
 use super::server::Server;
-use crate::cluster::NodeDriver;
+use crate::cluster::{NodeDriver, primary_of};
 
 type Field = (String, String);
 
@@ -24,7 +24,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
         field("quorate_version", crate::VERSION),
         field(
             "redis_mode",
-            if node.is_some() {
+            if server.engine.is_sharded() {
                 "cluster"
             } else {
                 "standalone"
@@ -84,9 +84,19 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
         ),
         (
             "Cluster",
-            vec![field("cluster_enabled", u8::from(node.is_some()))],
+            vec![field(
+                "cluster_enabled",
+                u8::from(server.engine.is_sharded()),
+            )],
         ),
     ]);
+    if let Some((name, _)) = node
+        .filter(|_| !server.engine.is_sharded())
+        .and_then(primary_of)
+    {
+        // The address that a client connects to does not tell it which member answers.
+        sections.push(("Replication", vec![field("quorate_primary", name)]));
+    }
     render_info(sections, requested)
 }
 

@@ -12,6 +12,7 @@ mod external_memory;
 mod heap;
 mod info;
 mod jobs;
+mod listeners;
 mod metrics;
 mod requests;
 mod resp_value;
@@ -34,12 +35,10 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
-use quorate_member_runtime::{Acceptor, Incoming};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
-use tokio::io::AsyncWriteExt;
 use tokio::net::TcpListener;
 use tokio::runtime::LocalOptions;
 use tokio::sync::{oneshot, watch};
@@ -58,13 +57,10 @@ pub use crate::backends::Backends;
 pub use crate::limits::Limits;
 
 use crate::cluster::ClusterContext;
-use connection::Connection;
 use server::Server;
 
 /// The maximum interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
-/// The TCP keepalive time, as in Redis.
-const KEEPALIVE: Duration = Duration::from_secs(300);
 
 /// The data thread's configuration.
 pub struct Options {
@@ -191,7 +187,7 @@ async fn serve(
         acl,
         overlap,
         backends,
-        cluster,
+        mut cluster,
         jobs,
         mut snapshots,
         tls,
@@ -213,13 +209,7 @@ async fn serve(
     {
         return Ok(());
     }
-    let refused = server.metrics.refused.clone();
-    let acceptor = Acceptor {
-        serves_overflow: true,
-        keepalive: Some(KEEPALIVE),
-        on_over_limit: Some(Box::new(move || refused.inc())),
-        ..Acceptor::new("client", listener, tls, server.limits.clients)
-    };
+    let forwarding = cluster.as_mut().and_then(|it| it.forwarding.take());
     let server = Rc::new(RefCell::new(server));
     server.borrow_mut().this = Rc::downgrade(&server);
     spawn_local(deferred::write_tier(Rc::clone(&server)));
@@ -236,10 +226,7 @@ async fn serve(
             cluster::shut_down(&server, node_status).await;
         }
     };
-    let serve = |incoming| connection(Rc::clone(&server), incoming);
-    let connections = acceptor.run_local(shutdown, serve).await;
-    server.borrow_mut().clients.close_all();
-    connections.wait().await;
+    listeners::run(&server, listener, forwarding, tls, shutdown).await?;
     // Wait for the HTTP listener's jobs too.
     jobs.await?;
     if let Some(snapshots) = snapshots {
@@ -248,35 +235,6 @@ async fn serve(
         snapshots.await?;
     }
     Ok(())
-}
-
-async fn connection(server: Rc<RefCell<Server>>, incoming: Incoming) -> io::Result<()> {
-    if incoming.is_over_limit {
-        let mut conn = incoming.handshake().await?;
-        conn.write_all(b"-ERR max number of clients reached\r\n")
-            .await?;
-        return conn.shutdown().await;
-    }
-    // The client is added first, so that its memory is accounted for during the handshake.
-    let to = incoming.local_addr().unwrap_or(server.borrow().address);
-    let client = server.borrow_mut().clients.add(incoming.from, to, now());
-    server
-        .borrow_mut()
-        .engine
-        .connect(&mut client.session.borrow_mut());
-    let served = match incoming.handshake().await {
-        Ok(conn) => {
-            let connection = Connection::new(conn, Rc::clone(&client), &server.borrow());
-            connection.serve(&server).await
-        }
-        Err(error) => Err(error),
-    };
-    let (server, mailbox) = (&mut *server.borrow_mut(), &mut *client.mailbox.borrow_mut());
-    mailbox.is_closed = true;
-    server.account_connection(&mut mailbox.accounted_bytes, 0);
-    server.engine.disconnect(&mut client.session.borrow_mut());
-    server.clients.remove(client.id);
-    served
 }
 
 /// Runs active expiry and publishes reports.

@@ -1,7 +1,7 @@
 //! Executes one Redis request in the Cache server: checks size limits and the primary's lease, then runs the command or redirects
 //! the client.
 
-use quorate_cache_core::cluster::member::{Barrier, Route};
+use quorate_cache_core::cluster::member::{AdmitError, Barrier, Route};
 use quorate_cache_core::command::{self, Command};
 use quorate_cache_core::{Block, Millis, Outcome, Session, Wait};
 use quorate_resp::Args;
@@ -162,7 +162,14 @@ fn reject(
     if command.name == EXEC {
         session.discard();
     }
-    server.reply(session).error(error);
+    if error == AdmitError::NoLease && !server.engine.is_sharded() {
+        // Clients without cluster support retry after LOADING, and do not know CLUSTERDOWN.
+        server
+            .reply(session)
+            .error("LOADING The primary has no lease");
+    } else {
+        server.reply(session).error(error);
+    }
     true
 }
 
@@ -176,6 +183,15 @@ fn may_write(command: &Command) -> bool {
 }
 
 fn redirect(server: &mut Server, session: &Session, slot: u16) {
+    if !server.engine.follows_redirects(session) {
+        let driver = server.driver.as_ref();
+        let message = if driver.is_some_and(|it| it.node().is_complete()) {
+            "READONLY Only the primary reads from the tier or an origin"
+        } else {
+            "LOADING This member is copying the keys from the primary"
+        };
+        return server.reply(session).error(message);
+    }
     let route = server.driver.as_ref().map(|driver| driver.route(slot));
     let message = match route {
         Some(Route::Moved(endpoint)) => {

@@ -9,7 +9,7 @@ use super::client_filter::ClientFilter;
 use super::clients::{Client, WaitState};
 use super::info;
 use super::server::Server;
-use crate::cluster::commands;
+use crate::cluster::{commands, sentinel};
 
 /// Executes a command whose arity has been checked.
 pub fn execute(
@@ -28,7 +28,8 @@ pub fn execute(
             server.reply(session).verbatim(&text);
         }
         "client" => client_command(server, client, session, args, now),
-        "cluster" if server.driver.is_some() => cluster(server, session, args),
+        "sentinel" => discover(server, session, args),
+        "cluster" if server.engine.is_sharded() => cluster(server, session, args),
         "readonly" | "readwrite" | "asking" if server.driver.is_some() => {
             // Slot ownership changes atomically, so there are no ASK redirects and ASKING does nothing.
             session.readonly =
@@ -56,6 +57,17 @@ pub fn execute(
         _ => server
             .reply(session)
             .error("ERR This instance has cluster support disabled"),
+    }
+}
+
+fn discover(server: &mut Server, session: &Session, args: Args<'_>) {
+    let mut reply = Reply::new(&mut server.output, session.version);
+    if let Some(driver) = &server.driver
+        && let Some(tracker) = &driver.primary_tracker
+    {
+        sentinel::execute(driver.node(), tracker, args, &mut reply);
+    } else {
+        reply.error("ERR unknown command 'sentinel': it needs a Cache in mode Replicated");
     }
 }
 
