@@ -6,6 +6,7 @@ use std::ops::Range;
 use thiserror::Error;
 
 use crate::Millis;
+use crate::aof::LogBuffer;
 pub use crate::collection::Edit;
 use crate::encoding::{read_byte, read_bytes, read_varint, write_bytes, write_varint};
 use crate::memory::{Entry, Kind};
@@ -94,7 +95,7 @@ const RETAINED_CAPACITY: usize = 512 << 10;
 #[derive(Clone, Debug, Default)]
 pub struct Journal {
     is_enabled: bool,
-    /// Whether it records for a snapshot on disk, and not for replicas.
+    /// Whether it records for this member's disk only, and not for replicas.
     is_local: bool,
     bytes: Vec<u8>,
     /// The start of the open frame.
@@ -103,6 +104,8 @@ pub struct Journal {
     deleted: usize,
     /// The changed slots, with duplicates.
     touched: Vec<u16>,
+    /// The append-only log. It gets the frames when the journal is cleared.
+    pub(crate) log: Option<Box<LogBuffer>>,
 }
 
 /// A position to which a journal can be truncated.
@@ -121,7 +124,7 @@ impl Journal {
         }
     }
 
-    /// A journal for the changes during a snapshot of a standalone member.
+    /// A journal for the log or a snapshot of a standalone member.
     pub(crate) fn local() -> Self {
         Self {
             is_local: true,
@@ -129,14 +132,14 @@ impl Journal {
         }
     }
 
-    /// Whether changes are recorded for a snapshot on disk.
+    /// Whether changes are recorded for this member's disk only.
     pub(crate) fn is_saving(&self) -> bool {
         self.is_enabled && self.is_local
     }
 
-    /// Whether changes are recorded for replicas, which limits the size of a frame.
+    /// Whether changes are recorded for replicas or a log, which limits the size of a frame.
     pub(crate) fn is_replicated(&self) -> bool {
-        self.is_enabled && !self.is_local
+        self.is_enabled && (!self.is_local || self.log.is_some())
     }
 
     /// A journal that appends to existing bytes.
@@ -195,8 +198,19 @@ impl Journal {
         }
     }
 
-    /// Discards all frames.
+    /// Logs a frame that was applied while the journal was paused.
+    pub(crate) fn log_applied(&mut self, Frame(frame): Frame<'_>) {
+        if let Some(log) = &mut self.log {
+            log.append(&(frame.len() as u32).to_le_bytes());
+            log.append(frame);
+        }
+    }
+
+    /// Moves all frames to the log, or discards them if there is none.
     pub fn clear(&mut self) {
+        if let Some(log) = &mut self.log {
+            log.append(&self.bytes);
+        }
         self.bytes.clear();
         // Release the capacity that a large value needed.
         self.bytes.shrink_to(RETAINED_CAPACITY);
@@ -426,7 +440,9 @@ pub(crate) fn filter_slots(bytes: &[u8], slots: &Slots) -> Vec<u8> {
                         journal.copy(raw);
                     }
                 }
-                Change::Flush { .. } => journal.drop_slots(slots),
+                Change::Flush { database: 0 } => journal.drop_slots(slots),
+                // A shard has no keys in other databases.
+                Change::Flush { .. } => {}
                 Change::Drop { slots: dropped } => {
                     let both: Slots = dropped
                         .iter()

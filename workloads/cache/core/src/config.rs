@@ -34,6 +34,8 @@ enum AllowedValues {
     /// An integer in this inclusive range.
     Integer(i64, i64),
     EventClasses,
+    /// Only the current value, which `spec.persistence` decides.
+    FromSpec,
     /// Only the default: the parameter belongs to a Redis feature that this cache does not have.
     Default,
 }
@@ -48,8 +50,9 @@ pub(crate) enum ConfigError {
 }
 
 /// Name, default and accepted values.
-const PARAMETERS: [(&str, &str, AllowedValues); 32] = [
-    ("appendonly", "no", AllowedValues::Default),
+const PARAMETERS: [(&str, &str, AllowedValues); 33] = [
+    ("appendfsync", "everysec", AllowedValues::FromSpec),
+    ("appendonly", "no", AllowedValues::FromSpec),
     ("databases", "16", AllowedValues::Default),
     (HASH_MAX_ENTRIES, "512", NATURAL),
     (HASH_MAX_VALUE, "64", NATURAL),
@@ -74,7 +77,7 @@ const PARAMETERS: [(&str, &str, AllowedValues); 32] = [
     ("maxmemory-samples", "5", AllowedValues::Default),
     (KEYSPACE_EVENTS, "", AllowedValues::EventClasses),
     ("proto-max-bulk-len", "536870912", AllowedValues::Default),
-    ("save", "", AllowedValues::Default),
+    ("save", "", AllowedValues::FromSpec),
     (SET_MAX_INTEGERS, "512", NATURAL),
     (
         "slowlog-log-slower-than",
@@ -165,6 +168,15 @@ impl Config {
                     .map_err(|why: &str| ConfigError::Invalid(why.into()))?;
                 self.set(name, &self.event_classes.to_string());
                 return Ok(());
+            }
+            (AllowedValues::FromSpec, _) => {
+                if self
+                    .iter()
+                    .any(|(known, current)| known == name && value.eq_ignore_ascii_case(current))
+                {
+                    return Ok(());
+                }
+                "change spec.persistence of the Cache instead".into()
             }
             (AllowedValues::Default, _) if value.eq_ignore_ascii_case(default) => return Ok(()),
             (AllowedValues::Default, _) => {

@@ -8,6 +8,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod acl;
+pub mod aof;
 mod blocking;
 pub mod change;
 pub mod cluster;
@@ -32,6 +33,7 @@ mod services;
 mod session;
 mod settings;
 pub mod slot;
+mod slot_filter;
 mod slow_log;
 mod stream;
 mod table;
@@ -55,6 +57,7 @@ pub use quorate_lua::Stopwatch;
 pub use session::{IoMode, Session};
 pub use settings::Settings;
 pub use slot::{SLOTS, Slots};
+pub use slot_filter::{SlotFilter, SlotFilterError};
 
 /// Milliseconds since the epoch, by the wall clock.
 pub type Millis = u64;

@@ -41,4 +41,10 @@ quorate_planted::bugs! {
     SnapshotRescansSlot,
     /// A replica counts as fresh once it has a read index, before it has the writes up to there.
     ReadIndexNotAwaited,
+    /// With `Always`, the log is synced only every second.
+    LogNotSynced,
+    /// A replica acknowledges what it has in memory only.
+    AcksBeforeLogging,
+    /// A shard whose members have all restarted continues from any of their disks.
+    RecoversFromAnyDisk,
 }

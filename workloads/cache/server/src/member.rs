@@ -20,8 +20,8 @@ use crate::{KIND, acl_file, cluster, hot_keys, password};
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
-    let _volume = match &settings.data_dir {
-        Some(dir) if settings.mode != Mode::Standalone => {
+    let volume = match &settings.data_dir {
+        Some(dir) if settings.mode != Mode::Standalone || settings.append_fsync.is_some() => {
             Some(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?)
         }
         // Loading a snapshot needs no space. The ballast makes room for a smaller one beside it.
@@ -49,9 +49,16 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         None => None,
     };
     let backends = backends(&settings, &member)?;
-    let (persistence, snapshots) = Persistence::open(&member, &settings, backends.tier.clone())
-        .context("data-dir")?
-        .unzip();
+    let node_status = cluster.as_ref().map(|it| it.node_status.clone());
+    let (persistence, snapshots) = Persistence::open(
+        &member,
+        &settings,
+        volume,
+        backends.tier.clone(),
+        node_status.clone(),
+    )
+    .context("data-dir")?
+    .unzip();
     let options = Options {
         acl,
         overlap: password::overlap(&member.overlap),
@@ -88,7 +95,6 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     }
     let watch = password::watch_overlap(member.overlap.clone(), handle.clone());
     tokio::spawn(member.stop.clone().run_until_cancelled_owned(watch));
-    let node_status = cluster.as_ref().map(|it| it.node_status.clone());
     let url = (settings.common.scheme(), settings.http_port);
     let api = Api::new(handle.clone(), node_status.clone(), limits, url);
     let routes = authenticated(api.with_backends(has_backends).routes(), handle);
@@ -101,31 +107,49 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         &member,
         running.reports.clone(),
         cluster.as_ref(),
-        persistence.as_deref(),
+        persistence.clone(),
     );
     let backups = Backups::new(&member, &settings.backup)?;
     member.serve_health(health, backups.report_in(status));
 
-    let served = member.serve(running.join(), cluster::failure(node_status));
-    let Some(persistence) = persistence else {
-        return MetadataGroup::run_until(cluster.map(|it| it.group), served).await;
-    };
-    match persistence.clone().start(&backups).await {
-        Err(_) if member.stop.is_cancelled() => return Ok(()),
-        started => started?,
+    let mut admin_routes = cluster.as_ref().map(|it| it.admin_routes.clone());
+    if let Some(persistence) = persistence.clone() {
+        if cluster.is_none() {
+            match persistence.clone().start(&backups).await {
+                Err(_) if member.stop.is_cancelled() => return Ok(()),
+                started => started?,
+            }
+        }
+        if settings.backup.backup_file.is_some() {
+            let routes = backups.routes(move || BackupSource::new(persistence.clone()));
+            admin_routes = Some(admin_routes.unwrap_or_default().merge(routes));
+        }
     }
-    if settings.backup.backup_file.is_some() {
-        let (admin, source) = (
-            member.bind("admin", settings.raft.admin_port).await?,
-            persistence.clone(),
-        );
+    if let Some(routes) = admin_routes {
         member.serve_admin(
-            admin,
-            backups.routes(move || Ok(BackupSource(source.clone()))),
+            member.bind("admin", settings.raft.admin_port).await?,
+            routes,
         );
     }
-    served.await?;
-    persistence.shut_down().await
+    // A node loads while it runs, because a restore has to wait for its slots.
+    let load = async {
+        match persistence.clone().filter(|it| it.is_loading()) {
+            Some(persistence) => persistence.start(&backups).await,
+            None => Ok(()),
+        }
+    };
+    let failure = async {
+        tokio::select! {
+            Err(error) = load => error,
+            error = cluster::failure(node_status) => error,
+        }
+    };
+    let served = member.serve(running.join(), failure);
+    MetadataGroup::run_until(cluster.map(|it| it.group), served).await?;
+    match persistence {
+        Some(persistence) => persistence.shut_down().await,
+        None => Ok(()),
+    }
 }
 
 /// Reads the ACL file. A member does not start with an invalid one.

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Instant;
 
-use quorate_cache_core::{EventClasses, Eviction, Origin};
+use quorate_cache_core::{EventClasses, Eviction, Origin, aof};
 use quorate_member_runtime::backup::BackupSettings;
 use quorate_member_runtime::{CommonSettings, RaftSettings, ZoneSettings};
 use quorate_server_base::config::{ConfigErrors, Settings, check_limits};
@@ -63,9 +63,12 @@ pub struct MemberSettings {
     /// Disk space in the data directory for evicted strings; 0 for no tier
     #[arg(long, default_value_t = 0)]
     pub tier_bytes: u64,
-    /// Save the keys in the data directory at this interval and on shutdown; 0 for no persistence
+    /// Save a snapshot of the keys in the data directory at this interval; 0 for no persistence
     #[arg(long, default_value_t = 0)]
     pub snapshot_interval_seconds: u32,
+    /// Keep an append-only log between the snapshots, and sync it this often
+    #[arg(long, value_enum)]
+    pub append_fsync: Option<AppendFsync>,
     /// Origins of read-through keys, as a JSON list with every field of spec.origins
     #[arg(long, default_value = "[]")]
     pub origins: String,
@@ -129,6 +132,25 @@ pub enum Acknowledge {
     Primary,
     /// The primary and all in-sync replicas.
     Replica,
+}
+
+/// When the append-only log is synced.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum, Serialize)]
+#[value(rename_all = "PascalCase")]
+pub enum AppendFsync {
+    /// Within a second of a write.
+    EverySecond,
+    /// Before a write is acknowledged.
+    Always,
+}
+
+impl From<AppendFsync> for aof::AppendFsync {
+    fn from(fsync: AppendFsync) -> Self {
+        match fsync {
+            AppendFsync::EverySecond => Self::EverySecond,
+            AppendFsync::Always => Self::Always,
+        }
+    }
 }
 
 /// [`Eviction`] with the names that the resource uses.
@@ -242,13 +264,18 @@ impl Settings for MemberSettings {
                 "must be at least 16 MiB, and needs data-dir and a policy that evicts",
             );
         }
-        if self.snapshot_interval_seconds > 0
-            && (self.data_dir.is_none() || self.mode == Mode::Cluster)
-        {
-            errors.add(
-                "snapshot_interval_seconds",
-                "needs data-dir and the mode Standalone",
-            );
+        if self.snapshot_interval_seconds > 0 {
+            if self.data_dir.is_none() {
+                errors.add("snapshot_interval_seconds", "needs data-dir");
+            }
+            if self.mode != Mode::Standalone && self.append_fsync.is_none() {
+                errors.add(
+                    "append_fsync",
+                    "is required for persistence, except in the mode Standalone",
+                );
+            }
+        } else if self.append_fsync.is_some() {
+            errors.add("append_fsync", "needs snapshot-interval-seconds");
         }
         if self.backup.backup_file.is_some() && self.snapshot_interval_seconds == 0 {
             errors.add("backup_file", "needs snapshot-interval-seconds");
@@ -292,6 +319,7 @@ mod tests {
             ("--max-collection-bytes=0", "at least 1"),
             ("--max-value-bytes=99999999", "4 times maxValueBytes"),
             ("--max-clients=0", "must be 1 to 1048576"),
+            ("--append-fsync=Always", "needs snapshot-interval-seconds"),
             ("--eviction=Random", "--eviction"),
         ] {
             let error = load(&[more]).unwrap_err();

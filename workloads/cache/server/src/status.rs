@@ -1,18 +1,20 @@
 //! The Cache server's `/status` and `/readyz` responses.
 
+use std::sync::Arc;
+
 use quorate_cache_core::cluster::Role;
 use quorate_member_runtime::Member;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
-use quorate_wire::cache::{CacheMemberStatus, SNAPSHOT_FAILED};
-use quorate_wire::{LeadershipDeficit, MemberProblem, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::cache::CacheMemberStatus;
+use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
-use crate::persistence::{Persistence, PersistenceState};
+use crate::persistence::Persistence;
 
 /// Supplies the health listener with the member's status.
 pub struct CacheStatusSource {
@@ -22,7 +24,7 @@ pub struct CacheStatusSource {
     data_id: Option<String>,
     reports: watch::Receiver<Report>,
     cluster: Option<ClusterStatus>,
-    persistence: Option<watch::Receiver<PersistenceState>>,
+    persistence: Option<Arc<Persistence>>,
     stop: CancellationToken,
 }
 
@@ -40,7 +42,7 @@ impl CacheStatusSource {
         member: &Member,
         reports: watch::Receiver<Report>,
         metadata: Option<&Cluster>,
-        persistence: Option<&Persistence>,
+        persistence: Option<Arc<Persistence>>,
     ) -> Self {
         let (about, stop) = (member.info.clone(), member.stop.clone());
         let cluster = metadata.map(|metadata| ClusterStatus {
@@ -53,8 +55,8 @@ impl CacheStatusSource {
             incarnation: format!("{:016x}", fastrand::u64(1..)),
             reports,
             cluster,
-            data_id: persistence.and_then(Persistence::data_id),
-            persistence: persistence.map(|it| it.state.subscribe()),
+            data_id: persistence.as_deref().and_then(Persistence::data_id),
+            persistence,
             stop,
         }
     }
@@ -76,13 +78,10 @@ impl StatusSource for CacheStatusSource {
             }
             None => self.about.status(self.incarnation.clone(), ready),
         };
-        if let Some(state) = &self.persistence
-            && let PersistenceState::Failing(error) = &*state.borrow()
-        {
-            status.problems.push(MemberProblem {
-                code: SNAPSHOT_FAILED.into(),
-                message: format!("the latest snapshot failed; check the volume: {error}"),
-            });
+        if let Some(problem) = self.persistence.as_ref().and_then(|it| it.problem()) {
+            // The Raft member reports a full disk too.
+            status.problems.retain(|other| other.code != problem.code);
+            status.problems.push(problem);
         }
         status.ready = ready;
         status.summary = summary(&own);
@@ -94,12 +93,8 @@ impl StatusSource for CacheStatusSource {
         if self.stop.is_cancelled() {
             return Err("the member is stopping".into());
         }
-        if self
-            .persistence
-            .as_ref()
-            .is_some_and(|it| *it.borrow() == PersistenceState::Loading)
-        {
-            return Err("it is loading its snapshot".into());
+        if self.persistence.as_ref().is_some_and(|it| it.is_loading()) {
+            return Err("it is loading its keys".into());
         }
         self.cluster
             .as_ref()

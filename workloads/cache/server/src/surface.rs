@@ -4,7 +4,7 @@ use quorate_server_base::surface::Surface;
 
 use crate::backends::OriginMetrics;
 use crate::data::Metrics;
-use crate::persistence::SnapshotMetrics;
+use crate::persistence::PersistenceMetrics;
 use crate::{cluster, http};
 
 /// Adds the routes and metrics to `surface`.
@@ -14,7 +14,7 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     surface.routes(cluster::admin_table());
     Metrics::new(&surface.registry)?;
     OriginMetrics::new(&surface.registry, "")?;
-    SnapshotMetrics::new(&surface.registry)?;
+    PersistenceMetrics::new(&surface.registry)?;
     quorate_member_runtime::backup::surface::describe(surface)?;
     Ok(())
 }

@@ -39,6 +39,7 @@
 //! - Slot ownership changes in one map command, after the target and its replicas have all the data. The source stops serving
 //!   the slots before it requests that command (`node::migrating`).
 //! - A shard restarts empty only when all in-sync processes are known to have lost their memory.
+//!   A persistent one continues from the best of their disks instead (`controller::recovery`).
 
 mod bus;
 mod controller;

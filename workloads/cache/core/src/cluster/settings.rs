@@ -27,6 +27,8 @@ pub struct Settings {
     pub replication_timeout: Duration,
     /// When writes are acknowledged.
     pub acknowledge: Acknowledge,
+    /// Whether nodes keep their keys on disk. It differs between nodes while it is rolled out.
+    pub is_persistent: bool,
     /// The size of the replication backlog, in bytes.
     pub backlog: u64,
     /// The approximate size of one snapshot message.
@@ -45,6 +47,7 @@ impl Default for Settings {
             renew_interval: Duration::from_millis(300),
             replication_timeout: Duration::from_millis(1000),
             acknowledge: Acknowledge::Primary,
+            is_persistent: false,
             backlog: 16 << 20,
             snapshot_chunk_bytes: 64 << 10,
             group: Vec::new(),

@@ -136,7 +136,9 @@ fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> D
         if call.keyspace.is_large(from) {
             let source = call.key(1);
             // A resync or a migration may cover only one of two slots.
-            let is_same_stream = source.slot == key.slot || !call.keyspace.journal.is_replicated();
+            let is_same_stream = source.slot == key.slot
+                || call.keyspace.journal.is_saving()
+                || !call.keyspace.journal.is_replicated();
             if source.database == database && is_same_stream {
                 call.keyspace.release_transient();
                 let is_move = call.command.name != "copy";

@@ -6,24 +6,9 @@ use super::{Command, Flags, find};
 use crate::acl::{Acl, Denial};
 
 /// Redis commands that this cache lacks, and that ACL files commonly name.
-const ABSENT: [&str; 17] = [
-    "bgrewriteaof",
-    "bgsave",
-    "debug",
-    "failover",
-    "fcall",
-    "fcall_ro",
-    "lastsave",
-    "migrate",
-    "module",
-    "psync",
-    "replconf",
-    "save",
-    "slaveof",
-    "sort",
-    "sort_ro",
-    "swapdb",
-    "sync",
+const ABSENT: [&str; 14] = [
+    "debug", "failover", "fcall", "fcall_ro", "migrate", "module", "psync", "replconf", "save",
+    "slaveof", "sort", "sort_ro", "swapdb", "sync",
 ];
 
 /// Redis's subcommands besides HELP, so that a misspelt rule is refused instead of restricting nothing.
@@ -80,8 +65,11 @@ impl Command {
                 "client" => is_any(&["kill", "list", "unblock", "no-evict"]),
                 name => matches!(
                     name,
-                    "config"
+                    "bgrewriteaof"
+                        | "bgsave"
+                        | "config"
                         | "hotkeys"
+                        | "lastsave"
                         | "latency"
                         | "monitor"
                         | "replicaof"

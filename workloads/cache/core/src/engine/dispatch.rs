@@ -167,6 +167,9 @@ impl Engine {
         args: Args<'_>,
         out: &mut Vec<u8>,
     ) -> Done {
+        if command.is_write() && !command.is_script() {
+            self.keyspace.check_disk(false)?;
+        }
         // A transaction or script that has started to write may finish.
         if command.flags.has(Flags::DENY_OOM) && !self.keyspace.has_written {
             let room = self.keyspace.check_room(|| command::memory_estimate(args));

@@ -2,6 +2,8 @@
 
 #[cfg(test)]
 mod accounting_tests;
+#[cfg(test)]
+mod aof_tests;
 mod backends;
 mod clients;
 #[cfg(test)]
@@ -240,7 +242,7 @@ impl Engine {
         self.keyspace.is_replica = was_replica;
         self.keyspace.has_written = false;
         self.keyspace.journal.resume(was_enabled);
-        applied
+        applied.inspect(|()| self.keyspace.journal.log_applied(frame))
     }
 
     /// Evicts keys until memory is within the budget. A replica evicts nothing.

@@ -2,6 +2,7 @@
 //! request's temporary needs.
 
 use super::{Keyspace, MAX_VALUE_LEN, WriteError};
+use crate::aof::DiskState;
 use crate::memory::EntryAddr;
 use crate::{Eviction, Settings};
 
@@ -125,9 +126,20 @@ impl Keyspace {
         self.pages.bytes() + self.collections.bytes()
     }
 
+    /// Checks that the log can take a write, which may add data or not.
+    #[inline]
+    pub fn check_disk(&self, grows: bool) -> Result<(), WriteError> {
+        match self.journal.log.as_ref().map(|log| log.disk) {
+            Some(DiskState::Failed) => Err(WriteError::LogFailed),
+            Some(DiskState::Full) if grows => Err(WriteError::DiskFull),
+            _ => Ok(()),
+        }
+    }
+
     /// Checks that this many more bytes may be stored. A policy that evicts makes room later, if there can be any.
     #[inline]
     pub fn check_room(&mut self, bytes: impl FnOnce() -> usize) -> Result<(), WriteError> {
+        self.check_disk(true)?;
         if self.eviction != Eviction::Disabled {
             return (self.budget.bytes > self.budget.external)
                 .then_some(())

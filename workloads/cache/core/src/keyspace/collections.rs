@@ -227,7 +227,10 @@ impl Keyspace {
         let stored = self.store(key, layout, |value| value[0] = kind.bits());
         self.defers_eviction = deferred;
         let addr = stored?;
-        if self.journal.is_saving() && self.is_too_large_to_save_whole(&collection) {
+        if self.journal.is_saving()
+            && self.journal.log.is_none()
+            && self.is_too_large_to_save_whole(&collection)
+        {
             // A copy onto itself deletes the key at the receiver, and makes the snapshot send it in pieces.
             self.journal
                 .copy_key(key.database, key.name, key.name, false);

@@ -85,6 +85,12 @@ pub(crate) enum WriteError {
         "TRYAGAIN This command needs feature level {0}, which starts once all members are upgraded and ready"
     )]
     FeatureLevel(u8),
+    #[error(
+        "MISCONF The disk is full, so commands that add data are refused. Delete keys or enlarge the volume."
+    )]
+    DiskFull,
+    #[error("MISCONF Errors writing to the AOF file, so writes are refused. Check the disk.")]
+    LogFailed,
 }
 
 /// Counters for `INFO` and metrics.

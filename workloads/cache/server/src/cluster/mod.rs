@@ -83,20 +83,20 @@ impl ClusterContext {
 
 /// Handles to this process's Raft member and controller.
 pub struct Cluster {
+    pub admin_routes: axum::Router,
     pub group: MetadataGroup<MapStateMachine>,
     pub node_status: watch::Receiver<NodeStatus>,
     /// Whether this member is a Raft voter.
     pub is_voter: bool,
 }
 
-/// Starts the Raft member, the controller and the admin listener, and returns the data thread's context.
+/// Starts the Raft member and the controller, and returns the data thread's context.
 pub async fn start(
     member: &Member,
     settings: &MemberSettings,
 ) -> anyhow::Result<(ClusterContext, Cluster)> {
     let peer = member.bind("peer", settings.raft.peer_port).await?;
     let listener = member.bind("bus", settings.bus_port).await?;
-    let admin = member.bind("admin", settings.raft.admin_port).await?;
     let data_dir = settings.data_dir.clone();
     let data_dir = data_dir.context("data-dir: is required in a cluster")?;
     let mut group = MetadataGroup::start(member, data_dir, peer).await?;
@@ -156,8 +156,8 @@ pub async fn start(
         step_down,
         node_status: status_receiver.clone(),
     };
-    member.serve_admin(admin, group.admin_routes().merge(admin_api.routes()));
     let cluster = Cluster {
+        admin_routes: group.admin_routes().merge(admin_api.routes()),
         group,
         node_status: status_receiver,
         is_voter,
@@ -187,6 +187,7 @@ fn cluster_settings(settings: &MemberSettings) -> Settings {
             crate::settings::Acknowledge::Replica => Acknowledge::Replica,
             crate::settings::Acknowledge::Primary => Acknowledge::Primary,
         },
+        is_persistent: settings.append_fsync.is_some(),
         backlog: settings.memory_bytes / 16,
         group: (0..u32::from(quorate_wire::cache::VOTERS))
             .map(|ordinal| format!("{set}-{ordinal}").into())

@@ -289,6 +289,11 @@ impl NodeDriver {
         (barrier, wrote)
     }
 
+    /// See [`Node::update_log`].
+    pub fn update_log(&mut self, engine: &mut Engine, now: Millis) {
+        self.node.update_log(&mut EngineHandle { engine, now });
+    }
+
     /// Whether replies may be sent. If they must wait, `cx` is woken after the next round.
     pub fn release(&mut self, barrier: Barrier, cx: &Context<'_>) -> Release {
         let release = self.node.release(barrier, self.clock.now());

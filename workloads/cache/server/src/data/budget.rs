@@ -89,9 +89,7 @@ impl Server {
     pub fn report_growth(&mut self) {
         if self.external_bytes() > self.engine.memory_usage().external + MAX_UNREPORTED_BYTES {
             self.engine.set_external_bytes(self.external_bytes());
-            if let Some(driver) = &mut self.driver {
-                driver.on_executed(&mut self.engine, super::now());
-            }
+            self.on_executed(super::now());
         }
     }
 

@@ -98,5 +98,6 @@ fn with_driver<T: Default>(
     delivery::follow_primary(server);
     delivery::follow_topology(server, now);
     delivery::deliver(server, now);
+    server.schedule_log_write();
     result
 }

@@ -285,10 +285,7 @@ impl Connection {
 
     /// Whether the latest replies may be sent.
     fn release(&mut self, cx: &Context<'_>, server: &mut Server) -> Release {
-        let release = match &mut server.driver {
-            Some(driver) => driver.release(self.barrier, cx),
-            None => Release::Send,
-        };
+        let release = server.release(self.barrier, cx);
         if release == Release::Send {
             self.barrier = Barrier::default();
         }
@@ -300,9 +297,13 @@ impl Connection {
         if self.barrier == Barrier::default() {
             return Poll::Ready(Ok(()));
         }
-        match self.release(cx, &mut server.borrow_mut()) {
+        let server = &mut *server.borrow_mut();
+        match self.release(cx, server) {
             Release::Send => Poll::Ready(Ok(())),
-            Release::Wait if !self.client.is_closing(cx) => Poll::Pending,
+            // A standalone member waits only for its log, which outlasts the drain.
+            Release::Wait if server.driver.is_none() || !self.client.is_closing(cx) => {
+                Poll::Pending
+            }
             // The replies reflect state that may be lost, so they must not be sent.
             _ => Poll::Ready(Err(io::Error::other(
                 "this node may no longer be the primary",

@@ -107,9 +107,7 @@ async fn change<T>(server: &Shared, change: impl FnOnce(&mut Engine) -> T) -> T 
     poll_fn(|cx| server.borrow_mut().poll_writable(cx)).await;
     let server = &mut *server.borrow_mut();
     let result = change(&mut server.engine);
-    if let Some(driver) = &mut server.driver {
-        driver.on_executed(&mut server.engine, now());
-    }
+    server.on_executed(now());
     delivery::deliver(server, now());
     result
 }
@@ -118,16 +116,9 @@ async fn change<T>(server: &Shared, change: impl FnOnce(&mut Engine) -> T) -> T 
 async fn replicate(server: &Shared) -> bool {
     let mut barrier = None;
     poll_fn(|cx| {
-        let Server {
-            driver: Some(driver),
-            engine,
-            ..
-        } = &mut *server.borrow_mut()
-        else {
-            return Poll::Ready(true);
-        };
-        let barrier = *barrier.get_or_insert_with(|| driver.on_executed(engine, now()).0);
-        match driver.release(barrier, cx) {
+        let server = &mut *server.borrow_mut();
+        let barrier = *barrier.get_or_insert_with(|| server.on_executed(now()).0);
+        match server.release(barrier, cx) {
             Release::Wait => Poll::Pending,
             release => Poll::Ready(release == Release::Send),
         }

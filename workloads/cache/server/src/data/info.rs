@@ -5,6 +5,7 @@ use quorate_cache_core::cluster::member::{Health, Node};
 use quorate_cache_core::{Millis, render_info};
 use rustix::param::{clock_ticks_per_second, page_size};
 
+use super::persistence_commands;
 use super::server::Server;
 use crate::cluster::{NodeDriver, primary_of};
 
@@ -65,14 +66,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
                 resident_pages * page_size() as u64,
             )],
         ),
-        (
-            "Persistence",
-            vec![
-                field("loading", 0),
-                field("rdb_bgsave_in_progress", 0),
-                field("aof_enabled", 0),
-            ],
-        ),
+        ("Persistence", persistence_commands::info(server)),
         ("Stats", network),
         ("Replication", replication(node)),
         (

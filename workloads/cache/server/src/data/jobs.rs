@@ -229,16 +229,10 @@ impl JobReceiver {
 
 /// Waits until replication and the lease allow a result to be sent. Returns false if they never will.
 async fn wait_for_barrier(server: &RefCell<Server>, barrier: Barrier) -> bool {
-    poll_fn(|cx| {
-        let release = match &mut server.borrow_mut().driver {
-            Some(driver) => driver.release(barrier, cx),
-            None => Release::Send,
-        };
-        match release {
-            Release::Send => Poll::Ready(true),
-            Release::Discard => Poll::Ready(false),
-            Release::Wait => Poll::Pending,
-        }
+    poll_fn(|cx| match server.borrow_mut().release(barrier, cx) {
+        Release::Send => Poll::Ready(true),
+        Release::Discard => Poll::Ready(false),
+        Release::Wait => Poll::Pending,
     })
     .await
 }

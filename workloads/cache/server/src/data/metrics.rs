@@ -10,7 +10,8 @@ use quorate_server_base::metrics::{Registry, register};
 use super::Report;
 
 /// The error codes that are the server's fault. All others are client errors.
-const UNSERVED: [&str; 6] = [
+const UNSERVED: [&str; 7] = [
+    "MISCONF",
     "ORIGINDOWN",
     "OOM",
     "CLUSTERDOWN",

@@ -1,5 +1,6 @@
 //! The Cache server's data thread: a single thread that owns the storage engine and serves all Redis connections.
 
+mod barriers;
 mod budget;
 mod client_filter;
 mod clients;
@@ -13,7 +14,10 @@ mod heap;
 mod info;
 mod jobs;
 mod listeners;
+mod loader;
+mod log;
 mod metrics;
+mod persistence_commands;
 mod requests;
 mod resp_value;
 mod rss;
@@ -47,6 +51,7 @@ use tokio_util::sync::CancellationToken;
 
 pub use external_memory::{Reservation, ReserveError};
 pub use jobs::{DataHandle, JobContext, JobReceiver, OutcomeUnknown, job_channel};
+pub use loader::Loader;
 pub use metrics::Metrics;
 pub use resp_value::RespValue;
 pub use rss::RssSampler;
@@ -58,6 +63,7 @@ pub use crate::limits::Limits;
 
 use crate::cluster::ClusterContext;
 use server::Server;
+use snapshot_state::Phase;
 
 /// The maximum interval between reports.
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -204,15 +210,21 @@ async fn serve(
     if let Some(acl) = acl {
         server.engine.load_acl(&acl).map_err(io::Error::other)?;
     }
-    if let Some(snapshots) = &mut snapshots
-        && !snapshots.load(&mut server, &heartbeat).await
-    {
-        return Ok(());
+    if snapshots.is_some() {
+        server.snapshots.phase = Phase::Loading;
+        // Until a node has its role, it must neither expire nor evict what it loads.
+        server.engine.set_replica(cluster.is_some());
     }
     let forwarding = cluster.as_mut().and_then(|it| it.forwarding.take());
     let server = Rc::new(RefCell::new(server));
     server.borrow_mut().this = Rc::downgrade(&server);
     spawn_local(deferred::write_tier(Rc::clone(&server)));
+    // A node runs while it loads, because its bus also carries the controller's messages.
+    if let Some(snapshots) = snapshots.as_mut().filter(|_| cluster.is_none())
+        && !snapshots.load(&server, &heartbeat).await
+    {
+        return Ok(());
+    }
     let node_status = cluster
         .map(|cluster| cluster::start(&server, cluster))
         .transpose()?;

@@ -78,16 +78,14 @@ pub fn execute(
             Outcome::Blocked(block) => executed.block = Some(block),
             Outcome::NeedsIo => executed.needs_io = true,
         }
-        if let Some(driver) = &mut server.driver {
-            let (barrier, wrote) = driver.on_executed(&mut server.engine, now);
-            executed.wrote = wrote;
-            if wrote {
-                client.last_write.set(barrier);
-            }
-            // Commands without keys, such as CLUSTER INFO, need no lease.
-            if wrote || command.is_some_and(|(_, for_keys)| for_keys) {
-                executed.barrier = barrier;
-            }
+        let (barrier, wrote) = server.on_executed(now);
+        executed.wrote = wrote;
+        if wrote {
+            client.last_write.set(barrier);
+        }
+        // Commands without keys, such as CLUSTER INFO, need no lease.
+        if wrote || command.is_some_and(|(_, for_keys)| for_keys) {
+            executed.barrier = barrier;
         }
     }
     if is_silent {
@@ -108,7 +106,7 @@ pub fn execute(
     executed
 }
 
-/// Whether a request has to wait: for slow replicas or a snapshot, for the end of a failover, or after a stall.
+/// Whether a request has to wait: for slow replicas or a slow disk, for the end of a failover, or after a stall.
 #[inline]
 pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
     let Some(driver) = server
@@ -116,7 +114,7 @@ pub fn must_wait(server: &Server, args: Args<'_>) -> bool {
         .as_ref()
         .filter(|driver| driver.pauses_writes())
     else {
-        return server.snapshot_pauses_writes()
+        return server.persistence_pauses_writes()
             && args.get(0).and_then(command::find).is_some_and(may_write);
     };
     let command = args.get(0).and_then(command::find);

@@ -114,7 +114,7 @@ impl Server {
 
     /// Waits until writes are no longer paused.
     pub fn poll_writable(&mut self, cx: &Context<'_>) -> Poll<()> {
-        if self.snapshot_pauses_writes() {
+        if self.persistence_pauses_writes() {
             self.snapshots.wake_later(cx);
             return Poll::Pending;
         }
@@ -141,9 +141,9 @@ impl Server {
             self.traffic.commands_per_second = commands.saturating_sub(before) * 1000 / elapsed;
             self.traffic.sample = (now, commands);
         }
-        if let Some(driver) = &mut self.driver {
-            driver.on_executed(&mut self.engine, now);
-        }
+        self.on_executed(now);
+        // The state of the disk also changes without a write.
+        self.snapshots.log_needed.notify_one();
         match self.external.defragmenter.is_active() {
             true => next.min(now + super::rss::SAMPLE_INTERVAL),
             false => next,

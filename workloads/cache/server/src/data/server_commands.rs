@@ -7,8 +7,8 @@ use quorate_resp::{Args, Reply, integer};
 
 use super::client_filter::ClientFilter;
 use super::clients::{Client, WaitState};
-use super::info;
 use super::server::Server;
+use super::{info, persistence_commands};
 use crate::cluster::{commands, sentinel};
 
 /// Executes a command whose arity has been checked.
@@ -48,6 +48,9 @@ pub fn execute(
             reply.integer(0);
             reply.array(0);
         }
+        "bgsave" => persistence_commands::bgsave(server, session, args),
+        "bgrewriteaof" => persistence_commands::bgrewriteaof(server, session),
+        "lastsave" => persistence_commands::lastsave(server, session),
         "shutdown" => server.reply(session).error(
             "ERR this member is managed by the operator: scale or delete its resource to stop it",
         ),

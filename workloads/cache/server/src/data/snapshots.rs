@@ -5,13 +5,16 @@ use std::rc::Rc;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result};
+use quorate_cache_core::aof::{AppendFsync, Checkpoint, DiskState, LogBuffer, Provenance};
+use quorate_cache_core::cluster::member::Input;
 use quorate_server_base::health::Heartbeat;
 use tokio::sync::{mpsc, oneshot};
 
 use super::server::Server;
-use super::snapshot_state::{Phase, Snapshots};
-use super::{REPORT_INTERVAL, now};
+use super::snapshot_state::{Phase, Saves};
+use super::{REPORT_INTERVAL, log, now};
+use crate::backends::LogWriter;
 
 /// The keys that are encoded between two requests of clients.
 const CHUNK_BYTES: usize = 128 << 10;
@@ -22,24 +25,35 @@ const WRITER_BYTES: usize = 3 << 20;
 
 type Step = Box<dyn FnOnce(&mut Server) + Send>;
 
+/// Where the tier's log and the append-only log ended at a snapshot's last chunk.
+pub struct SnapshotEnd {
+    pub tier: u64,
+    pub log: Option<Checkpoint>,
+}
+
 impl Server {
     #[inline]
-    pub fn snapshot_pauses_writes(&self) -> bool {
-        let Snapshots {
-            phase,
-            current,
-            max_unsaved_bytes,
-            ..
-        } = &self.snapshots;
-        matches!(phase, Phase::Stopping)
-            || current.is_some() && self.engine.unsaved_bytes() > *max_unsaved_bytes
+    pub fn persistence_pauses_writes(&self) -> bool {
+        // A failed log refuses writes instead.
+        let is_lagging = |log: &LogBuffer| {
+            log.bytes() > self.snapshots.max_unsaved_bytes && log.disk != DiskState::Failed
+        };
+        matches!(self.snapshots.phase, Phase::Stopping)
+            || self.is_snapshot_lagging()
+            || self.engine.log().is_some_and(is_lagging)
+    }
+
+    #[inline]
+    pub fn is_snapshot_lagging(&self) -> bool {
+        self.snapshots.current.is_some()
+            && self.engine.unsaved_bytes() > self.snapshots.max_unsaved_bytes
     }
 
     pub fn abandon_stalled_snapshot(&mut self) {
         if let (Phase::Serving, Some((_, last_chunk))) =
             (&self.snapshots.phase, &self.snapshots.current)
             && last_chunk.elapsed() > STALL_TIMEOUT
-            && self.snapshot_pauses_writes()
+            && self.is_snapshot_lagging()
         {
             self.end_snapshot();
         }
@@ -48,11 +62,13 @@ impl Server {
     fn end_snapshot(&mut self) {
         self.snapshots.current = None;
         self.engine.end_save();
+        self.schedule_log_write();
         self.snapshots.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// The next frames. With the last ones comes the end of the tier's log.
-    fn next_chunk(&mut self) -> Result<(Vec<u8>, Option<u64>)> {
+    /// The next frames. With the last ones comes the end.
+    fn next_chunk(&mut self) -> Result<(Vec<u8>, Option<SnapshotEnd>)> {
+        self.update_log();
         let (snapshot, last_chunk) = self
             .snapshots
             .current
@@ -61,7 +77,12 @@ impl Server {
         let (frames, has_more) = self.engine.save_next(snapshot, CHUNK_BYTES);
         *last_chunk = Instant::now();
         self.snapshots.waiting.drain(..).for_each(Waker::wake);
-        Ok((frames, (!has_more).then(|| self.engine.tier().end())))
+        self.schedule_log_write();
+        let end = (!has_more).then(|| SnapshotEnd {
+            tier: self.engine.tier().end(),
+            log: self.engine.log_mut().map(LogBuffer::checkpoint),
+        });
+        Ok((frames, end))
     }
 }
 
@@ -82,25 +103,31 @@ impl SnapshotHandle {
         &self,
         step: impl FnOnce(&mut Server) -> T + Send + 'static,
     ) -> Result<T> {
-        let (sender, receiver) = oneshot::channel();
-        // A failure drops `sender`.
-        let _ = self
-            .0
-            .blocking_send(Box::new(move |server| drop(sender.send(step(server)))));
-        receiver
+        self.submit(step)
             .blocking_recv()
             .context("the data thread has ended")
     }
 
-    /// Passes a snapshot to `write` in chunks. Returns the offset up to which it refers to the tier's log.
-    pub fn save(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<u64> {
+    pub(super) fn submit<T: Send + 'static>(
+        &self,
+        step: impl FnOnce(&mut Server) -> T + Send + 'static,
+    ) -> oneshot::Receiver<T> {
+        let (step, result) = with_result(step);
+        // A failure drops the step, which closes `result`.
+        let _ = self.0.blocking_send(step);
+        result
+    }
+
+    /// Passes a snapshot to `write` in chunks.
+    pub fn save(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<SnapshotEnd> {
         self.call(|server| {
+            server.update_log();
             server.snapshots.current = Some((server.engine.begin_save(), Instant::now()))
         })?;
         let mut copy = || loop {
-            let (frames, tier_end) = self.call(Server::next_chunk)??;
+            let (frames, end) = self.call(Server::next_chunk)??;
             write(&frames)?;
-            if let Some(end) = tier_end {
+            if let Some(end) = end {
                 return Ok(end);
             }
         };
@@ -118,42 +145,94 @@ impl SnapshotHandle {
         self.call(move |server| server.engine.begin_load(tier_bytes))
     }
 
-    /// Loads the complete frames, and returns the rest.
-    pub fn load(&self, mut frames: Vec<u8>) -> Result<Vec<u8>> {
+    /// Returns the number of keys that the loading has evicted.
+    pub fn end_load(&self, interval: Duration, fsync: Option<AppendFsync>) -> Result<u64> {
         self.call(move |server| {
-            frames.drain(..server.engine.load(&frames, now())?);
-            let usage = server.engine.memory_usage();
-            ensure!(
-                usage.used() <= usage.budget,
-                "its keys do not fit, and none may be evicted: raise spec.memory"
-            );
-            Ok(frames)
-        })?
-    }
-
-    /// Lets the data thread serve clients.
-    pub fn finish_load(&self) -> Result<()> {
-        self.call(|server| {
             server.engine.finish_load();
+            server
+                .engine
+                .describe_persistence(interval.as_secs(), fsync);
             if let Some(tier) = &server.backends.tier {
                 tier.resume_at(server.engine.tier().end());
             }
             let lag = (server.engine.memory_usage().budget as usize / 256)
                 .clamp(2 * CHUNK_BYTES, 4 << 20);
-            // The journal, and a chunk with the previous journal and as many bytes of keys.
-            server.snapshots.reserved_bytes = WRITER_BYTES + 3 * lag;
-            (server.snapshots.max_unsaved_bytes, server.snapshots.phase) = (lag, Phase::Serving);
+            // The journal, and a chunk with the previous journal and as many bytes of keys. The log
+            // fills one batch while it writes another.
+            let copies = 3 + fsync.map_or(0, |_| 1 + LogBuffer::WRITE_COPIES);
+            server.snapshots.reserved_bytes = WRITER_BYTES + copies * lag;
+            server.snapshots.max_unsaved_bytes = lag;
+            server.engine.statistics().evicted
         })
     }
+
+    /// Logs the changes after the loaded ones.
+    pub fn start_log(&self, writer: LogWriter, loaded: Checkpoint) -> Result<()> {
+        self.call(move |server| {
+            server.engine.start_log(loaded);
+            server.snapshots.log = Some(writer.clone());
+            let shared = server.this.upgrade().expect("the server is shared");
+            tokio::task::spawn_local(log::run(shared, writer));
+        })
+    }
+
+    /// Lets the data thread serve the loaded keys.
+    pub fn serve(&self, provenance: Provenance) -> Result<()> {
+        self.call(move |server| {
+            server.snapshots.phase = Phase::Serving;
+            if let Some(driver) = &mut server.driver {
+                driver.step(Input::Loaded(provenance), &mut server.engine, now());
+            }
+        })
+    }
+
+    pub fn on_save_started(&self) -> Result<()> {
+        self.call(|server| {
+            let saves = &mut server.snapshots.saves;
+            saves.is_requested = false;
+            saves.running_since = Some(Instant::now());
+        })
+    }
+
+    pub fn on_save_ended(&self, is_durable: bool) -> Result<()> {
+        self.call(move |server| {
+            let saves = &mut server.snapshots.saves;
+            saves.last_duration = saves.running_since.take().map(|since| since.elapsed());
+            saves.last_end = Some(Instant::now());
+            saves.has_failed = !is_durable;
+            if is_durable {
+                saves.last_success = Some(now());
+                saves.count += 1;
+            }
+        })
+    }
+
+    /// The one call that does not block.
+    pub async fn saves(&self) -> Result<Saves> {
+        let (step, result) = with_result(|server| server.snapshots.saves);
+        // A failure drops the step, which closes `result`.
+        let _ = self.0.send(step).await;
+        result.await.context("the data thread has ended")
+    }
+}
+
+fn with_result<T: Send + 'static>(
+    step: impl FnOnce(&mut Server) -> T + Send + 'static,
+) -> (Step, oneshot::Receiver<T>) {
+    let (sender, receiver) = oneshot::channel();
+    (
+        Box::new(move |server| drop(sender.send(step(server)))),
+        receiver,
+    )
 }
 
 impl SnapshotReceiver {
     /// Runs steps until the keys are loaded. Returns false if the member gave up.
-    pub(super) async fn load(&mut self, server: &mut Server, heartbeat: &Heartbeat) -> bool {
-        while matches!(server.snapshots.phase, Phase::Loading) {
+    pub(super) async fn load(&mut self, server: &RefCell<Server>, heartbeat: &Heartbeat) -> bool {
+        while matches!(server.borrow().snapshots.phase, Phase::Loading) {
             heartbeat.touch();
             match tokio::time::timeout(REPORT_INTERVAL, self.0.recv()).await {
-                Ok(Some(step)) => step(server),
+                Ok(Some(step)) => step(&mut server.borrow_mut()),
                 Ok(None) => return false,
                 Err(_) => {}
             }

@@ -97,7 +97,9 @@ impl Api {
             .into(),
             "NOPERM" => problem(StatusCode::FORBIDDEN, "no-permission", "No permission").into(),
             "ORIGINDOWN" => problem(StatusCode::BAD_GATEWAY, "origin-down", "Origin down").into(),
-            "OOM" => problem(StatusCode::INSUFFICIENT_STORAGE, "no-room", "No room").into(),
+            "OOM" | "MISCONF" => {
+                problem(StatusCode::INSUFFICIENT_STORAGE, "no-room", "No room").into()
+            }
             "WRONGTYPE" => problem(StatusCode::CONFLICT, "wrong-type", "Wrong value type").into(),
             _ => problem(StatusCode::BAD_REQUEST, "bad-request", "Bad request").into(),
         }

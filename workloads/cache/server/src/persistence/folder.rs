@@ -1,4 +1,5 @@
 //! The snapshots on a member's volume. Each is a backup of one part, with a [`Header`] record and then records of frames.
+//! If the log continues it, a [`Checkpoint`] follows. A release without a log refuses that record.
 //!
 //! A snapshot gets its number only once it is verified and durable, so a crash leaves the previous one in place.
 
@@ -9,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_backup::{Backup, BackupStore, Contents, Sink};
+use quorate_cache_core::aof::Checkpoint;
 use quorate_cache_core::cluster::FEATURE_LEVEL;
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_wire::BackupPart;
@@ -19,6 +21,7 @@ const STAGING: &str = "next";
 /// Begins the name of the empty file that identifies the folder.
 const ID_PREFIX: &str = "id-";
 const HEADER: &[u8] = b"header";
+const CHECKPOINT: &[u8] = b"checkpoint";
 const FRAMES: &[u8] = b"frames";
 /// A frame may be larger than a record can be, so records cut frames anywhere.
 const RECORD_BYTES: usize = 256 << 10;
@@ -36,6 +39,7 @@ struct Header {
 pub enum Record<'a> {
     Header { tier_bytes: u64 },
     Frames(&'a [u8]),
+    Checkpoint(Checkpoint),
 }
 
 impl Record<'_> {
@@ -48,6 +52,7 @@ impl Record<'_> {
                     tier_bytes,
                 })?,
             ),
+            Self::Checkpoint(checkpoint) => sink(CHECKPOINT, &serde_json::to_vec(&checkpoint)?),
             Self::Frames(frames) => frames
                 .chunks(RECORD_BYTES)
                 .try_for_each(|part| sink(FRAMES, part)),
@@ -59,6 +64,7 @@ pub fn read(snapshot: &Backup, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) 
     snapshot.read(|records| {
         records.iter().try_for_each(|(key, value)| match &key[..] {
             FRAMES => visit(Record::Frames(value)),
+            CHECKPOINT => visit(Record::Checkpoint(serde_json::from_slice(value)?)),
             HEADER => {
                 let Header {
                     feature_level,
@@ -75,19 +81,13 @@ pub fn read(snapshot: &Backup, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) 
     })
 }
 
-/// Copies a snapshot to or from a backup. The tier's file stays behind.
-pub fn copy(snapshot: &Backup, sink: Sink<'_>) -> Result<()> {
-    read(snapshot, &mut |record| match record {
-        Record::Header { .. } => Record::Header { tier_bytes: 0 }.write(sink),
-        frames => frames.write(sink),
-    })
-}
-
 /// The folder of the snapshots. All its calls block.
 pub struct SnapshotFolder(pub PathBuf);
 
 impl SnapshotFolder {
     pub const NAME: &str = "snapshots";
+    /// The subfolder of the append-only log.
+    pub const LOG: &str = "log";
 
     pub fn create(data_dir: &Path) -> Result<Self> {
         let path = data_dir.join(Self::NAME);
@@ -111,6 +111,26 @@ impl SnapshotFolder {
         fs::File::create(self.0.join(format!("{ID_PREFIX}{id}")))?.sync_all()?;
         fs::File::open(&self.0)?.sync_all()?;
         Ok(id)
+    }
+
+    pub fn has_log(&self) -> Result<bool> {
+        Ok(self.0.join(Self::LOG).try_exists()?)
+    }
+
+    /// Whether no process has kept keys here.
+    pub fn is_unused(&self) -> Result<bool> {
+        Ok(self.numbers()?.is_empty() && !self.has_log()?)
+    }
+
+    /// Deletes a closed log. It is renamed first, because a part of a log would count as damaged.
+    pub fn remove_log(&self) -> Result<()> {
+        if self.has_log()? {
+            let staging = self.0.join(STAGING);
+            fs::rename(self.0.join(Self::LOG), &staging)?;
+            fs::File::open(&self.0)?.sync_all()?;
+            fs::remove_dir_all(staging)?;
+        }
+        Ok(())
     }
 
     fn store(&self, stop: &CancellationToken) -> Result<BackupStore> {

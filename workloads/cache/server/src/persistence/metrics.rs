@@ -1,15 +1,17 @@
-//! The metrics of snapshots.
+//! The metrics of snapshots and of the append-only log.
 
 use prometheus::{Gauge, IntCounter};
 use quorate_server_base::metrics::{Registry, register};
 
-pub struct SnapshotMetrics {
+pub struct PersistenceMetrics {
     pub failures: IntCounter,
     pub last_success: Gauge,
     pub duration: Gauge,
+    pub log_failures: IntCounter,
+    pub log_bytes: Gauge,
 }
 
-impl SnapshotMetrics {
+impl PersistenceMetrics {
     pub fn new(registry: &Registry) -> prometheus::Result<Self> {
         let gauge = |name: &str, help: &str| register(registry, Gauge::new(name, help));
         Ok(Self {
@@ -20,6 +22,14 @@ impl SnapshotMetrics {
                     "Snapshots that failed",
                 ),
             )?,
+            log_failures: register(
+                registry,
+                IntCounter::new(
+                    "quorate_cache_log_failures_total",
+                    "Attempts to write or sync the append-only log that failed",
+                ),
+            )?,
+            log_bytes: gauge("quorate_cache_log_bytes", "The size of the append-only log")?,
             last_success: gauge(
                 "quorate_cache_snapshot_timestamp_seconds",
                 "When the latest complete snapshot began",

@@ -1,59 +1,71 @@
-//! The persistence of a standalone member: it loads its latest snapshot at the start, and saves one at an interval and on shutdown.
-//!
-//! A backup is a copy of a new snapshot, so that a slow store never holds up writes. A restore copies it back.
+//! A member's persistence: snapshots, and optionally an append-only log that they compact.
 
+mod backup;
 mod folder;
+mod load;
 mod metrics;
+mod save;
+mod schedule;
 
 use std::fs;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use quorate_cache_core::aof::{AppendFsync, DiskState, LogFileOptions};
 use quorate_member_runtime::Member;
-use quorate_member_runtime::backup::{Backups, Sink, Snapshot};
-use quorate_server_base::fault_hooks::unix_time;
+use quorate_member_runtime::backup::Backups;
+use quorate_member_runtime::volume::Volume;
+use quorate_store::RealFs;
+use quorate_wire::cache::SNAPSHOT_FAILED;
+use quorate_wire::{DISK_FULL, MemberProblem};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
-use self::folder::{Record, SnapshotFolder, ignore_missing};
-use crate::backends::TierFile;
+use self::backup::Membership;
+use self::folder::{SnapshotFolder, ignore_missing};
+use self::schedule::Schedule;
+use crate::backends::{LogWriter, TierFile};
+use crate::cluster::NodeStatus;
 use crate::data::{SnapshotHandle, SnapshotReceiver, snapshot_channel};
-use crate::settings::MemberSettings;
+use crate::settings::{MemberSettings, Mode};
 
-pub use metrics::SnapshotMetrics;
+pub use backup::BackupSource;
+pub use metrics::PersistenceMetrics;
 
-/// The longest pause after a failed snapshot.
-const RETRY_DELAY: Duration = Duration::from_secs(30);
-
-/// What the member's status says about persistence.
-#[derive(Clone, PartialEq, Eq)]
-pub enum PersistenceState {
-    Loading,
-    Healthy,
-    /// The latest snapshot failed for this reason.
-    Failing(String),
-}
+const LOG_FAILED: &str = "LogFailed";
 
 pub struct Persistence {
     /// Locked while a snapshot is written or read.
     folder: Mutex<SnapshotFolder>,
+    volume: Arc<Volume>,
     data: SnapshotHandle,
+    membership: Option<Membership>,
     tier: Option<Arc<TierFile>>,
     tier_bytes: u64,
-    interval: Duration,
-    metrics: SnapshotMetrics,
+    schedule: Schedule,
+    /// `None` if there are only snapshots.
+    fsync: Option<AppendFsync>,
+    log_options: LogFileOptions,
+    log: OnceLock<LogWriter>,
+    metrics: PersistenceMetrics,
     stop: CancellationToken,
-    pub state: watch::Sender<PersistenceState>,
+    is_loading: AtomicBool,
+    /// Why the latest snapshot failed.
+    snapshot_error: watch::Sender<Option<String>>,
 }
 
 impl Persistence {
-    /// `None` if persistence is off. Files that the settings no longer need are deleted, so that old values cannot return later.
+    /// `None` if persistence is off. Files that the settings no longer need are deleted, so that
+    /// old values cannot return later.
     pub fn open(
         member: &Member,
         settings: &MemberSettings,
+        volume: Option<Arc<Volume>>,
         tier: Option<Arc<TierFile>>,
+        node_status: Option<watch::Receiver<NodeStatus>>,
     ) -> Result<Option<(Arc<Self>, SnapshotReceiver)>> {
         let Some(data_dir) = &settings.data_dir else {
             return Ok(None);
@@ -66,15 +78,35 @@ impl Persistence {
             return Ok(None);
         }
         let (data, receiver) = snapshot_channel();
+        let folder = SnapshotFolder::create(data_dir)?;
+        let fsync = settings.append_fsync.map(AppendFsync::from);
         let persistence = Self {
-            folder: SnapshotFolder::create(data_dir)?.into(),
+            log_options: LogFileOptions {
+                disk: Arc::new(RealFs::open(&folder.0)?),
+                dir: SnapshotFolder::LOG.into(),
+                fsync: fsync.unwrap_or(AppendFsync::Always),
+                segment_bytes: (settings.memory_bytes / 64).clamp(1 << 20, 8 << 20),
+            },
+            folder: folder.into(),
+            volume: volume.context("the volume is not open")?,
             data,
+            membership: node_status.map(|status| Membership {
+                name: settings.common.name.clone(),
+                status,
+                is_sharded: settings.mode == Mode::Cluster,
+            }),
             tier,
             tier_bytes: settings.tier_bytes,
-            interval: Duration::from_secs(settings.snapshot_interval_seconds.into()),
-            metrics: SnapshotMetrics::new(&member.registry)?,
+            schedule: Schedule {
+                interval: Duration::from_secs(settings.snapshot_interval_seconds.into()),
+                max_log_bytes: settings.memory_bytes / 2,
+            },
+            fsync,
+            log: OnceLock::new(),
+            metrics: PersistenceMetrics::new(&member.registry)?,
             stop: member.stop.clone(),
-            state: watch::Sender::new(PersistenceState::Loading),
+            is_loading: true.into(),
+            snapshot_error: watch::Sender::default(),
         };
         Ok(Some((persistence.into(), receiver)))
     }
@@ -93,24 +125,20 @@ impl Persistence {
         .ok()
     }
 
-    /// Restores a pending backup to an empty volume, loads the latest snapshot and starts the schedule.
+    /// Restores a pending backup to an empty volume, loads the keys and starts the schedule.
     pub async fn start(self: Arc<Self>, backups: &Backups) -> Result<()> {
-        if backups.is_restore_pending()? && self.folder().numbers()?.is_empty() {
-            let this = Arc::clone(&self);
-            backups
-                .restore(move |backup| {
-                    this.folder()
-                        .replace(&this.stop, |sink| folder::copy(backup, sink))
-                })
-                .await;
-        }
+        Arc::clone(&self).restore(backups).await?;
         // An empty snapshot would take the place of the backup at the next start.
         ensure!(!self.stop.is_cancelled(), "the member is stopping");
         let this = Arc::clone(&self);
         spawn_blocking(move || this.load()).await?.with_context(|| {
-            format!("cannot load the snapshot in {} (to start empty, delete that folder or the member's volume)", self.folder().0.display())
+            format!(
+                "cannot load the keys in {} (to start empty, delete that folder or the member's volume)",
+                self.folder().0.display()
+            )
         })?;
-        self.state.send_replace(PersistenceState::Healthy);
+        self.is_loading.store(false, Relaxed);
+        // It fails only if the data thread has ended, which ends the member.
         tokio::spawn(
             self.stop
                 .clone()
@@ -119,112 +147,35 @@ impl Persistence {
         Ok(())
     }
 
-    fn load(&self) -> Result<()> {
-        if let Some(snapshot) = self.folder().latest(&self.stop)? {
-            let (started, mut pending) = (Instant::now(), Vec::new());
-            folder::read(&snapshot, &mut |record| match record {
-                Record::Header { tier_bytes } => self.data.begin_load(tier_bytes),
-                Record::Frames(frames) => {
-                    pending.extend_from_slice(frames);
-                    pending = self.data.load(std::mem::take(&mut pending))?;
-                    Ok(())
-                }
-            })?;
-            ensure!(pending.is_empty(), "it ends inside a frame");
-            self.metrics
-                .last_success
-                .set(snapshot.summary()?.time as f64);
-            tracing::info!(
-                seconds = started.elapsed().as_secs_f64(),
-                "loaded the snapshot"
-            );
-        }
-        self.data.finish_load()
+    pub fn is_loading(&self) -> bool {
+        self.is_loading.load(Relaxed)
     }
 
-    async fn save_regularly(self: Arc<Self>) {
-        let mut pause = self.interval;
-        loop {
-            tokio::time::sleep(pause).await;
-            let this = Arc::clone(&self);
-            pause = match spawn_blocking(move || this.save(&this.folder(), &this.stop)).await {
-                Ok(Ok(())) => self.interval,
-                _ => self.interval.min(RETRY_DELAY),
-            };
-        }
-    }
-
-    /// Saves the last snapshot, after the drain.
-    pub async fn shut_down(self: Arc<Self>) -> Result<()> {
-        let save = move || {
-            self.data
-                .stop_writes()
-                .and_then(|()| self.save(&self.folder(), &CancellationToken::new()))
+    /// The problem for the member's status. Each of them tends to cause the next, so the first that
+    /// applies is enough.
+    pub fn problem(&self) -> Option<MemberProblem> {
+        let log = self.log.get();
+        let (code, message) = if let Some(error) = log.and_then(LogWriter::failure) {
+            (
+                LOG_FAILED,
+                format!("it refuses writes because its log failed; check the volume: {error}"),
+            )
+        } else if log.is_some_and(|log| log.disk() == DiskState::Full) {
+            (
+                DISK_FULL,
+                "its disk is full, so it refuses new data; delete keys or enlarge the volume"
+                    .into(),
+            )
+        } else {
+            let error = self.snapshot_error.borrow().clone()?;
+            (
+                SNAPSHOT_FAILED,
+                format!("the latest snapshot failed; check the volume: {error}"),
+            )
         };
-        spawn_blocking(save)
-            .await?
-            .context("the writes since the previous snapshot are lost")
-    }
-
-    fn save(&self, folder: &SnapshotFolder, stop: &CancellationToken) -> Result<()> {
-        let (time, started) = (unix_time(), Instant::now());
-        let saved = folder.replace(stop, |sink| {
-            Record::Header {
-                tier_bytes: self.tier_bytes,
-            }
-            .write(sink)?;
-            let tier_end = self
-                .data
-                .save(&mut |frames| Record::Frames(frames).write(sink))?;
-            self.tier
-                .as_ref()
-                .map_or(Ok(()), |tier| tier.sync(tier_end))
-                .context("cannot sync the tier")
-        });
-        match &saved {
-            Ok(()) => {
-                let seconds = started.elapsed().as_secs_f64();
-                tracing::info!(seconds, "saved a snapshot");
-                self.metrics.duration.set(seconds);
-                self.metrics.last_success.set(time.as_secs_f64());
-                self.state.send_replace(PersistenceState::Healthy);
-            }
-            Err(_) if stop.is_cancelled() => {}
-            Err(error) => {
-                let error = format!("{error:#}");
-                tracing::error!(error, "a snapshot failed");
-                self.metrics.failures.inc();
-                self.state.send_replace(PersistenceState::Failing(error));
-            }
-        }
-        saved
-    }
-}
-
-pub struct BackupSource(pub Arc<Persistence>);
-
-impl Snapshot for BackupSource {
-    fn partitions(&self) -> (Vec<u16>, u16) {
-        (vec![0], 1)
-    }
-
-    fn export(self, sink: Sink<'_>) -> Result<()> {
-        let (folder, stop) = (self.0.folder(), &self.0.stop);
-        if self.0.save(&folder, stop).is_err() {
-            // The volume is full or broken, so memory has the only current copy.
-            ensure!(!stop.is_cancelled(), "the member is stopping");
-            Record::Header { tier_bytes: 0 }.write(sink)?;
-            return self
-                .0
-                .data
-                .save(&mut |frames| Record::Frames(frames).write(sink))
-                .map(drop);
-        }
-        folder::copy(
-            &folder
-                .latest(stop)?
-                .context("the snapshot has disappeared")?,
-            sink,
-        )
+        Some(MemberProblem {
+            code: code.into(),
+            message,
+        })
     }
 }

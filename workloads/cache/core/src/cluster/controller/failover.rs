@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use super::{ActiveEpoch, Controller, Effect, LastHeartbeat, send_response};
+use super::{ActiveEpoch, Controller, Effect, send_response};
 use crate::cluster::bus::{ControllerResponse, Position};
 use crate::cluster::map::{ClusterMap, Command, ProcessId, Shard, ordinal};
 use crate::planted::planted;
@@ -145,6 +145,9 @@ impl Controller {
         let members = members.filter_map(|name| map.nodes.get_key_value(name));
         let members = members.map(|(name, member)| ProcessId::of((name, &member.incarnation)));
         if map.is_lost(state) {
+            if self.settings.is_persistent {
+                return self.recovery_candidate(state, liveness_cutoff(now, self));
+            }
             let mut alive = members.filter(|id| {
                 self.heartbeat_since(id, liveness_cutoff(now, self))
                     .is_some()
@@ -181,12 +184,6 @@ impl Controller {
             resigned.contains(&(number, state.epoch)) && self.heartbeat_since(id, since).is_some()
         });
         best.or(gave_up).filter(|_| complete)
-    }
-
-    fn heartbeat_since(&self, id: &ProcessId, since: Duration) -> Option<&LastHeartbeat> {
-        let heartbeat = self.heartbeats.get(&id.name);
-        heartbeat
-            .filter(|heartbeat| heartbeat.incarnation == id.incarnation && heartbeat.at >= since)
     }
 }
 

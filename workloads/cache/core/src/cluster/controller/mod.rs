@@ -7,6 +7,7 @@
 mod failover;
 mod placement;
 mod rebalance;
+mod recovery;
 #[cfg(test)]
 mod tests;
 
@@ -163,6 +164,12 @@ impl Controller {
 
     fn is_leader(&self) -> bool {
         self.leader.as_ref() == Some(&self.id.name)
+    }
+
+    fn heartbeat_since(&self, id: &ProcessId, since: Duration) -> Option<&LastHeartbeat> {
+        let heartbeat = self.heartbeats.get(&id.name);
+        heartbeat
+            .filter(|heartbeat| heartbeat.incarnation == id.incarnation && heartbeat.at >= since)
     }
 
     fn announce_level(&self, to: &Name, out: &mut Vec<Effect>) {

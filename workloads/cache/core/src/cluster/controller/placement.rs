@@ -18,7 +18,9 @@ impl Controller {
         let (map, layout) = (&self.map, &self.map.layout);
         let controller_epoch = active_epoch.epoch;
         if map.shards.is_empty() {
-            let late = now >= active_epoch.since + self.settings.bootstrap_wait;
+            // With persistence, a missing node may have the keys that the cluster starts with.
+            let late = !self.settings.is_persistent
+                && now >= active_epoch.since + self.settings.bootstrap_wait;
             let complete = map.nodes.len() >= layout.nodes() as usize;
             if layout.shards > 0 && !map.nodes.is_empty() && (complete || late) {
                 commands.push(Command::CreateShards {

@@ -22,7 +22,7 @@ use crate::slot::Slots;
 /// A pod's name.
 pub type Name = Arc<str>;
 
-/// Identifies one incarnation of a node, from its start to its exit. A restarted pod has lost its data, and has a new
+/// Identifies one incarnation of a node, from its start to its exit. A restarted pod has lost its memory, and has a new
 /// incarnation.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ProcessId {
@@ -99,7 +99,7 @@ pub struct Shard {
     pub members: BTreeSet<Name>,
     /// The processes that have all acknowledged writes, including the primary.
     pub in_sync: BTreeMap<Name, u64>,
-    /// The latest epoch that started with an empty keyspace.
+    /// The latest epoch that started without an in-sync process: empty, or from a disk.
     pub emptied_epoch: u64,
     /// The outgoing slot migration.
     pub migration: Option<SlotMigration>,

@@ -3,6 +3,7 @@
 
 mod backlog;
 mod controller_client;
+mod durability;
 mod engine_handle;
 mod health;
 mod history;
@@ -29,6 +30,7 @@ pub use engine_handle::EngineHandle;
 pub use health::Health;
 
 use self::controller_client::ControllerClient;
+use self::durability::{LogProgress, Startup};
 use self::health::FailureReport;
 use self::history::ReplicationState;
 use self::importing::Importing;
@@ -40,6 +42,7 @@ use self::staleness::ReadIndexes;
 use super::bus::{ControllerRequest, ControllerResponse, Message, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
+use crate::aof::{LogBuffer, Provenance};
 use crate::planted::planted;
 
 /// An input to the node.
@@ -59,6 +62,8 @@ pub enum Input {
     Shutdown,
     /// Fail over to a replica, if this is a primary.
     StepDown,
+    /// The engine of a persistent node has loaded its keys, and started its log.
+    Loaded(Provenance),
 }
 
 /// An action for the node's driver.
@@ -115,11 +120,28 @@ pub enum WaitError {
     EpochChanged,
 }
 
-/// The condition for sending a reply: the epoch and replication offset that it depends on. The default has no dependency.
+/// The condition for sending a reply: the epoch, replication offset and log batch that it depends
+/// on. The default has no dependency.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Barrier {
     epoch: u64,
     offset: u64,
+    log_sequence: u64,
+}
+
+impl Barrier {
+    /// The barrier of a standalone member's latest write.
+    pub fn of_log(log: &LogBuffer) -> Self {
+        Self {
+            log_sequence: log.reply_sequence(),
+            ..Self::default()
+        }
+    }
+
+    /// Whether the log has committed the write.
+    pub fn is_logged(self, log: &LogBuffer) -> bool {
+        self.log_sequence <= log.committed()
+    }
 }
 
 /// Whether a held reply may be sent.
@@ -159,6 +181,8 @@ pub struct Node {
     handover: Handover,
     failures: FailureReport,
     read_indexes: ReadIndexes,
+    startup: Startup,
+    log: LogProgress,
     /// The deadline of a requested step-down. Writes are paused until then.
     step_down_until: Duration,
     is_shutting_down: bool,
@@ -185,6 +209,12 @@ impl Node {
             handover: Handover::default(),
             failures: FailureReport::default(),
             read_indexes: ReadIndexes::default(),
+            startup: if settings.is_persistent {
+                Startup::Loading
+            } else {
+                Startup::Done
+            },
+            log: LogProgress::default(),
             step_down_until: Duration::ZERO,
             is_shutting_down: false,
             has_failed: false,
@@ -207,6 +237,7 @@ impl Node {
         }
         match input {
             Input::Tick => {}
+            Input::Loaded(provenance) => self.on_loaded(provenance, now, data, out),
             Input::Disconnected(name) => match &mut self.primary {
                 Some(primary) => primary.on_disconnect(&name),
                 None => self.replica.on_disconnect(&name),
@@ -238,7 +269,8 @@ impl Node {
                     if to != self.id.incarnation {
                         return;
                     }
-                    let follows = matches!(self.role, Role::Replica { .. });
+                    let follows =
+                        matches!(self.role, Role::Replica { .. }) && !self.is_shard_recovering();
                     let was_complete = self.replication.is_complete;
                     let replication = &mut self.replication;
                     let taken = if self
@@ -270,11 +302,18 @@ impl Node {
         }
         // A write is copied from the journal into the backlog and into each replica's send buffer.
         let replicas = self.map.layout.replicas.max(1);
-        data.engine.set_write_copies(1 + replicas as usize);
+        let log_copies = if self.settings.is_persistent {
+            LogBuffer::WRITE_COPIES
+        } else {
+            0
+        };
+        data.engine
+            .set_write_copies(1 + replicas as usize + log_copies);
         // Imported slots may have exceeded the memory limit.
         data.engine.enforce_budget();
-        self.take_journal(data);
+        self.update_log(data);
         self.replication.backlog.seal();
+        let first_effect = out.len();
         match self.role {
             Role::Idle => {}
             Role::Primary { shard, epoch } => self.flush_primary(shard, epoch, now, data, out),
@@ -292,6 +331,7 @@ impl Node {
                 }
             }
         }
+        self.hold_acks(first_effect, data, out);
         self.advance_handover(now, out);
         self.renew(now, out);
         self.check_invariants();
@@ -457,7 +497,7 @@ impl Node {
         }
         let renew = ControllerRequest::Renew {
             sent: u64::try_from(now.as_micros()).unwrap_or(u64::MAX),
-            version: self.map.version,
+            version: self.reported_map_version(),
             position: self.replication.position(),
         };
         self.controller.send(renew, &self.settings, out);
@@ -555,6 +595,11 @@ impl Node {
             Role::Primary { epoch, .. } => Barrier {
                 epoch,
                 offset: if wrote { self.offset() } else { 0 },
+                log_sequence: data
+                    .engine
+                    .log()
+                    .filter(|_| wrote)
+                    .map_or(0, LogBuffer::reply_sequence),
             },
             _ => Barrier::default(),
         }
@@ -582,7 +627,8 @@ impl Node {
             return Release::Discard;
         };
         let replicated = self.settings.acknowledge == Acknowledge::Replica;
-        let waits = replicated && barrier.offset > primary.committed();
+        let waits = replicated && barrier.offset > primary.committed()
+            || barrier.log_sequence > self.log.committed;
         let mut has_lease = self.has_lease(now);
         if planted!(RepliesWithoutLease) {
             has_lease = true;

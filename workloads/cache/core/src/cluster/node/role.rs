@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::durability::Startup;
 use super::migrating::{self, Migrating};
 use super::primary::Primary;
 use super::shutdown::Handover;
@@ -28,6 +29,10 @@ impl Node {
                 out,
             );
         }
+        if self.startup == Startup::Loading {
+            self.map = map;
+            return;
+        }
         // The writes so far belong to the old role.
         self.take_journal(data);
         self.replication.backlog.seal();
@@ -48,6 +53,7 @@ impl Node {
             self.awaits_map_until = Duration::ZERO;
         }
         self.map = map;
+        self.check_loaded_keys(role, data);
         if role != self.role {
             self.change_role(role, now, data);
             self.controller.renew_now();
@@ -112,10 +118,12 @@ impl Node {
     fn change_role(&mut self, role: Role, now: Duration, data: &mut EngineHandle<'_>) {
         let stays =
             role.shard_number().is_some() && role.shard_number() == self.role.shard_number();
-        if !stays {
+        let has_loaded_keys = std::mem::replace(&mut self.startup, Startup::Done) != Startup::Done;
+        if !stays && !has_loaded_keys {
             self.replication.is_complete = false;
         }
         self.role = role;
+        self.log.recovery_sync = None;
         let was_primary = stays && self.primary.is_some();
         self.lease = None;
         self.step_down_until = Duration::ZERO;
@@ -125,9 +133,10 @@ impl Node {
         self.primary = None;
         self.migrating = None;
         if let Role::Primary { epoch, .. } = role {
-            let empties = self
-                .shard()
-                .is_none_or(|state| state.emptied_epoch == epoch);
+            let empties = !self.settings.is_persistent
+                && self
+                    .shard()
+                    .is_none_or(|state| state.emptied_epoch == epoch);
             if empties || !self.replication.is_complete {
                 data.clear();
                 self.replication.is_complete = false;
@@ -135,7 +144,8 @@ impl Node {
             if !was_primary || !self.replication.is_complete {
                 self.replication.backlog.track_slots(true);
             }
-            let before = self.replication.position();
+            // Two nodes in epoch 0 may have different keys at the same offset.
+            let before = self.replication.position().filter(|it| it.epoch > 0);
             self.replication.is_complete = true;
             self.replication.epoch = epoch;
             let end = self.replication.backlog.end();

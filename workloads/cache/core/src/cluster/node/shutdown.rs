@@ -152,8 +152,12 @@ impl Node {
             .primary
             .as_ref()
             .is_some_and(|primary| primary.is_replicated_to(end));
+        // Replies that still wait for the log would be discarded.
+        let is_logged = self.log.committed >= self.log.end;
         match self.handover {
-            Handover::Draining(_) if complete => self.handover = Handover::Ready(since),
+            Handover::Draining(_) if complete && is_logged => {
+                self.handover = Handover::Ready(since)
+            }
             Handover::Ready(_) => {
                 self.handover = Handover::Resigned(since);
                 self.lease = None;
