@@ -1,4 +1,4 @@
-//! Tests the persistence of a standalone Cache on real processes: restarts, crashes, backups and disk errors.
+//! Tests the persistence of a Cache on real processes: restarts, crashes, backups and disk errors.
 
 use anyhow::Result;
 use serde_json::json;
@@ -20,4 +20,23 @@ fn crashes_and_restores_return_to_one_point_in_time() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "persistence": { "intervalSeconds": 1 }, "backup": { "volume": { "claimName": "backups" } } });
     Cache::of(&spec, tempfile::tempdir()?)?.run_python("persistence.py crashes")
+}
+
+#[test]
+fn the_log_keeps_the_writes_after_the_last_snapshot() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let _lock = lock_machine();
+    let spec = json!({ "memory": "64Mi", "persistence": { "appendFsync": "EverySecond" } });
+    Cache::of(&spec, tempfile::tempdir()?)?.run_python("durability.py standalone")
+}
+
+#[test]
+#[ignore = "it restarts a cluster three times: make soak PART=processes"]
+fn a_cluster_gains_persistence_survives_all_its_processes_and_is_restored() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({
+        "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi",
+        "replication": { "acknowledge": "Replica" },
+    });
+    Cache::of(&spec, tempfile::tempdir()?)?.run_python("durability.py cluster")
 }

@@ -41,6 +41,9 @@ impl Parameters {
             ];
             // By then the shards have their replicas.
             nemesis.start = ms(1000);
+        } else if self.fsync.is_some() {
+            nemesis.faults.push((1, true, World::outage));
+            nemesis.faults.push((1, self.crashes, World::power_loss));
         }
         Config {
             nodes: self.nodes(),

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_cache_core::aof::AppendFsync;
 use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role, Shard};
 
 use super::commands::Dataset;
@@ -147,6 +148,12 @@ impl World {
         let floor = *floor;
         let now = self.now();
         self.kind.oracle.floors.insert((op.key, now), floor);
+        if let Some(fsync) = self.kind.parameters.fsync {
+            self.kind.oracle.unsynced.insert((at, op.key), value.write);
+            if fsync == AppendFsync::Always {
+                self.kind.oracle.on_synced(at);
+            }
+        }
         let replicated = self.kind.parameters.settings.acknowledge == Acknowledge::Replica;
         // If the slot migrated before the reply was sent, check its new shard.
         let mut states = map.shards.iter();
@@ -260,8 +267,22 @@ impl World {
             let lossy = self.kind.parameters.settings.acknowledge == Acknowledge::Primary;
             for key in keys_of(state) {
                 let floor = &mut self.kind.oracle.floor[usize::from(key)];
+                let durable = &mut self.kind.oracle.durable[usize::from(key)];
+                self.kind
+                    .oracle
+                    .unsynced
+                    .retain(|(_, other), _| *other != key);
+                if !emptied && (lossy || self.kind.parameters.fsync != Some(AppendFsync::Always)) {
+                    // The new primary need not have synced what the old one had.
+                    *durable = 0;
+                }
                 if emptied {
-                    *floor = 0;
+                    *floor = (*floor).min(*durable);
+                    let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
+                    assert!(
+                        held.is_none_or(|held| held.write >= *floor),
+                        "recovery: key {key} restarts with {held:?}, but write {floor} was durable"
+                    );
                 } else if lossy {
                     let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
                     let held = held.map_or(0, |held| held.write);
@@ -318,8 +339,12 @@ impl World {
             "data loss: epoch {} starts empty after a single crash",
             state.epoch
         );
-        self.counters
-            .add_if("shards that restarted empty", old.epoch > 0);
+        let counter = match self.kind.parameters.fsync {
+            None => "shards that restarted empty",
+            Some(AppendFsync::Always) => "shards recovered with Always",
+            Some(AppendFsync::EverySecond) => "shards recovered with EverySecond",
+        };
+        self.counters.add_if(counter, old.epoch > 0);
     }
 }
 

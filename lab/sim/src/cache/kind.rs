@@ -41,6 +41,9 @@ impl Kind for Cache {
         "primaries",
         "failovers",
         "shards that restarted empty",
+        "shards recovered with Always",
+        "shards recovered with EverySecond",
+        "logs compacted",
         "partial resyncs",
         "full resyncs started",
         "snapshots completed",
@@ -126,6 +129,7 @@ impl Kind for Cache {
             map: Arc::default(),
             clients: (0..parameters.clients).map(|_| Client::default()).collect(),
             oracle: Oracle::default(),
+            volumes: Default::default(),
             read_results: Default::default(),
             isolates_after_grant: false,
             parameters,
@@ -152,7 +156,13 @@ impl Kind for Cache {
     }
 
     fn start(world: &mut World, at: usize) -> Process {
-        world.new_process(at)
+        let mut process = world.new_process(at);
+        if world.kind.parameters.fsync.is_some() {
+            process.store.engine.set_replica(true);
+            let delay = ms(world.rng.u64(..100));
+            world.after_on(delay, at, Event::Load { at });
+        }
+        process
     }
 
     fn wake(world: &mut World, at: usize) {
@@ -191,6 +201,8 @@ impl Kind for Cache {
             Event::EndStall { at, since } => world.end_stall(at, since),
             Event::ExpectPrimary { at, role } => world.check_still_primary(at, role),
             Event::ExpectFailover { role } => world.check_failed_over(role),
+            Event::Load { at } => world.load(at),
+            Event::LogWritten { at } => world.finish_log_write(at),
             Event::Scale => world.scale(),
             Event::Reconcile => world.reconcile(),
             Event::Observed { map } => world.on_observed(&map),

@@ -8,6 +8,7 @@
 //! | `state` | the state of a run, and its events |
 //! | `kind` | the connection to the harness |
 //! | `process`, `store` | a node's I/O; its storage engine |
+//! | `persistence` | a node's log and snapshots |
 //! | `client`, `operator` | requests; scaling |
 //! | `stall` | commands that block a node, and the time that a failover takes |
 //! | `op` | a client's operation and its reply |
@@ -25,6 +26,7 @@ mod op;
 mod operator;
 mod oracle;
 mod parameters;
+mod persistence;
 mod plan;
 mod process;
 mod stall;

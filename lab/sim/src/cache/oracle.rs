@@ -18,6 +18,10 @@ pub struct Oracle {
     written: BTreeSet<(u8, Value)>,
     /// Per key: the latest acknowledged write that must not be lost.
     pub(super) floor: [u64; KEYS as usize],
+    /// Per key: the latest acknowledged write that must outlast all processes of its shard.
+    pub(super) durable: [u64; KEYS as usize],
+    /// Per node and key: the latest write that the node has acknowledged since its last sync.
+    pub(super) unsynced: BTreeMap<(usize, u8), u64>,
     /// Per key and time: the floor after an acknowledgement.
     pub(super) floors: BTreeMap<(u8, Time), u64>,
     /// The shards that have acknowledged a write since the faults ended.
@@ -38,6 +42,15 @@ impl Oracle {
         match op.kind {
             Kind::Write { .. } => drop(self.written.insert((op.key, value))),
             _ => self.check_read(op.key, value, now),
+        }
+    }
+
+    pub fn on_synced(&mut self, at: usize) {
+        for key in 0..KEYS {
+            if let Some(write) = self.unsynced.remove(&(at, key)) {
+                let durable = &mut self.durable[usize::from(key)];
+                *durable = write.max(*durable);
+            }
         }
     }
 

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use fastrand::Rng;
+use quorate_cache_core::aof::AppendFsync;
 use quorate_cache_core::cluster::{Acknowledge, Layout, Settings};
 
 use super::commands::Dataset;
@@ -22,6 +23,8 @@ pub struct Parameters {
     /// The settings of every node.
     pub settings: Settings,
     pub dataset: Dataset,
+    /// Set if the nodes are persistent.
+    pub fsync: Option<AppendFsync>,
     /// A node's memory budget.
     pub memory: u64,
     /// The initial numbers of shards and replicas.
@@ -46,7 +49,7 @@ pub struct Parameters {
     pub partitions: bool,
     /// Links are also cut in one direction only.
     pub one_way: bool,
-    /// Processes crash and lose their data.
+    /// Processes crash and lose their memory.
     pub crashes: bool,
     /// Processes restart gracefully.
     pub restarts: bool,
@@ -81,6 +84,7 @@ impl Parameters {
             renew_interval: Duration::from_millis(60),
             replication_timeout: Duration::from_millis(rng.u64(130..250)),
             acknowledge,
+            is_persistent: false,
             backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),
             snapshot_chunk_bytes: 1 << rng.u32(0..10).min(rng.u32(0..12)),
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
@@ -97,6 +101,14 @@ impl Parameters {
             Dataset::HugeSlot => settings.backlog = 8 << 10,
             Dataset::Evicting => settings.backlog = MEMORY / 16,
         }
+        // A draw from `rng` itself would change every seed in `planted.txt`.
+        let fsync = match rng.clone().fork().u8(..6) {
+            _ if dataset == Dataset::Evicting => None,
+            0 => Some(AppendFsync::Always),
+            1 => Some(AppendFsync::EverySecond),
+            _ => None,
+        };
+        settings.is_persistent = fsync.is_some();
         let layout = Layout {
             generation: 1,
             shards,
@@ -124,6 +136,7 @@ impl Parameters {
         Parameters {
             settings,
             dataset,
+            fsync,
             memory: MEMORY,
             layout,
             scales,

@@ -2,6 +2,7 @@
 
 use anyhow::{Context, Result};
 use fastrand::Rng;
+use quorate_cache_core::aof::AppendFsync;
 use quorate_cache_core::cluster::Acknowledge;
 use quorate_lab_plan::{FaultAction, Plan, WorkloadName};
 use quorate_wire::cache::VOTERS;
@@ -36,6 +37,7 @@ impl Target for Cache {
         kind.parameters = Parameters {
             layout: kind.layout,
             memory: memory(spec)?,
+            fsync: fsync(spec)?,
             scales: 0,
             leader_changes: false,
             skew: false,
@@ -43,6 +45,7 @@ impl Target for Cache {
             ..kind.parameters
         };
         let settings = &mut kind.parameters.settings;
+        settings.is_persistent = kind.parameters.fsync.is_some();
         settings.group = numbered("n", voters).into_iter().map(Into::into).collect();
         (settings.backlog, settings.snapshot_chunk_bytes) = (64 << 10, 16 << 10);
         settings.acknowledge = spec.variant(
@@ -124,6 +127,19 @@ impl Target for Cache {
         layout.generation += 1;
         layout.shards = layout.shards.saturating_add_signed(by);
     }
+}
+
+fn fsync(spec: &mut Spec) -> Result<Option<AppendFsync>> {
+    let Some(persistence) = spec.take::<Value>("persistence")? else {
+        return Ok(None);
+    };
+    let mut spec = Spec(json!({ "persistence": persistence }));
+    let fsync = spec.variant(
+        "persistence.appendFsync",
+        &[AppendFsync::EverySecond, AppendFsync::Always],
+    )?;
+    spec.finish()?;
+    Ok(Some(fsync))
 }
 
 fn memory(spec: &mut Spec) -> Result<u64> {

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use quorate_cache_core::Snapshot;
+use quorate_cache_core::aof::{Batch, LogFile};
 use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
@@ -19,10 +21,11 @@ use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 use crate::trace::fingerprint;
 
-/// A running process. Its data is lost when it exits.
+/// A running process. Its memory is lost when it exits.
 pub struct Process {
     pub node: Node,
     pub store: Store,
+    pub log: Option<OpenLog>,
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
     pub keepalive: Keepalive,
@@ -30,6 +33,14 @@ pub struct Process {
     pub stalled: Option<Vec<Event>>,
     /// When its shutdown began, if it was a primary with an in-sync replica then.
     stopping_since: Option<Time>,
+}
+
+/// The log of a persistent node that has loaded its keys.
+pub struct OpenLog {
+    pub file: LogFile,
+    pub in_flight: Option<Vec<Batch>>,
+    /// The snapshot in progress, with its frames so far.
+    pub saving: Option<(Snapshot, Vec<u8>)>,
 }
 
 /// A reply that waits for replication and a valid lease.
@@ -78,6 +89,7 @@ impl World {
                 host.clock.wall(0),
             ),
             node: Node::new(id, endpoint, settings.clone(), clock),
+            log: None,
             replies: Vec::new(),
             keepalive: Keepalive::new(settings, Duration::from_micros(MAX_STALL)),
             stalled: None,
@@ -145,6 +157,7 @@ impl World {
         self.apply_effects(at, effects);
         self.tick_controller(at);
         self.release_replies(at);
+        self.start_log_write(at);
         self.wake_at_deadline(at, deadline);
     }
 

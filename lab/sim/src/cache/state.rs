@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_cache_core::aof::Checkpoint;
 use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{ClusterMap, Layout, Name, Role};
 use quorate_multi_raft_core::Request;
@@ -29,10 +30,21 @@ pub struct Cache {
     pub(super) map: Arc<ClusterMap>,
     pub(super) clients: Vec<Client>,
     pub(super) oracle: Oracle,
+    /// By node.
+    pub(super) volumes: BTreeMap<usize, Volume>,
     /// The results of a plan's reads that await their replies, by call.
     pub(super) read_results: BTreeMap<u64, serde_json::Value>,
     /// The next lease grant is the last message between its controller and its primary.
     pub(super) isolates_after_grant: bool,
+}
+
+/// What a persistent node keeps besides its log.
+#[derive(Default)]
+pub(super) struct Volume {
+    pub snapshot: Vec<u8>,
+    pub checkpoint: Checkpoint,
+    /// The disk's count at the latest load.
+    pub power_losses: u64,
 }
 
 /// An event of the cache simulation.
@@ -47,6 +59,10 @@ pub enum Event {
         id: u64,
         request: Request,
     },
+    /// A persistent node has read its disk.
+    Load { at: usize },
+    /// A write of a node's log ends.
+    LogWritten { at: usize },
     /// A client starts a request.
     Client { client: usize },
     /// A request arrives at a node.

@@ -192,6 +192,19 @@ fn weaker_settings_are_invalid() {
 }
 
 #[test]
+fn a_cache_loses_writes_only_to_a_power_loss_between_two_syncs() {
+    for (fsync, fault, verdict) in [
+        ("Always", "power-loss, nodes: all", Verdict::Valid),
+        ("EverySecond", "kill, nodes: all", Verdict::Valid),
+        ("EverySecond", "power-loss, nodes: all", Verdict::Invalid),
+    ] {
+        let persistence = format!("persistence: {{appendFsync: {fsync}}}, mode");
+        let target = CACHE.replace("mode", &persistence);
+        assert_verdict(&plan(&target, "set", &[fault; 2]), &Checker::Set, verdict);
+    }
+}
+
+#[test]
 fn size_concurrency_rate_and_duration_shape_the_history() {
     let text = "{target: {kind: RaftCluster, spec: {members: 5}}, workload: set, concurrency: 7, rate: 70, duration: 2s}";
     let plan = Plan::parse(text).unwrap();

@@ -93,11 +93,38 @@ fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
     ensure!(restarts(demo)?[0] == after[0] + 1, "{first} did not wait");
     if kind.name == "Cache" {
         check_snapshots(Resource::new(host, kind, "sole"))?;
+        check_log(Resource::new(host, kind, "logged"))?;
     }
     Ok(())
 }
 
-/// Only a standalone Cache has its data on disk, and takes backups.
+/// A Cache with an append-only log needs space for every write.
+fn check_log(logged: Resource<'_>) -> Result<()> {
+    let spec = json!({
+        "persistence": { "appendFsync": "Always" },
+        "backup": { "volume": volume() },
+    });
+    logged.create(Size::Sole, &spec)?;
+    let volumes = Volumes::mount(logged)?;
+    wait_healthy(logged)?;
+    let client = logged.client()?;
+    for key in ["kept", "deleted"] {
+        wait("it accepts writes", || client.write(key))?;
+    }
+    volumes.fill(0)?;
+    logged.wait_reason("Degraded", "True", "DiskFull")?;
+    wait("writes are refused", || {
+        client.write("during").err().context("a write succeeded")
+    })?;
+    client.delete("deleted")?;
+    back_up(logged)?;
+    while_killed(logged, 1, || volumes.remove_filler())?;
+    check_recovered(logged)?;
+    ensure!(!logged.client()?.has("deleted")?, "the delete was lost");
+    Ok(())
+}
+
+/// A Cache with only snapshots keeps serving, and takes backups from memory.
 fn check_snapshots(sole: Resource<'_>) -> Result<()> {
     let volumes = create(sole, Size::Sole)?;
     sole.client()?.write("kept")?;

@@ -1,0 +1,139 @@
+//! The disk of a persistent Cache node: the production log on simulated files, and snapshots.
+
+use std::sync::Arc;
+
+use quorate_cache_core::aof::{LogFile, LogFileOptions};
+use quorate_cache_core::cluster::member::Input;
+
+use super::process::{OpenLog, Process};
+use super::state::{Event, World};
+use crate::queue::ms;
+
+const SEGMENT_BYTES: u64 = 16 << 10;
+/// One in this many writes of the log starts a snapshot.
+const SNAPSHOT_ODDS: u32 = 100;
+const SNAPSHOT_CHUNK_BYTES: usize = 256;
+
+impl World {
+    /// Loads the snapshot and the log.
+    pub(super) fn load(&mut self, at: usize) {
+        let now = self.now();
+        let host = &mut self.nodes[at];
+        let (Some(process), Some(fsync)) = (&mut host.process, self.kind.parameters.fsync) else {
+            return;
+        };
+        let volume = self.kind.volumes.entry(at).or_default();
+        let data = process.store.data(now);
+        let mut replay = |frames: &[u8]| {
+            assert_eq!(data.engine.load(frames, data.now), Ok(frames.len()));
+            Ok(())
+        };
+        replay(&volume.snapshot).expect("a snapshot loads");
+        let options = LogFileOptions {
+            disk: Arc::new(host.disk.fs.clone()),
+            dir: "log".into(),
+            fsync,
+            segment_bytes: SEGMENT_BYTES,
+        };
+        let file = LogFile::open(options, volume.checkpoint, replay)
+            .unwrap_or_else(|error| panic!("recovery: n-{at} cannot start: {error}"));
+        let end = file.end();
+        data.engine.start_log(end);
+        process.log = Some(OpenLog {
+            file,
+            in_flight: None,
+            saving: None,
+        });
+        let power_losses = host.disk.power_losses;
+        if std::mem::replace(&mut volume.power_losses, power_losses) == power_losses {
+            self.kind.oracle.on_synced(at);
+        }
+        self.kind.oracle.unsynced.retain(|(node, _), _| *node != at);
+        self.step_node(at, Input::Loaded(end.provenance));
+    }
+
+    /// Starts the next write or sync of the log, at the end of a round.
+    pub(super) fn start_log_write(&mut self, at: usize) {
+        let now = self.now();
+        let clock = self.clock(at);
+        let host = &mut self.nodes[at];
+        let Some(Process {
+            node,
+            store,
+            log:
+                Some(
+                    log @ OpenLog {
+                        in_flight: None, ..
+                    },
+                ),
+            ..
+        }) = &mut host.process
+        else {
+            return;
+        };
+        node.update_log(&mut store.data(now));
+        let batches = store.engine.log_mut().expect("it has started").take();
+        if batches.is_empty() && log.file.sync_deadline().is_none_or(|due| clock < due) {
+            return;
+        }
+        log.in_flight = Some(batches);
+        let disk = &mut host.disk;
+        let max_delay = ms(if now < disk.slow_until { 40 } else { 2 });
+        let delay = self.rng.u64(..max_delay)
+            + disk.begin_sync()
+            + disk.sync_stalled_until.saturating_sub(now);
+        self.after_on(delay, at, Event::LogWritten { at });
+        self.advance_snapshot(at);
+    }
+
+    pub(super) fn finish_log_write(&mut self, at: usize) {
+        let clock = self.clock(at);
+        let Some(Process {
+            store,
+            log: Some(log),
+            ..
+        }) = &mut self.nodes[at].process
+        else {
+            return;
+        };
+        let batches = log.in_flight.take().expect("a write has started");
+        log.file.append(&batches, clock).expect("the disk works");
+        let buffer = store.engine.log_mut().expect("it has started");
+        buffer.commit(log.file.end().sequence);
+        if log.file.sync_deadline().is_none() {
+            self.kind.oracle.on_synced(at);
+        }
+        self.end_round_soon(at);
+    }
+
+    /// Saves one chunk, so that snapshots overlap writes, resyncs and changes of role.
+    fn advance_snapshot(&mut self, at: usize) {
+        let Some(Process {
+            store,
+            log: Some(log),
+            ..
+        }) = &mut self.nodes[at].process
+        else {
+            return;
+        };
+        let engine = &mut store.engine;
+        let Some((mut snapshot, mut saved)) = log.saving.take() else {
+            if self.rng.u32(..SNAPSHOT_ODDS) == 0 {
+                log.saving = Some((engine.begin_save(), Vec::new()));
+            }
+            return;
+        };
+        let (frames, has_more) = engine.save_next(&mut snapshot, SNAPSHOT_CHUNK_BYTES);
+        saved.extend(frames);
+        if has_more {
+            log.saving = Some((snapshot, saved));
+            return;
+        }
+        engine.end_save();
+        let volume = self.kind.volumes.entry(at).or_default();
+        volume.snapshot = saved;
+        volume.checkpoint = engine.log_mut().expect("it has started").checkpoint();
+        log.file.compact(volume.checkpoint).expect("the disk works");
+        self.counters.add("logs compacted");
+    }
+}
