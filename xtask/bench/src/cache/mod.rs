@@ -1,5 +1,6 @@
 //! Benchmarks one Cache member against Valkey and memcached, alternating on the same machine with the same clients.
 
+mod restart;
 mod system;
 
 use std::io::BufReader;
@@ -16,12 +17,12 @@ use serde::Deserialize;
 use super::output::Output;
 use super::statistics::median;
 use super::usage;
-use system::System;
+use system::{Fsync, System};
 
 /// Compares a Cache member with Valkey and memcached. Servers run on the first CPU, clients on the second.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Requires valkey-server (conda-forge) and memcached (Debian). Example:\n  cargo xtask bench cache --rounds 5 --seconds 5"
+    after_help = "Requires valkey-server (conda-forge), and redis-cli and memcached (Debian). Example:\n  cargo xtask bench cache --rounds 5 --seconds 5"
 )]
 pub struct Bench {
     /// Rounds per scenario and server.
@@ -63,6 +64,9 @@ struct Scenario {
     /// Whether it runs an open loop at half the slowest server's throughput in the first scenario.
     is_open_loop: bool,
     third: Third,
+    fsync: Option<Fsync>,
+    /// Whether it times restarts instead of requests.
+    restarts: bool,
 }
 
 /// The server that runs besides ours and the peer.
@@ -83,6 +87,15 @@ impl Scenario {
             clients,
             is_open_loop: false,
             third: Third::Memcached,
+            fsync: None,
+            restarts: false,
+        }
+    }
+
+    const fn logged(name: &'static str, fsync: Fsync, clients: &'static [&'static str]) -> Self {
+        Self {
+            fsync: Some(fsync),
+            ..Self::redis_only(name, clients)
         }
     }
 
@@ -94,7 +107,7 @@ impl Scenario {
     }
 }
 
-const SCENARIOS: [Scenario; 14] = [
+const SCENARIOS: [Scenario; 19] = [
     Scenario::new("GET 64 B", &["--what", "get"]),
     Scenario::new("SET 64 B", &["--what", "set"]),
     Scenario::new(
@@ -125,6 +138,24 @@ const SCENARIOS: [Scenario; 14] = [
         &["--what", "evalsha", "--pipeline", "16"],
     ),
     Scenario::redis_only("EVALSHA", &["--what", "evalsha"]),
+    Scenario::logged("log everysec, SET", Fsync::EverySecond, &["--what", "set"]),
+    Scenario::logged(
+        "log everysec, 16 SETs",
+        Fsync::EverySecond,
+        &["--what", "set", "--pipeline", "16"],
+    ),
+    Scenario::logged("log always, SET", Fsync::Always, &["--what", "set"]),
+    Scenario::logged(
+        "log always, 16 SETs",
+        Fsync::Always,
+        &["--what", "set", "--pipeline", "16"],
+    ),
+    Scenario {
+        megabytes: 2048,
+        keys: 10_000_000,
+        restarts: true,
+        ..Scenario::logged("log, restart", Fsync::EverySecond, &[])
+    },
     // Five times the memory limit.
     Scenario {
         megabytes: 64,
@@ -204,18 +235,26 @@ impl Bench {
                 keys: scenario.keys * self.scale,
                 ..*scenario
             };
+            let folder = tempfile::tempdir_in(&release)?;
+            let log = scenario.fsync.map(|fsync| (fsync, folder.path()));
             let mut systems = vec![
-                System::ours(&release, megabytes, None)?,
-                System::peer(&self.peer, megabytes)?,
+                System::ours(&release, megabytes, None, log)?,
+                System::peer(&self.peer, megabytes, log)?,
             ];
             match scenario.third {
                 Third::None => {}
                 Third::Memcached => systems.push(System::memcached(megabytes)?),
                 Third::OursWithTier => {
-                    systems.push(System::ours(&release, megabytes, Some(tier.path()))?)
+                    systems.push(System::ours(&release, megabytes, Some(tier.path()), None)?)
                 }
             }
             let entries = self.fill(scenario, &clients, &systems)?;
+            if scenario.restarts {
+                let seconds = self.time_restarts(systems)?;
+                let what = format!("restart with {} keys", scenario.keys);
+                ratios.push(format_ratios(&what, &seconds, |it| *it, " s"));
+                continue;
+            }
             if rate.is_none() {
                 ratios.push(format_ratios(
                     &format!("memory of an entry of {} B", scenario.bytes),
@@ -246,6 +285,22 @@ impl Bench {
             out.line(&line)?;
         }
         out.save(self.output.as_deref())
+    }
+
+    /// Each server's median time from its start until it serves all keys, in seconds.
+    fn time_restarts(&self, mut systems: Vec<System>) -> Result<Vec<f64>> {
+        let mut rounds = vec![Vec::new(); systems.len()];
+        for _ in 0..self.rounds.max(1) {
+            for (system, found) in std::mem::take(&mut systems).into_iter().zip(&mut rounds) {
+                let (system, seconds) = restart::measure(system)?;
+                systems.push(system);
+                found.push(seconds);
+            }
+        }
+        Ok(rounds
+            .iter()
+            .map(|found| median(found.iter().copied()))
+            .collect())
     }
 
     /// Loads all keys into each server, and returns the memory used per key.

@@ -14,12 +14,23 @@ pub struct System {
     pub address: String,
     /// Its protocol, as the load generator names it.
     pub protocol: &'static str,
+    command: Vec<String>,
     process: Process,
 }
 
+/// When the append-only log is synced.
+#[derive(Clone, Copy, Debug)]
+pub enum Fsync {
+    EverySecond,
+    Always,
+}
+
+/// A server's append-only log, in a folder.
+pub type Log<'a> = Option<(Fsync, &'a Path)>;
+
 impl System {
     /// Starts a member as the operator does. With a folder, it has a tier there of ten times its memory.
-    pub fn ours(release: &Path, megabytes: u64, tier: Option<&Path>) -> Result<Self> {
+    pub fn ours(release: &Path, megabytes: u64, tier: Option<&Path>, log: Log<'_>) -> Result<Self> {
         let (name, host) = if tier.is_some() {
             ("with tier", "127.0.79.4")
         } else {
@@ -38,18 +49,30 @@ impl System {
             command.extend(["--data-dir", folder.to_str().context("non-UTF-8 path")?]);
             options += &format!(" --tier-bytes {}", 10 * bytes);
         }
+        if let Some((fsync, folder)) = log {
+            command.extend(["--data-dir", folder.to_str().context("non-UTF-8 path")?]);
+            options += &format!(" --snapshot-interval-seconds 300 --append-fsync {fsync:?}");
+        }
         command.extend(options.split(' '));
         Self::start(name, &format!("{host}:6379"), "redis", &command)
     }
 
     /// Starts valkey-server or redis-server.
-    pub fn peer(program: &str, megabytes: u64) -> Result<Self> {
+    pub fn peer(program: &str, megabytes: u64, log: Log<'_>) -> Result<Self> {
         let options =
             format!("--bind 127.0.79.2 --maxmemory {megabytes}mb --maxmemory-policy allkeys-lru");
-        let command: Vec<_> = [program, "--save", ""]
+        let mut command: Vec<_> = [program, "--save", ""]
             .into_iter()
             .chain(options.split(' '))
             .collect();
+        if let Some((fsync, folder)) = log {
+            let fsync = match fsync {
+                Fsync::EverySecond => "everysec",
+                Fsync::Always => "always",
+            };
+            command.extend(["--appendonly", "yes", "--appendfsync", fsync]);
+            command.extend(["--dir", folder.to_str().context("non-UTF-8 path")?]);
+        }
         Self::start("peer", "127.0.79.2:6379", "redis", &command)
     }
 
@@ -76,8 +99,18 @@ impl System {
             name,
             address: address.to_owned(),
             protocol,
+            command: command.iter().map(|word| (*word).to_owned()).collect(),
             process,
         })
+    }
+
+    /// Kills the server. The result starts it again.
+    pub fn kill(self) -> impl FnOnce() -> Result<Self> {
+        drop(self.process);
+        move || {
+            let command: Vec<&str> = self.command.iter().map(String::as_str).collect();
+            Self::start(self.name, &self.address, self.protocol, &command)
+        }
     }
 
     /// Its process.
