@@ -51,6 +51,7 @@ impl Kind for Cache {
         "collections migrated in pieces",
         "pieces of collections",
         "slot resyncs",
+        "keys resynced in another database",
         "Raft leader changes",
         "group requests with an unknown outcome",
         "messages lost",

@@ -29,6 +29,8 @@ pub struct Parameters {
     pub memory: u64,
     /// The initial numbers of shards and replicas.
     pub layout: Layout,
+    /// Mode Replicated: one shard, whose keys are in several databases.
+    pub is_unsharded: bool,
     /// The number of layout changes.
     pub scales: u32,
     /// The maximum number of shards.
@@ -140,6 +142,8 @@ impl Parameters {
             memory: MEMORY,
             layout,
             scales,
+            // A layout with fewer replicas would need more shards for its voters.
+            is_unsharded: max_shards == 1 && voters <= 1 + replicas.0,
             max_shards,
             replicas,
             clients: rng.usize(2..=4),

@@ -27,11 +27,17 @@ impl Target for Cache {
     };
 
     fn configure(plan: &Plan, spec: &mut Spec, rng: &mut Rng) -> Result<Setup<Self>> {
-        spec.require("mode", "Cluster")?;
-        let shards = spec.count("shards", 1, 1..=MAX_SHARDS)?;
+        let mode: Option<String> = spec.take("mode")?;
+        let is_unsharded = mode.as_deref() == Some("Replicated");
+        anyhow::ensure!(
+            is_unsharded || mode.as_deref() == Some("Cluster"),
+            "target.spec.mode: the simulator has only `Cluster` and `Replicated`; set one, or run without --sim"
+        );
+        let limit = if is_unsharded { 1 } else { MAX_SHARDS };
+        let shards = spec.count("shards", 1, 1..=limit)?;
         let replicas = spec.count("replicas", 1, 0..=4)?;
         let voters = VOTERS as usize;
-        let max_shards = largest_size(plan, shards, voters.div_ceil(1 + replicas)..=MAX_SHARDS)?;
+        let max_shards = largest_size(plan, shards, voters.div_ceil(1 + replicas)..=limit)?;
         let (mut kind, _) = Self::new(DataShape::PLAIN, rng);
         (kind.layout.shards, kind.layout.replicas) = (shards as u32, replicas as u32);
         kind.parameters = Parameters {
@@ -41,6 +47,7 @@ impl Target for Cache {
             scales: 0,
             leader_changes: false,
             skew: false,
+            is_unsharded,
             one_crash: false,
             ..kind.parameters
         };

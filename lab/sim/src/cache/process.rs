@@ -85,6 +85,7 @@ impl World {
             store: Store::new(
                 id.incarnation,
                 self.kind.parameters.dataset,
+                self.kind.parameters.is_unsharded,
                 self.kind.parameters.memory,
                 host.clock.wall(0),
             ),
@@ -270,7 +271,14 @@ impl World {
                 self.in_progress(if is_import { MIGRATION } else { RESYNC }, nodes);
                 for change in frames(chunk).flat_map(|frame| frame.changes()) {
                     match change {
-                        Ok(Change::Put { key, value, .. }) => {
+                        Ok(Change::Put {
+                            database,
+                            key,
+                            value,
+                            ..
+                        }) => {
+                            self.counters
+                                .add_if("keys resynced in another database", database > 0);
                             self.count_copy(to, "the key with hash", fingerprint(key));
                             // A copy in pieces starts with an empty collection.
                             let counter = if is_import {

@@ -37,6 +37,8 @@ pub struct Value {
 pub struct Store {
     pub engine: Engine,
     dataset: Dataset,
+    /// Whether the companions are in database 1, and those of one key in different slots.
+    spreads_companions: bool,
     /// Per key: the requests that read its companions, and whether the order of each reply is undefined.
     companion_reads: Vec<Vec<(Request, bool)>>,
     rng: Rng,
@@ -59,12 +61,21 @@ fn is_list(number: u8) -> bool {
     !expires(number) && number.is_multiple_of(3)
 }
 
-fn parse(command: &str) -> Request {
+fn parse(command: &str, spreads_companions: bool) -> Request {
+    if spreads_companions {
+        return Request::of(command.replace("}b", "b}").split(' '));
+    }
     Request::of(command.split(' '))
 }
 
 impl Store {
-    pub fn new(seed: u64, dataset: Dataset, memory: u64, wall_origin: Duration) -> Self {
+    pub fn new(
+        seed: u64,
+        dataset: Dataset,
+        is_unsharded: bool,
+        memory: u64,
+        wall_origin: Duration,
+    ) -> Self {
         let settings = Settings {
             memory,
             jitter_percent: (seed % 2 * 30) as u8,
@@ -75,16 +86,19 @@ impl Store {
             },
             seed,
             cluster: true,
+            is_unsharded,
             journal: true,
             ..Settings::default()
         };
+        let spreads_companions = is_unsharded && dataset == Dataset::Mixed;
         let read = |command: String| {
             let is_unordered = command.starts_with("SMEMBERS") || command.starts_with("HGETALL");
-            (parse(&command), is_unordered)
+            (parse(&command, spreads_companions), is_unordered)
         };
         Self {
             engine: Engine::new(settings),
             dataset,
+            spreads_companions,
             companion_reads: (0..KEYS)
                 .map(|number| dataset.reads(number).into_iter().map(read).collect())
                 .collect(),
@@ -125,10 +139,15 @@ impl Store {
         };
         self.run(&args, now)?;
         let (mut session, now) = (Session::new(1), self.wall(now));
+        session.database = self.spreads_companions.into();
         let slot_keys = self.engine.count_in_slot(slot_of(number));
         for command in self.dataset.writes(number, slot_keys, &mut self.rng) {
-            self.engine
-                .execute(&mut session, parse(&command).args(), now, &mut Vec::new());
+            self.engine.execute(
+                &mut session,
+                parse(&command, self.spreads_companions).args(),
+                now,
+                &mut Vec::new(),
+            );
         }
         Some(())
     }
@@ -140,6 +159,7 @@ impl Store {
         }
         let (mut session, mut out, now) = (Session::new(1), Vec::new(), self.wall(now));
         session.readonly = true;
+        session.database = self.spreads_companions.into();
         let mut checksum = self.engine.count_in_slot(slot_of(number)) as u64;
         for (request, is_unordered) in reads {
             out.clear();
