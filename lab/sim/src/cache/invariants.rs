@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_cache_core::aof::AppendFsync;
+use quorate_cache_core::aof::{AppendFsync, Provenance};
 use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role, Shard};
 
 use super::commands::Dataset;
@@ -176,6 +176,8 @@ impl World {
                 self.node_named(name).and_then(node).is_none_or(|replica| {
                     replica.role() != (Role::Replica { shard, epoch })
                         || !replica.is_complete()
+// With a disk, a new process can be complete and still behind the old one.
+|| self.kind.parameters.fsync.is_some() && primary.shard().is_none_or(|it| !it.has_in_sync(replica.id()))
                         || replica.offset() >= reply.offset
                 })
             });
@@ -184,6 +186,28 @@ impl World {
                 "WAIT: n-{at} counts {count} replicas for {reply:?}"
             );
             self.counters.add_if("WAIT counts checked", count > 0);
+        }
+    }
+
+    /// Checks that a write is in the log of every node that its acknowledgement waits for.
+    pub(super) fn check_logged(&self, at: usize, reply: &PendingReply) {
+        let role = self.nodes[at].process.as_ref().map(|it| it.node.role());
+        let shard = role.and_then(|role| role.shard(&self.kind.map));
+        let (Kind::Write { .. }, Some(shard)) = (reply.op.kind, shard) else {
+            return;
+        };
+        let is_replicated = self.kind.parameters.settings.acknowledge == Acknowledge::Replica;
+        for (other, host) in self.nodes.iter().enumerate() {
+            if let Some(process) = &host.process
+                && let Some(log) = &process.log
+                && (other == at || is_replicated && shard.has_in_sync(process.node.id()))
+            {
+                let logged = log.file.end().provenance;
+                assert!(
+                    matches!(logged, Provenance::Shard { offset, .. } if offset >= reply.offset),
+                    "log: {reply:?} is acknowledged, but n-{other} has logged only {logged:?}"
+                );
+            }
         }
     }
 
@@ -259,6 +283,7 @@ impl World {
                 .add_if("surplus primaries replaced", stepped_down && !emptied);
             if emptied {
                 self.check_emptied(state, old);
+                self.check_best_disk(state, old);
             }
             let primary = state.primary.as_ref();
             let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
@@ -318,6 +343,29 @@ impl World {
             assert!(
                 !old.has_in_sync(id) || !process.node.is_complete(),
                 "data loss: {id} leaves the in-sync set with the only copy"
+            );
+        }
+    }
+
+    /// Checks that no member that was in sync has a longer log than a recovered primary.
+    fn check_best_disk(&self, state: &Shard, old: &Shard) {
+        // The outer `None` is for a node whose log is not open.
+        let position = |name: &str| {
+            let process = self.nodes[self.node_named(name)?].process.as_ref()?;
+            Some(match process.log.as_ref()?.file.end().provenance {
+                Provenance::Shard { epoch, offset, .. } => Some((epoch, offset)),
+                _ => None,
+            })
+        };
+        let Some(chosen) = state.primary.as_ref().and_then(|id| position(&id.name)) else {
+            return;
+        };
+        for name in old.in_sync.keys() {
+            let other = position(name).flatten();
+            assert!(
+                other <= chosen,
+                "recovery: epoch {} starts from {chosen:?}, although {name} has {other:?}",
+                state.epoch
             );
         }
     }

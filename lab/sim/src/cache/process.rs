@@ -178,6 +178,7 @@ impl World {
         }
         for reply in leaving {
             self.check_wait(at, &reply);
+            self.check_logged(at, &reply);
             self.acknowledge(at, &reply);
         }
     }
