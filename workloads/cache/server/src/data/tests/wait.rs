@@ -39,6 +39,8 @@ fn cluster_context(
     };
     let from: IpAddr = name.parse().unwrap();
     let context = ClusterContext {
+        primary_tracker: None,
+        forwarding: None,
         step_down: Arc::default(),
         id: id(name),
         endpoint: Endpoint::default(),
