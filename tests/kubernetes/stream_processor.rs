@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::stream_processor::{PipelineWorkload, check_example};
+use quorate_testkit::stream_processor::{PipelineWorkload, check_example, check_revenue_example};
 use quorate_testkit::{condition, signal};
 use rustix::process::Signal;
 use serde_json::{Value, json};
@@ -34,16 +34,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
         json!({ "tls": { "issuer": "Operator" }, "auth": auth }),
         json!({}),
     )?;
-    let kafka = |arguments: &str| {
-        let mut shell = Command::new("sh");
-        shell
-            .args([
-                "-c",
-                &format!("quorate -k -n {NAMESPACE} kafka {arguments}"),
-            ])
-            .envs(cluster.environment());
-        run(shell)
-    };
+    let kafka = |arguments: &str| quorate(&cluster, NAMESPACE, &format!("kafka {arguments}"));
     check_example(&kafka, &|| {
         if skipped("a worker's process is killed") {
             return demo.replace("demo-stp-1");
@@ -71,12 +62,30 @@ pub fn check(cluster: &Cluster) -> Result<()> {
     brokers(&cluster).wait_gone()
 }
 
+fn check_revenue(cluster: &Cluster) -> Result<()> {
+    let cluster = cluster.create_namespace("revenue")?;
+    check_revenue_example(&|arguments| quorate(&cluster, "revenue", arguments))?;
+    quorate(&cluster, "revenue", "delete streamprocessor revenue")?;
+    quorate(&cluster, "revenue", "delete commitlog events")?;
+    brokers(&cluster).wait_gone()
+}
+
+/// The arguments may redirect the input.
+fn quorate(cluster: &Cluster, namespace: &str, arguments: &str) -> Result<String> {
+    let mut shell = Command::new("sh");
+    shell
+        .args(["-c", &format!("quorate -k -n {namespace} {arguments}")])
+        .envs(cluster.environment());
+    run(shell)
+}
+
 #[test]
 #[ignore = "the long tier"]
 fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
     check(&cluster)?;
+    check_revenue(&cluster)?;
     let namespace = cluster.create_namespace("pipeline")?;
     let (demo, workload) = start_pipeline(&namespace, None)?;
     let hooks = KindHooks {

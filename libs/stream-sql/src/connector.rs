@@ -64,12 +64,23 @@ pub struct KafkaTable {
     /// Whether this is `upsert-kafka`. A source emits `+U`, or `-D` for a tombstone. A sink skips
     /// `-U`, and writes a tombstone for `-D`.
     pub upsert: bool,
+    /// Present if each value is a change event, whose `before` and `after` have the value's fields.
+    pub debezium: Option<Debezium>,
     /// The record's key.
     pub key: Option<Encoding>,
     /// The record's value. It takes precedence for a column that is also in the key.
     pub value: Encoding,
     /// The node's columns that hold metadata.
     pub metadata: Vec<(usize, Metadata)>,
+}
+
+/// The envelope of `debezium-json` and `debezium-avro-confluent`.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Debezium {
+    /// `schema-include`: the event is in the field `payload`.
+    pub has_schema: bool,
+    /// The key columns of a source. With them it emits upserts, and without them retractions.
+    pub primary_key: Vec<usize>,
 }
 
 /// The layout of a record's key or value.
@@ -89,8 +100,29 @@ pub enum Format {
     Json(JsonOptions),
     /// `avro-confluent`.
     Avro(AvroOptions),
-    /// `raw`: at most one field, a `STRING` or `BYTES`.
-    Raw,
+    /// `avro`, with all fields of a record. They define its schema.
+    PlainAvro(Vec<Field>),
+    /// `csv`.
+    Csv(CsvOptions),
+    /// `raw`: at most one field.
+    Raw { little_endian: bool },
+}
+
+/// The `csv.*` options.
+#[derive(Clone, Debug, PartialEq)]
+pub struct CsvOptions {
+    /// All fields of a record, in order.
+    pub names: Vec<String>,
+    pub delimiter: char,
+    /// Separates the parts of an array or row.
+    pub element_delimiter: char,
+    pub quote: Option<char>,
+    pub escape: Option<char>,
+    pub null_literal: Option<String>,
+    /// Whether a record that starts with `#` is skipped.
+    pub allow_comments: bool,
+    /// As for JSON.
+    pub ignore_parse_errors: bool,
 }
 
 /// The `json.*` options.
@@ -113,6 +145,8 @@ pub struct AvroOptions {
     pub url: Option<String>,
     /// The subject under which a sink registers its schema.
     pub subject: String,
+    /// `schema`, which gives a source the aliases and defaults of its fields.
+    pub reader_schema: Option<String>,
 }
 
 /// A metadata column. The node's column has exactly the type named here.
@@ -128,6 +162,10 @@ pub enum Metadata {
     Timestamp,
     /// `MAP<STRING, BYTES>`.
     Headers,
+    /// A field of a Debezium event, read-only. `ts_ms` is a `TIMESTAMP_LTZ(3)`, others a `STRING`.
+    Envelope(&'static str),
+    /// The same for a field of the event's `source`.
+    Origin(&'static str),
 }
 
 /// A Kafka table that is read.
@@ -166,6 +204,8 @@ pub enum Startup {
 pub struct KafkaSink {
     /// The topic and formats.
     pub table: KafkaTable,
+    /// Whether all records go to partition 0.
+    pub is_fixed: bool,
     /// `sink.delivery-guarantee`, which overrides the resource's guarantee.
     pub exactly_once: Option<bool>,
     /// `sink.transactional-id-prefix`.

@@ -56,7 +56,16 @@ impl Plan {
                 line("from", format!("{}{key}{ttl}", producer.id));
             }
             self.describe(node, &mut line);
+            if let Some(zone) = &node.window_zone {
+                line("time zone", zone.name().to_owned());
+            }
             line("columns", list(node.columns.iter().map(Field::to_string)));
+        }
+        if !self.ignored.is_empty() {
+            text += "without effect\n";
+        }
+        for (position, what) in &self.ignored {
+            text += &format!("  line {:<5} {what}\n", position.line);
         }
         text
     }
@@ -211,11 +220,18 @@ fn topics(table: &KafkaTable) -> String {
     let format = match table.value.format {
         Format::Json(_) => "json",
         Format::Avro(_) => "avro-confluent",
-        Format::Raw => "raw",
+        Format::PlainAvro(_) => "avro",
+        Format::Csv(_) => "csv",
+        Format::Raw { .. } => "raw",
     };
     format!(
-        "topic {} ({format}{})",
+        "topic {} ({}{format}{})",
         table.topics.join(", "),
+        if table.debezium.is_some() {
+            "debezium-"
+        } else {
+            ""
+        },
         if table.upsert { ", upsert" } else { "" }
     )
 }
@@ -343,6 +359,14 @@ pub(crate) fn sql_text(expr: &Expr, name: Names<'_>) -> String {
     }
     let text = list(args.iter().map(|arg| sql_text(arg, name)));
     match function {
+        Function::Cast | Function::TryCast if let [value, zone] = &args[..] => {
+            let [value, zone] = [value, zone].map(|arg| sql_text(arg, name));
+            format!(
+                "{}({value} AS {} IN {zone})",
+                upper_snake(function),
+                expr.data_type
+            )
+        }
         Function::Cast | Function::TryCast => {
             format!("{}({text} AS {})", upper_snake(function), expr.data_type)
         }

@@ -130,11 +130,14 @@ impl Expr {
         1 + self.args().iter().map(Self::depth).max().unwrap_or(0)
     }
 
-    /// Whether the result depends on when the expression is evaluated.
+    /// Whether another evaluation for the same row can give another result.
     pub(crate) fn is_volatile(&self) -> bool {
         matches!(
             self.as_call(),
-            Some((Function::Now | Function::CurrentWatermark, _))
+            Some((
+                Function::Now | Function::CurrentWatermark | Function::Uuid | Function::Rand,
+                _
+            ))
         ) || self.args().iter().any(Self::is_volatile)
     }
 

@@ -4,6 +4,7 @@
 /// A scalar function or operator, with Flink's semantics.
 ///
 /// A null argument gives a null result unless noted. Arguments marked `T` share a representation.
+/// Casts and the functions with a date pattern can have the name of a time zone as a last argument.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[cfg_attr(test, derive(strum::VariantNames))]
 pub enum Function {
@@ -212,6 +213,42 @@ pub enum Function {
     JsonQuery,
     /// Whether to omit nulls, then each member's name, text, and whether to quote it. Never null.
     JsonObject,
+    /// Whether to omit nulls, then the JSON text of each element. Never null.
+    JsonArray,
+    /// `(any)`: its JSON text.
+    JsonString,
+    /// `(STRING, from zone, to zone)`, or null if one of them is invalid.
+    ConvertTz,
+    /// `(TIMESTAMP, zone)`: the last instant at which the zone's clock has not passed this time.
+    LastInstant,
+    /// A random UUID of version 4.
+    Uuid,
+    /// A random `DOUBLE` from 0 to below 1.
+    Rand,
+    /// `(STRING)`, in hexadecimal.
+    Sha1,
+    /// `(STRING)`: its first byte, signed.
+    Ascii,
+    /// `(integer)`: the character with this code modulo 256.
+    Chr,
+    /// `(integer or STRING)`.
+    Hex,
+    /// `(integer)`.
+    Bin,
+    /// `(map)`.
+    MapKeys,
+    /// `(map)`.
+    MapValues,
+    /// `(array)`.
+    ArrayDistinct,
+    /// `(array, element)`, from 1. Zero if absent.
+    ArrayPosition,
+    /// `(array)`. Skips nulls.
+    ArrayMax,
+    /// `(array)`. Skips nulls.
+    ArrayMin,
+    /// `(array...)`.
+    ArrayConcat,
 }
 
 /// A field of a timestamp.

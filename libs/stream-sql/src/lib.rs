@@ -17,6 +17,7 @@ mod plan;
 mod planner;
 mod relation;
 mod row_pattern;
+mod session;
 mod syntax;
 mod tables;
 #[cfg(test)]
@@ -75,11 +76,25 @@ pub fn compile_with(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new()
             .stack_size(STACK_BYTES)
-            .spawn_scoped(scope, || physical::build(&planner::plan_script(sql, mode)?));
+            .spawn_scoped(scope, || build_plan(sql, mode));
         let result = thread.expect("the process can start a thread").join();
         result.unwrap_or_else(|_| {
             Position::START
                 .fail("internal error in the SQL planner; please report it with the script")
         })
     })
+}
+
+fn build_plan(sql: &str, mode: Mode) -> Result<Plan, SqlError> {
+    let mut errors = error::Errors::default();
+    let outputs = planner::plan_script(sql, mode, &mut errors);
+    let plan = errors.check(physical::build(&outputs));
+    if plan.is_none() && outputs.len() > 1 {
+        // The first faulty INSERT would hide the others.
+        for output in outputs.chunks(1) {
+            errors.check(physical::build(output));
+        }
+    }
+    errors.finish()?;
+    Ok(plan.expect("a failure has left an error"))
 }

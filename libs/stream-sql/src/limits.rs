@@ -22,3 +22,5 @@ pub(crate) const MAX_DURATION_MS: i64 = 10_000 * 366 * 86_400_000;
 pub(crate) const MAX_OFFSET: i64 = 10_000;
 /// Variables of a `PATTERN`.
 pub(crate) const MAX_VARIABLES: usize = 100;
+/// Errors that are reported for one script.
+pub(crate) const MAX_ERRORS: usize = 20;

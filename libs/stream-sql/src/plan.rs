@@ -9,9 +9,11 @@
 use serde::{Deserialize, Serialize};
 
 use crate::connector::{KafkaTable, Sink, SinkConnector, Source, SourceConnector};
+use crate::error::Position;
 use crate::expr::Expr;
 use crate::function::AggregateFunction;
 use crate::row_pattern::RowPattern;
+use crate::time::Zone;
 use crate::types::Field;
 
 /// A checked script.
@@ -19,6 +21,8 @@ use crate::types::Field;
 pub struct Plan {
     /// Every node comes after its inputs. A node can feed several nodes, or both inputs of one.
     pub nodes: Vec<Node>,
+    /// The options, settings, hints and statements that have no effect.
+    pub ignored: Vec<(Position, String)>,
 }
 
 /// One operation and its place in the plan.
@@ -38,6 +42,9 @@ pub struct Node {
     pub columns: Vec<Field>,
     /// Whether the output can contain changes other than inserts.
     pub updating: bool,
+    /// Present if the node's windows and time columns are local times of a zone other than UTC.
+    /// Watermarks and the clock are always instants.
+    pub window_zone: Option<Zone>,
     /// The widths before each edit that added columns, oldest first. Stored rows may still have
     /// them. Added input columns and aggregate calls follow the earlier ones.
     pub earlier_widths: Vec<Widths>,

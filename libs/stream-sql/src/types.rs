@@ -39,7 +39,7 @@ pub enum DataType {
     Time(u8),
     /// `Value::Int`: microseconds since 1970-01-01 00:00.
     Timestamp(u8),
-    /// `Value::Int`: microseconds since the Unix epoch. The session time zone is always UTC.
+    /// `Value::Int`: microseconds since the Unix epoch.
     TimestampLtz(u8),
     /// `Value::Int`: microseconds.
     Interval,

@@ -1,8 +1,8 @@
-//! The example's totals equal DuckDB's although a worker is killed.
+//! The examples, as a user runs them.
 
 use anyhow::{Context, Result};
 use quorate_testkit::signal;
-use quorate_testkit::stream_processor::check_example;
+use quorate_testkit::stream_processor::{check_example, check_revenue_example};
 use rustix::process::Signal;
 
 use crate::local_host::{DEADLINE, LocalHost};
@@ -33,4 +33,10 @@ fn the_example_matches_duckdb_after_a_kill() -> Result<()> {
     host.up.wait("the status shows the recovery", DEADLINE, || {
         Ok(attempt()? > first)
     })
+}
+
+#[test]
+fn the_revenue_example_keeps_its_totals_through_its_edit() -> Result<()> {
+    let host = LocalHost::start("StreamProcessor")?;
+    check_revenue_example(&|arguments| host.sh(&format!("quorate {arguments}")))
 }

@@ -3,12 +3,12 @@
 mod over;
 
 use super::aggregate::{self, Aggregation};
-use super::coercion::{cast, is_castable};
+use super::coercion::{cast, conversion, is_castable};
 use super::ranking::{OverCall, Ranking};
 use super::scalar::resolve;
 use super::scope::Scope;
 use crate::column::Column;
-use crate::error::{Position, Result};
+use crate::error::{Position, Result, collect_all};
 use crate::expr::{Expr, intern};
 use crate::function::{AggregateFunction, Function};
 use crate::limits::{MAX_DEPTH, MAX_EXPR_SIZE, MAX_WEIGHT};
@@ -77,7 +77,7 @@ impl<'a> Binder<'a> {
                 }
                 // A cast of a time attribute to its own type gives an ordinary timestamp.
                 let converted = if *or_null || operand.data_type == *to && to.is_timestamp() {
-                    Expr::call(if *or_null { Function::TryCast } else { Function::Cast }, vec![operand], to.clone())
+                    conversion(if *or_null { Function::TryCast } else { Function::Cast }, operand, to)
                 } else {
                     cast(&operand, to)
                 };
@@ -100,7 +100,7 @@ impl<'a> Binder<'a> {
     }
 
     pub fn bind_all(&mut self, terms: &[Term<'_>]) -> Result<Vec<Expr>> {
-        terms.iter().map(|term| self.bind(term)).collect()
+        collect_all(terms.iter().map(|term| self.bind(term)))
     }
 
     pub fn condition(&mut self, term: &Term<'_>) -> Result<Expr> {

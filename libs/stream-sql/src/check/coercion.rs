@@ -2,10 +2,10 @@
 
 use crate::expr::Expr;
 use crate::function::Function;
-use crate::time;
 use crate::types::DataType::{self, *};
 use crate::types::{Field, MAX_DECIMAL_PRECISION};
 use crate::value::Value;
+use crate::{session, time};
 
 /// The precision and scale of an exact numeric type.
 pub(super) fn digits(data_type: &DataType) -> Option<(u8, u8)> {
@@ -105,6 +105,11 @@ pub(crate) fn is_castable(from: &DataType, to: &DataType) -> bool {
 /// Whether a cast leaves every [`Value`] unchanged.
 pub(crate) fn is_relabeling(from: &DataType, to: &DataType) -> bool {
     match (from, to) {
+        (Timestamp(_), TimestampLtz(_)) | (TimestampLtz(_), Timestamp(_))
+            if session::time_zone().is_some() =>
+        {
+            false
+        }
         (Timestamp(a) | TimestampLtz(a), Timestamp(b) | TimestampLtz(b)) | (Time(a), Time(b)) => {
             a <= b
         }
@@ -134,7 +139,40 @@ pub(crate) fn cast(expr: &Expr, to: &DataType) -> Expr {
         .and_then(|value| cast_literal(value, &expr.data_type, to))
     {
         Some(value) => Expr::literal(value, to.clone()),
-        None => Expr::call(Function::Cast, vec![expr.clone()], to.clone()),
+        None => conversion(Function::Cast, expr.clone(), to),
+    }
+}
+
+/// A call of `Cast` or `TryCast`, with the script's time zone if it can matter.
+pub(super) fn conversion(function: Function, expr: Expr, to: &DataType) -> Expr {
+    let needs_zone = match (&expr.data_type, to) {
+        (TimestampLtz(_), TimestampLtz(_)) => false,
+        (from, to) => has_instant(from) || has_instant(to),
+    };
+    let mut args = vec![expr];
+    args.extend(zone_argument().filter(|_| needs_zone));
+    Expr::call(function, args, to.clone())
+}
+
+fn has_instant(data_type: &DataType) -> bool {
+    match data_type {
+        Array(element) => has_instant(element),
+        Map(key, value) => has_instant(key) || has_instant(value),
+        Row(fields) => fields.iter().any(|field| has_instant(&field.data_type)),
+        other => matches!(other, TimestampLtz(_)),
+    }
+}
+
+/// The name of the script's time zone, unless it is UTC.
+pub(super) fn zone_argument() -> Option<Expr> {
+    session::time_zone().map(|zone| Expr::string(zone.name()))
+}
+
+/// A time as the clocks of the script's zone show it.
+pub(crate) fn local_time(time: &Expr) -> Expr {
+    match time.data_type {
+        TimestampLtz(digits) if session::time_zone().is_some() => cast(time, &Timestamp(digits)),
+        _ => time.clone(),
     }
 }
 

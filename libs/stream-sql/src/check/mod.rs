@@ -4,11 +4,14 @@ mod aggregate;
 mod arithmetic;
 mod binder;
 pub(crate) mod coercion;
+mod json;
 mod nested;
 mod ranking;
+mod regex;
 mod scalar;
 mod scope;
 mod temporal;
+mod time_text;
 
 pub(crate) use aggregate::Aggregation;
 pub(crate) use binder::{Binder, FIRST_OVER_CALL, GroupWindow, MATCH_TIME, ROW_NUMBER};

@@ -1,4 +1,4 @@
-//! Functions on rows, arrays, maps and JSON text.
+//! Functions on rows, arrays and maps.
 
 use super::coercion::{cast, common_type, is_assignable, unify};
 use super::{CallError, Checked, constant};
@@ -70,37 +70,40 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
         ("CARDINALITY", DataType::Array(_) | DataType::Map(..), []) => {
             (Function::Cardinality, args.to_vec(), DataType::Int)
         }
-        ("ARRAY_CONTAINS", DataType::Array(element), [needle]) => {
+        ("ARRAY_CONTAINS" | "ARRAY_POSITION", DataType::Array(element), [needle]) => {
             let common = common_type(element, &needle.data_type).ok_or(CallError::Arguments)?;
-            (
-                Function::ArrayContains,
-                vec![
-                    cast(first, &DataType::Array(common.clone().into())),
-                    cast(needle, &common),
-                ],
-                DataType::Boolean,
-            )
-        }
-        ("JSON_OBJECT", DataType::Boolean, _) if rest.len().is_multiple_of(2) => {
-            let mut args = vec![first.clone()];
-            for member in rest.chunks_exact(2) {
-                args.extend(json_member(&member[0], &member[1])?);
+            let args = vec![
+                cast(first, &DataType::Array(common.clone().into())),
+                cast(needle, &common),
+            ];
+            if name == "ARRAY_CONTAINS" {
+                (Function::ArrayContains, args, DataType::Boolean)
+            } else {
+                (Function::ArrayPosition, args, DataType::Int)
             }
-            (Function::JsonObject, args, DataType::String)
         }
-        ("JSON_VALUE" | "JSON_EXISTS" | "JSON_QUERY", DataType::String, [path]) => {
-            let mut args = json_path(constant(path, "JSON path")?).ok_or_else(|| {
-                CallError::Other(
-                    "a JSON path supports only members and indexes, as in $.items[0].name"
-                        .to_owned(),
-                )
-            })?;
-            args.insert(0, first.clone());
-            match name {
-                "JSON_EXISTS" => (Function::JsonExists, args, DataType::Boolean),
-                "JSON_QUERY" => (Function::JsonQuery, args, DataType::String),
-                _ => (Function::JsonValue, args, DataType::String),
-            }
+        ("MAP_KEYS", DataType::Map(key, _), []) => (
+            Function::MapKeys,
+            args.to_vec(),
+            DataType::Array(key.clone()),
+        ),
+        ("MAP_VALUES", DataType::Map(_, value), []) => (
+            Function::MapValues,
+            args.to_vec(),
+            DataType::Array(value.clone()),
+        ),
+        ("ARRAY_DISTINCT", array @ DataType::Array(_), []) => {
+            (Function::ArrayDistinct, args.to_vec(), array.clone())
+        }
+        ("ARRAY_MAX", DataType::Array(element), []) => {
+            (Function::ArrayMax, args.to_vec(), (**element).clone())
+        }
+        ("ARRAY_MIN", DataType::Array(element), []) => {
+            (Function::ArrayMin, args.to_vec(), (**element).clone())
+        }
+        ("ARRAY_CONCAT", DataType::Array(_), _) => {
+            let (arrays, common) = unify(args).ok_or(CallError::Arguments)?;
+            (Function::ArrayConcat, arrays, common)
         }
         _ => return Err(CallError::Arguments),
     };
@@ -124,53 +127,4 @@ fn count_fields(data_type: &DataType, depth: usize) -> usize {
             .sum(),
         _ => 0,
     }
-}
-
-/// The arguments of `JsonObject` for one member.
-fn json_member(key: &Expr, value: &Expr) -> Checked<[Expr; 3]> {
-    constant(key, "key of a JSON object")?;
-    let text = cast(value, &DataType::String);
-    let (text, quoted) = match &value.data_type {
-        DataType::String | DataType::Null => (
-            text,
-            !matches!(value.as_call(), Some((Function::JsonObject, _))),
-        ),
-        DataType::Boolean => (
-            Expr::call(Function::Lower, vec![text], DataType::String),
-            false,
-        ),
-        number if number.is_numeric() => (text, false),
-        other => {
-            return Err(CallError::Other(format!(
-                "JSON_OBJECT takes strings, numbers and booleans, not {other}"
-            )));
-        }
-    };
-    Ok([key.clone(), text, Expr::boolean(quoted)])
-}
-
-fn json_path(path: &str) -> Option<Vec<Expr>> {
-    // Both modes give null for a missing value, because there is no ON ERROR clause.
-    let mut rest = ["$", "lax $", "strict $"]
-        .iter()
-        .find_map(|root| path.strip_prefix(root))?;
-    let mut steps = Vec::new();
-    while !rest.is_empty() {
-        let step;
-        if let Some(quoted) = rest.strip_prefix("['").or(rest.strip_prefix(".['")) {
-            (step, rest) = quoted.split_once("']")?;
-            steps.push(Expr::string(step));
-        } else if let Some(index) = rest.strip_prefix('[') {
-            (step, rest) = index.split_once(']')?;
-            steps.push(Expr::bigint(step.parse::<u32>().ok()?.into()));
-        } else {
-            let member = rest.strip_prefix('.')?;
-            (step, rest) = member.split_at(member.find(['.', '[']).unwrap_or(member.len()));
-            if step.is_empty() || step.contains(['*', '(', ' ']) {
-                return None;
-            }
-            steps.push(Expr::string(step));
-        }
-    }
-    Some(steps)
 }

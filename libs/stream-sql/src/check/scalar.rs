@@ -1,7 +1,7 @@
 //! Resolves a scalar function or operator by its SQL name.
 
-use super::coercion::{cast, is_assignable, unify, without_relabeling};
-use super::{CallError, Checked, arithmetic, constant, nested, temporal};
+use super::coercion::{cast, common_type, is_assignable, unify, without_relabeling};
+use super::{CallError, Checked, arithmetic, json, nested, regex, temporal, time_text};
 use crate::expr::Expr;
 use crate::function::Function as F;
 use crate::types::DataType::{self, BigInt, Boolean, Double, Int, String as Text};
@@ -82,11 +82,51 @@ fn call(name: &str, args: &[Expr]) -> Checked {
         ("REGEXP_EXTRACT", [text, pattern]) => {
             call(name, &[text.clone(), pattern.clone(), Expr::bigint(0)])
         }
+        ("SIMILAR TO", [text, pattern, escape @ ..]) => pair(
+            "REGEXP",
+            text,
+            &regex::from_similar(pattern, escape.first())?,
+        ),
+        ("OVERLAY", [text, new, start]) => call(
+            name,
+            &[
+                text.clone(),
+                new.clone(),
+                start.clone(),
+                call("CHAR_LENGTH", &args[1..2])?,
+            ],
+        ),
+        ("OVERLAY", [text, new, start, length]) => {
+            let before = pair("LEFT", text, &pair("-", start, &Expr::bigint(1))?)?;
+            let after = pair("SUBSTRING", text, &pair("+", start, length)?)?;
+            call("CONCAT", &[before, new.clone(), after])
+        }
+        ("SHA224", [text]) => pair("SHA2", text, &Expr::bigint(224)),
+        ("SHA384", [text]) => pair("SHA2", text, &Expr::bigint(384)),
+        ("SHA512", [text]) => pair("SHA2", text, &Expr::bigint(512)),
+        ("HEX", [number]) if number.data_type.is_integer() => {
+            Ok(Expr::call(F::Hex, args.to_vec(), Text))
+        }
+        ("E", []) => Ok(double(std::f64::consts::E)),
+        ("COT", [_]) => pair("/", &double(1.0), &call("TAN", args)?),
+        ("RAND", [_]) | ("RAND_INTEGER", [_, _]) => Err(CallError::Other(format!(
+            "{name} with a seed is not supported: its sequence would depend on the number of workers"
+        ))),
+        ("RAND_INTEGER", [bound]) => Ok(cast(
+            &pair("*", &call("RAND", &[])?, &coerce(bound, &BigInt)?)?,
+            &Int,
+        )),
         (
-            "ROW" | "ARRAY" | "MAP" | "." | "[]" | "CARDINALITY" | "ARRAY_CONTAINS" | "JSON_VALUE"
-            | "JSON_EXISTS" | "JSON_QUERY" | "JSON_OBJECT",
+            "ROW" | "ARRAY" | "MAP" | "." | "[]" | "CARDINALITY" | "ARRAY_CONTAINS"
+            | "ARRAY_POSITION" | "ARRAY_DISTINCT" | "ARRAY_CONCAT" | "ARRAY_MAX" | "ARRAY_MIN"
+            | "MAP_KEYS" | "MAP_VALUES",
             _,
         ) => nested::resolve(name, args),
+        (
+            "JSON_VALUE" | "JSON_EXISTS" | "JSON_QUERY" | "JSON_OBJECT" | "JSON_ARRAY"
+            | "JSON_STRING",
+            _,
+        ) => json::resolve(name, args),
         (
             "IF" | "NULLIF" | "COALESCE" | "IFNULL" | "GREATEST" | "LEAST" | "PI" | "RADIANS"
             | "DEGREES" | "LOG" | "LOG2" | "||" | "CONCAT" | "CONCAT_WS" | "INSTR",
@@ -116,6 +156,14 @@ fn fixed(name: &str, args: &[Expr]) -> Checked {
         "LOWER" => (F::Lower, &[Text], 1, Text),
         "INITCAP" => (F::InitCap, &[Text], 1, Text),
         "REVERSE" => (F::Reverse, &[Text], 1, Text),
+        "UUID" => (F::Uuid, &[], 0, Text),
+        "RAND" => (F::Rand, &[], 0, Double),
+        "ASCII" => (F::Ascii, &[Text], 1, Int),
+        "CHR" => (F::Chr, &[BigInt], 1, Text),
+        "BIN" => (F::Bin, &[BigInt], 1, Text),
+        "HEX" => (F::Hex, &[Text], 1, Text),
+        "CONVERT_TZ" => (F::ConvertTz, &[Text, Text, Text], 3, Text),
+        "SHA1" => (F::Sha1, &[Text], 1, Text),
         "MD5" => (F::Md5, &[Text], 1, Text),
         "SHA256" => (F::Sha256, &[Text], 1, Text),
         "SHA2" => (F::Sha2, &[Text, BigInt], 2, Text),
@@ -161,7 +209,8 @@ fn fixed(name: &str, args: &[Expr]) -> Checked {
     if !(required..=parameters.len()).contains(&args.len()) {
         return Err(CallError::Arguments);
     }
-    check_literals(function, args)?;
+    let mut args = args.to_vec();
+    check_literals(function, &mut args)?;
     let args = args
         .iter()
         .zip(parameters)
@@ -169,10 +218,10 @@ fn fixed(name: &str, args: &[Expr]) -> Checked {
     Ok(Expr::call(function, args.collect::<Checked<_>>()?, result))
 }
 
-fn check_literals(function: F, args: &[Expr]) -> Checked<()> {
-    let regex = |index: usize| {
-        regex_lite::Regex::new(constant(&args[index], "regular expression")?)
-            .map_err(|error| CallError::Other(format!("invalid regular expression: {error}")))
+/// Also replaces each regular expression by its translation.
+fn check_literals(function: F, args: &mut [Expr]) -> Checked<()> {
+    let mut regex = |index: usize| {
+        regex::compile(&args[index]).inspect(|it| args[index] = Expr::string(it.as_str()))
     };
     let problem = match function {
         F::Regexp | F::RegexpExtract | F::RegexpReplace => return regex(1).map(drop),
@@ -182,6 +231,7 @@ fn check_literals(function: F, args: &[Expr]) -> Checked<()> {
         F::Sha2 if !matches!(args[1].as_int(), Some(224 | 256 | 384 | 512)) => {
             "the hash length must be the literal 224, 256, 384 or 512"
         }
+        F::ConvertTz => return args[1..].iter().try_for_each(time_text::check_zone),
         _ => return Ok(()),
     };
     Err(CallError::Other(problem.to_owned()))
@@ -231,8 +281,16 @@ fn compare(function: F, args: &[Expr]) -> Checked {
             *arg = converted;
         }
     }
-    let (args, common) = unify(&args).ok_or(CallError::Arguments)?;
     let ordered = matches!(function, F::Lt | F::LtEq | F::Gt | F::GtEq);
+    // Flink converts a string to order it against a number, but not to test their equality.
+    if ordered
+        && let Some(text) = args.iter().position(|arg| arg.data_type == Text)
+        && let Some(number) = common_type(&args[1 - text].data_type, &BigInt)
+            .filter(|_| args[1 - text].data_type.is_numeric())
+    {
+        args[text] = cast(&args[text], &number);
+    }
+    let (args, common) = unify(&args).ok_or(CallError::Arguments)?;
     if matches!(common, DataType::Map(..)) || ordered && common.is_nested() {
         return Err(CallError::Arguments);
     }

@@ -3,12 +3,13 @@
 //! At run time a timestamp and an `Interval` count microseconds, a date counts days, and an
 //! `IntervalMonths` counts months. Seconds and milliseconds occur only in arguments and results.
 
-use super::coercion::cast;
+use super::coercion::{cast, local_time};
+use super::time_text::{format, parse, parse_instant, unix_timestamp};
 use super::{CallError, Checked, arithmetic, constant};
 use crate::expr::Expr;
 use crate::function::{Function, TimeUnit};
 use crate::syntax::interval_unit;
-use crate::time::{DAY, DEFAULT_PATTERN, Pattern, SECOND};
+use crate::time::{DAY, DEFAULT_PATTERN, SECOND};
 use crate::types::DataType;
 
 const INSTANT: DataType = DataType::TimestampLtz(3);
@@ -55,10 +56,9 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
             &parse(Function::TryCast, Function::LeadingTimestamp, args)?,
             &DataType::Date,
         ),
-        ("TO_TIMESTAMP_LTZ", [text, ..]) if text.data_type == DataType::String => cast(
-            &parse(Function::TryCast, Function::ToTimestamp, args)?,
-            &INSTANT,
-        ),
+        ("TO_TIMESTAMP_LTZ", [text, ..]) if text.data_type == DataType::String => {
+            parse_instant(args)?
+        }
         ("TO_TIMESTAMP_LTZ", [millis]) => instant(millis, EpochUnit::Millis)?,
         ("TO_TIMESTAMP_LTZ", [number, precision]) => match precision.as_int() {
             Some(0) => instant(number, EpochUnit::Seconds)?,
@@ -97,7 +97,10 @@ fn round(name: &str, unit: &Expr, time: &Expr) -> Checked {
     } else {
         Function::CeilTime(unit)
     };
-    on_timestamp(function, time, None)
+    Ok(cast(
+        &on_timestamp(function, &local_time(time), None)?,
+        &time.data_type,
+    ))
 }
 
 fn timestamp_add(unit: &Expr, count: &Expr, time: &Expr) -> Checked {
@@ -118,27 +121,13 @@ fn timestamp_add(unit: &Expr, count: &Expr, time: &Expr) -> Checked {
 
 fn timestamp_diff(unit: &Expr, from: &Expr, to: &Expr) -> Checked {
     let ((length, interval), from, to) = (unit_length(unit)?, timestamp(from)?, timestamp(to)?);
+    let is_mixed = std::mem::discriminant(&from.data_type) != std::mem::discriminant(&to.data_type);
+    let [from, to] = [from, to].map(|time| if is_mixed { local_time(&time) } else { time });
     let distance = match interval {
         DataType::Interval => Expr::call(Function::Subtract, vec![to, from], DataType::BigInt),
         _ => Expr::call(Function::MonthsBetween, vec![from, to], DataType::BigInt),
     };
     Ok(scale(Function::Divide, distance, length, DataType::Int))
-}
-
-fn unix_timestamp(text: &Expr, args: &[Expr]) -> Checked {
-    let time = parse(Function::LeadingTimestamp, Function::LeadingTimestamp, args)?;
-    // Flink returns the smallest BIGINT for a text that does not match.
-    let seconds = Expr::call(
-        Function::Coalesce,
-        vec![extract("EPOCH", &time)?, Expr::bigint(i64::MIN)],
-        DataType::BigInt,
-    );
-    let is_null = Expr::predicate(Function::IsNull, vec![text.clone()]);
-    Ok(Expr::call(
-        Function::Case,
-        vec![is_null, Expr::null(DataType::BigInt), seconds],
-        DataType::BigInt,
-    ))
 }
 
 /// Arithmetic with an interval.
@@ -241,7 +230,7 @@ fn extract(name: &str, time: &Expr) -> Checked {
     let unit = time_unit(name).ok_or_else(|| unknown_unit(name))?;
     let time = match (&time.data_type, unit) {
         (DataType::Time(_), TimeUnit::Hour | TimeUnit::Minute | TimeUnit::Second) => time.clone(),
-        _ => timestamp(time)?,
+        _ => local_time(&timestamp(time)?),
     };
     Ok(Expr::call(
         Function::Extract(unit),
@@ -276,35 +265,4 @@ fn from_epoch(function: Function, number: &Expr, unit: EpochUnit) -> Checked {
         &cast(&millis, &DataType::BigInt),
         EpochUnit::Millis,
     )
-}
-
-fn checked_pattern(pattern: &Expr) -> Checked {
-    Pattern::new(constant(pattern, "date pattern")?).map_err(CallError::Other)?;
-    Ok(pattern.clone())
-}
-
-fn format(time: Expr, pattern: &Expr) -> Checked {
-    Ok(Expr::call(
-        Function::DateFormat,
-        vec![time, checked_pattern(pattern)?],
-        DataType::String,
-    ))
-}
-
-/// Parses a text with one of two functions, depending on whether a pattern follows it.
-fn parse(without_pattern: Function, with_pattern: Function, args: &[Expr]) -> Checked {
-    let result = DataType::Timestamp(3);
-    match args {
-        [text, ..] if text.data_type != DataType::String => Err(CallError::Arguments),
-        [_] => Ok(Expr::call(without_pattern, args.to_vec(), result)),
-        [text, pattern] => Ok(cast(
-            &Expr::call(
-                with_pattern,
-                vec![text.clone(), checked_pattern(pattern)?],
-                DataType::Timestamp(6),
-            ),
-            &result,
-        )),
-        _ => Err(CallError::Arguments),
-    }
 }

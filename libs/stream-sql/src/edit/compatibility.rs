@@ -211,7 +211,7 @@ fn other_cluster(before: &Node, after: &Node) -> Option<&'static str> {
 
 fn changed(before: &Node) -> &'static str {
     match before.operation {
-        Operation::Source(_) => "reads different topics",
+        Operation::Source(_) => "reads different topics, or changes to or from a Debezium format",
         Operation::Aggregate(_) => "has a different key, aggregate or input",
         Operation::WindowAggregate(..) => "has a different window, key, aggregate or input",
         Operation::Join(_) => "has a different condition or input, or stores different columns",

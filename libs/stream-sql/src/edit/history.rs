@@ -202,6 +202,7 @@ fn project(nodes: &mut Vec<Node>, input: usize, order: &[usize], id: String) -> 
         .map(|it| Expr::column(*it, fields[*it].data_type.clone()))
         .collect();
     let node = Node {
+        window_zone: None,
         fingerprint: hash(&id),
         id,
         operation: Operation::Calc(Calc {

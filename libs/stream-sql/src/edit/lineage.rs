@@ -116,7 +116,8 @@ fn of_node(node: &Node, inputs: &[&Lineage], filters: Filters) -> Lineage {
         operation => (hash(&(operation, inputs)), Vec::new()),
     };
     let input_rows: Vec<_> = inputs.iter().map(|it| it.rows).collect();
-    let rows = hash(&(node.operation.name(), parameters, keys, input_rows));
+    let zone = node.window_zone.as_ref().map(|zone| zone.name());
+    let rows = hash(&(node.operation.name(), parameters, zone, keys, input_rows));
     let width = node.columns.len();
     // Appended columns, such as a window's bounds, are known by their order.
     columns.extend(0..width as u64);

@@ -20,7 +20,8 @@ impl Builder {
             let (windowing, node) = if let Some((windows, mut request, conditions)) =
                 before_windows(&request, key.len())
             {
-                let windowing = Windowing::Assign(request.time(windows.time), windows.window);
+                let windowing =
+                    Windowing::Assign(request.window_time(windows.time), windows.window);
                 (
                     windowing,
                     self.lower(

@@ -68,6 +68,10 @@ pub(super) fn assign(nodes: &mut [Node]) {
                     let mut topics = kafka.table.topics.clone();
                     topics.sort();
                     node.fingerprint = hash(&(&node.id, topics));
+                    // Operators store retractable rows differently.
+                    if kafka.table.debezium.is_some() {
+                        node.fingerprint = hash(&(node.fingerprint, "debezium"));
+                    }
                 }
                 (
                     node.fingerprint,
@@ -107,7 +111,10 @@ pub(super) fn assign(nodes: &mut [Node]) {
                     join.condition.iter_mut().for_each(use_stored_functions);
                 }
                 let keys: Vec<_> = node.inputs.iter().map(|input| &input.key).collect();
-                let rows = hash(&(operation, keys, inputs));
+                let mut rows = hash(&(operation, keys, inputs));
+                if let Some(zone) = &node.window_zone {
+                    rows = hash(&(rows, zone.name()));
+                }
                 node.fingerprint = hash(&(&node.id, rows));
                 (
                     rows,

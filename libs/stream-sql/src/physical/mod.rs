@@ -9,6 +9,7 @@ mod join;
 mod ordered;
 mod rank;
 mod tables;
+mod time_zone;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,6 +22,7 @@ use crate::plan::{
 };
 use crate::planner::Output;
 use crate::relation::{Column, Kind, Relation, inline};
+use crate::session;
 use crate::tables::Settings;
 use crate::types::Field;
 
@@ -46,6 +48,7 @@ pub(crate) fn build(outputs: &[Output]) -> Result<Plan> {
     fingerprint::assign(&mut builder.nodes);
     Ok(Plan {
         nodes: builder.nodes,
+        ignored: session::ignored(),
     })
 }
 
@@ -201,6 +204,7 @@ impl Builder {
             inputs,
             columns,
             updating,
+            window_zone: None,
         };
         let reads_clock = match &node.operation {
             Operation::Calc(calc) => calc
@@ -219,7 +223,7 @@ impl Builder {
         {
             let filters_by_clock = matches!(&node.operation, Operation::Calc(calc) if calc.filter.iter().any(Expr::is_volatile));
             if node.is_stateful() || filters_by_clock {
-                return self.position.fail("the query uses the current time on updating rows, so they could not be retracted; compute it before the first GROUP BY or join");
+                return self.position.fail("the query uses the current time, a random value or the metadata of a table without a PRIMARY KEY on updating rows, so they could not be retracted; compute it before the first GROUP BY or join");
             }
             self.volatile.insert(self.nodes.len());
         }
@@ -288,7 +292,8 @@ impl Builder {
             }
             _ => {}
         }
-        let Built { node, columns } = self.operator(rel, &references.into_iter().collect())?;
+        let Built { node, columns } =
+            self.zoned_operator(rel, &references.into_iter().collect())?;
         let place =
             |expr: &Expr| expr.rewrite(&mut |part| Some(columns[&part.as_column()?].clone()));
         let calc = Calc {
@@ -354,7 +359,8 @@ impl Builder {
             }
             Kind::Windows(spec) => {
                 let mut request = passed_through();
-                let operation = Operation::AssignWindows(request.time(spec.time), spec.window);
+                let operation =
+                    Operation::AssignWindows(request.window_time(spec.time), spec.window);
                 let key = matches!(spec.window, Window::Session { .. })
                     .then(|| request.add_all(&spec.partition));
                 let input = Input::new(self.fulfil(&request)?, key);

@@ -1,7 +1,6 @@
 //! Source and sink nodes.
 
 use std::collections::BTreeSet;
-use std::rc::Rc;
 
 use super::{Builder, Built, Request};
 use crate::connector::{Datagen, Generator, Sink, SinkConnector, Source, SourceConnector};
@@ -101,11 +100,11 @@ impl Builder {
             Operation::Source(Box::new(source)),
             Vec::new(),
             fields.clone(),
-            table.changes == Changes::Upsert,
+            matches!(table.changes, Changes::Upsert | Changes::Any),
         )?;
         if !self.nodes[node].id.ends_with(".source") {
             return self.position.fail(format!(
-                "the readers of `{}` have different idle timeouts; SET it before the first INSERT",
+                "the readers of `{}` have different hints or idle timeouts; make them equal, or declare a second table with LIKE",
                 table.name
             ));
         }
@@ -125,8 +124,39 @@ impl Builder {
                 true,
             )?;
         }
+        if table.changes == Changes::Any {
+            self.check_retractions(table, node, needed)?;
+        }
         self.owner = reader;
         Ok(self.built(node, selection.columns.into_iter().map(Some)))
+    }
+
+    /// Without a primary key, a retraction is the `before` of an event, and must equal an earlier row.
+    fn check_retractions(
+        &mut self,
+        table: &Table,
+        node: usize,
+        needed: &BTreeSet<usize>,
+    ) -> Result<()> {
+        if self.settings.duplicate_events {
+            return self.position.fail(format!(
+                "`{}` needs a PRIMARY KEY to recognize duplicate events",
+                table.name
+            ));
+        }
+        if let Some(Source {
+            connector: SourceConnector::Kafka(kafka),
+            ..
+        }) = &table.source
+            && kafka
+                .table
+                .metadata
+                .iter()
+                .any(|(column, _)| needed.contains(column))
+        {
+            self.volatile.insert(node);
+        }
+        Ok(())
     }
 
     pub(super) fn sequence(&mut self, rel: &Relation, count: u64) -> Result<Built> {
@@ -158,7 +188,9 @@ impl Builder {
 
     pub(super) fn sinks(&mut self, outputs: &[Output]) -> Result<()> {
         for (index, output) in outputs.iter().enumerate() {
-            let same_table = |other: &&Output| Rc::ptr_eq(&other.table, &output.table);
+            let same_table = |other: &&Output| {
+                other.table.name == output.table.name && other.table.stored == output.table.stored
+            };
             if !outputs[..index].iter().any(|other| same_table(&other)) {
                 self.sink(&output.table, outputs.iter().filter(same_table).collect())?;
             }
@@ -196,6 +228,9 @@ impl Builder {
         let mut inputs = Vec::new();
         for output @ Output { query, .. } in outputs {
             (self.position, self.settings) = (output.position, output.settings);
+            if output.table.sink != table.sink {
+                return self.position.fail(format!("the writers of `{}` have different hints; make them equal, or declare a second table with LIKE", table.name));
+            }
             let node = self.fulfil(&Request::new(query, 0..query.columns.len()))?;
             output.check_changes()?;
             for (index, column) in query.columns.iter().enumerate() {
@@ -230,6 +265,12 @@ impl Builder {
             None,
         );
         if let SinkConnector::Kafka(kafka) = &mut connector {
+            if kafka.table.debezium.is_some()
+                && primary_key.is_empty()
+                && self.volatile.contains(&node)
+            {
+                return self.position.fail(format!("`{}` needs a PRIMARY KEY, because the query's retractions differ from its earlier rows", table.name));
+            }
             kafka.table.retain(&selection.columns);
             key = kafka.table.key.as_ref().map(|key| key.columns.clone());
         }

@@ -9,7 +9,7 @@ use crate::error::{Position, Result};
 use crate::expr::Expr;
 use crate::plan::{JoinKind, Time};
 use crate::relation::{JoinSpec, Rel, Relation};
-use crate::syntax::{Property, parse_ttl_hints, simple_name};
+use crate::syntax::{Property, parse_ttl_hints, simple_name, table_name};
 
 type Scoped = (Rel, Scope);
 
@@ -94,7 +94,7 @@ fn named_factor(factor: &TableFactor) -> Result<Option<NamedFactor<'_>>> {
         _ => return Ok(None),
     };
     Ok(Some(NamedFactor {
-        name: simple_name(name)?,
+        name: table_name(name)?,
         alias: alias.as_ref(),
         args,
         as_of,

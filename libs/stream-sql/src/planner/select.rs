@@ -8,7 +8,7 @@ use super::grouping::{Grouping, distinct};
 use super::over::append_calls;
 use super::windows::window_spec;
 use crate::check::{Binder, FIRST_OVER_CALL, GroupWindow, ROW_NUMBER, Scope};
-use crate::error::{Position, Result};
+use crate::error::{Errors, Position, Result};
 use crate::expr::Expr;
 use crate::limits::MAX_COLUMNS;
 use crate::relation::{RankSpec, Rel};
@@ -56,21 +56,29 @@ impl Planner<'_> {
         let group_by = self.check_clauses(select)?;
         let mut hints = TtlHints::new(select, position)?;
         let (mut rel, scope) = self.tables(&select.from, &mut hints)?;
-        if let Some(condition) = &select.selection {
-            rel = self.where_clause(rel, &scope, &self.term(condition)?.conjuncts())?;
+        let mut errors = Errors::default();
+        if let Some(condition) = &select.selection
+            && let Some(term) = errors.check(self.term(condition))
+        {
+            rel = errors
+                .check(self.where_clause(rel.clone(), &scope, &term.conjuncts()))
+                .unwrap_or(rel);
         }
-        let (keys, group_window) = self.group_keys(&mut rel, &scope, group_by)?;
+        let (keys, group_window) = errors.require(self.group_keys(&mut rel, &scope, group_by))?;
 
-        let windows = self.named_windows(select)?;
+        let windows = errors.require(self.named_windows(select))?;
         let mut binder = Binder::new(&scope, &rel.columns);
         binder.windows = &windows;
         (binder.allow_aggregates, binder.group_window) = (true, group_window);
-        let having = self.optional_condition(&mut binder, select.having.as_ref())?;
+        let having = errors
+            .check(self.optional_condition(&mut binder, select.having.as_ref()))
+            .flatten();
         binder.allow_ranking = true;
         let SelectList {
             mut items,
             mut positions,
-        } = self.select_list(&mut binder, &scope, select)?;
+        } = errors.require(self.select_list(&mut binder, &scope, select))?;
+        errors.finish()?;
         for key in sort_keys {
             items.push((format!("${}", items.len()), binder.bind(key)?));
             positions.push(key.position);
@@ -228,16 +236,22 @@ impl Planner<'_> {
         select: &ast::Select,
     ) -> Result<SelectList> {
         let (mut items, mut positions) = (Vec::new(), Vec::new());
+        let mut errors = Errors::default();
         for item in &select.projection {
+            if errors.is_full() {
+                break;
+            }
             let position = match item {
                 SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
-                    let term = self.term(expr)?;
+                    let Some(term) = errors.check(self.term(expr)) else {
+                        continue;
+                    };
                     let name = match (item, &term.kind) {
                         (SelectItem::ExprWithAlias { alias, .. }, _) => alias.value.clone(),
                         (_, TermKind::Name(parts)) => parts[parts.len() - 1].to_owned(),
                         _ => format!("EXPR${}", items.len()),
                     };
-                    items.push((name, binder.bind(&term)?));
+                    items.extend(errors.check(binder.bind(&term)).map(|expr| (name, expr)));
                     term.position
                 }
                 SelectItem::Wildcard(star)
@@ -270,6 +284,7 @@ impl Planner<'_> {
             }
             positions.resize(items.len(), position);
         }
+        errors.finish()?;
         Ok(SelectList { items, positions })
     }
 }

@@ -3,8 +3,10 @@
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::Token;
 
-use super::{Parsed, accept, peek_word, refuse, string};
+use super::{Parsed, accept, peek_word, refuse, refuse_clauses, string};
+use crate::error::Position;
 use crate::limits::MAX_DEPTH;
+use crate::session;
 use crate::types::{DataType, Field, MAX_DECIMAL_PRECISION, MAX_TIMESTAMP_PRECISION};
 
 /// The declared length of a string. As in Flink, only a `CAST` enforces it.
@@ -21,6 +23,8 @@ pub(crate) struct DeclaredType {
     pub data_type: DataType,
     pub length: Length,
     pub nullable: bool,
+    /// Whether an array or map within it has `NOT NULL` elements.
+    pub has_required_elements: bool,
 }
 
 pub(super) fn parse_type(parser: &mut Parser<'_>, depth: usize) -> Parsed<DeclaredType> {
@@ -30,6 +34,7 @@ pub(super) fn parse_type(parser: &mut Parser<'_>, depth: usize) -> Parsed<Declar
     let name = peek_word(parser, 0);
     let token = parser.next_token();
     let mut length = Length::Any;
+    let mut has_required_elements = false;
     let data_type = match name.as_str() {
         "BOOLEAN" => DataType::Boolean,
         "TINYINT" => DataType::TinyInt,
@@ -77,23 +82,32 @@ pub(super) fn parse_type(parser: &mut Parser<'_>, depth: usize) -> Parsed<Declar
             if accept(parser, "WITH LOCAL TIME ZONE") {
                 DataType::TimestampLtz(precision)
             } else {
+                refuse_clauses(parser, &["WITH TIME ZONE"])?;
                 accept(parser, "WITHOUT TIME ZONE");
                 DataType::Timestamp(precision)
             }
         }
         "ARRAY" | "MAP" => {
             parser.expect_token(&Token::Lt)?;
-            let first = parse_type(parser, depth + 1)?.data_type.into();
+            let mut element = parse_type(parser, depth + 1)?;
             let collection = if name == "MAP" {
                 parser.expect_token(&Token::Comma)?;
-                DataType::Map(first, parse_type(parser, depth + 1)?.data_type.into())
+                let key = std::mem::replace(&mut element, parse_type(parser, depth + 1)?);
+                DataType::Map(key.data_type.into(), element.data_type.into())
             } else {
-                DataType::Array(first)
+                DataType::Array(element.data_type.into())
             };
+            has_required_elements = !element.nullable || element.has_required_elements;
             parser.expect_token(&Token::Gt)?;
             collection
         }
-        "ROW" => row(parser, depth)?,
+        "MULTISET" => {
+            parser.expect_token(&Token::Lt)?;
+            let element = parse_type(parser, depth + 1)?.data_type;
+            parser.expect_token(&Token::Gt)?;
+            DataType::Map(element.into(), DataType::Int.into())
+        }
+        "ROW" => row(parser, depth, &mut has_required_elements)?,
         "" => return parser.expected("a type", token),
         _ => return refuse(token.span, &format!("the type {name} is not supported")),
     };
@@ -102,6 +116,7 @@ pub(super) fn parse_type(parser: &mut Parser<'_>, depth: usize) -> Parsed<Declar
         data_type,
         length,
         nullable,
+        has_required_elements,
     })
 }
 
@@ -109,12 +124,23 @@ fn precision(parser: &mut Parser<'_>, default: u64) -> Parsed<u8> {
     let span = parser.peek_token_ref().span;
     let precision = parser.parse_optional_precision()?.unwrap_or(default);
     if precision > MAX_TIMESTAMP_PRECISION.into() {
-        return refuse(span, "a precision above 6 (microseconds) is not supported");
+        if precision > 9 {
+            return refuse(span, "the precision of a time must be 0 to 9");
+        }
+        session::ignore(
+            Position::START.narrow(span),
+            "a precision above 6: times are truncated to microseconds".to_owned(),
+        );
+        return Ok(MAX_TIMESTAMP_PRECISION);
     }
     Ok(precision as u8)
 }
 
-fn row(parser: &mut Parser<'_>, depth: usize) -> Parsed<DataType> {
+fn row(
+    parser: &mut Parser<'_>,
+    depth: usize,
+    has_required_elements: &mut bool,
+) -> Parsed<DataType> {
     let close = if parser.consume_token(&Token::LParen) {
         Token::RParen
     } else {
@@ -133,8 +159,10 @@ fn row(parser: &mut Parser<'_>, depth: usize) -> Parsed<DataType> {
         let DeclaredType {
             data_type,
             nullable,
+            has_required_elements: in_field,
             ..
         } = parse_type(parser, depth + 1)?;
+        *has_required_elements |= in_field;
         let _comment = parser.maybe_parse(string)?;
         Ok(Field {
             name: name.value,

@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use sqlparser::ast::{Expr, Ident, Value};
+use sqlparser::ast::{Expr, Ident};
 use sqlparser::dialect::Dialect;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -12,7 +12,8 @@ use sqlparser::tokenizer::{Location, Token};
 
 use super::data_type::{DeclaredType, parse_type};
 use super::match_recognize::{self, MatchClause};
-use super::{Parsed, accept, expect, names, peek_word};
+use super::property::Property;
+use super::{Parsed, accept, expect, json, names, peek_word, qualified_name};
 use crate::limits::MAX_OPERATORS;
 
 /// Parses the expressions that `sqlparser` lacks into `Expr::Prefixed`, with a tuple of operands.
@@ -24,6 +25,10 @@ pub(crate) struct FlinkDialect {
     matches: RefCell<BTreeMap<Location, Rc<MatchClause>>>,
     /// Infix operators in the current statement.
     pub(super) operators: Cell<usize>,
+    /// The earlier parts of each dotted name, by the location of its last part.
+    pub(super) qualifiers: RefCell<BTreeMap<Location, Vec<String>>>,
+    /// Each `OPTIONS` hint and whether it was applied, by the location of the token before it.
+    pub(super) table_hints: RefCell<BTreeMap<Location, (Vec<Property>, bool)>>,
 }
 
 impl FlinkDialect {
@@ -38,6 +43,29 @@ impl FlinkDialect {
         ))
     }
 
+    /// The catalog and database that precede a name.
+    pub fn qualifiers(&self, name: &Ident) -> Vec<String> {
+        let qualifiers = self.qualifiers.borrow();
+        qualifiers
+            .get(&name.span.start)
+            .map_or(Vec::new(), Clone::clone)
+    }
+
+    /// The options in the hint that follows a table's name.
+    pub fn apply_table_hint(&self, name: &Ident) -> Option<Vec<Property>> {
+        let mut hints = self.table_hints.borrow_mut();
+        let (options, is_applied) = hints.get_mut(&name.span.start)?;
+        *is_applied = true;
+        Some(options.clone())
+    }
+
+    /// An option in a hint that follows no table's name.
+    pub fn stray_table_hint(&self) -> Option<Property> {
+        let hints = self.table_hints.borrow();
+        let mut stray = hints.values().filter(|(_, is_applied)| !is_applied);
+        stray.find_map(|(options, _)| options.first().cloned())
+    }
+
     fn parse_extension(&self, parser: &mut Parser<'_>, word: &str) -> Parsed<Expr> {
         let span = parser.next_token().span;
         let operands = match word {
@@ -49,7 +77,7 @@ impl FlinkDialect {
                 Vec::new()
             }
             "TABLE" => {
-                let mut operands = vec![parser.parse_identifier()?];
+                let mut operands = vec![qualified_name(parser)?];
                 if accept(parser, "PARTITION BY") {
                     operands.extend(names(parser)?);
                     if operands.len() == 1 {
@@ -58,7 +86,9 @@ impl FlinkDialect {
                 }
                 operands.into_iter().map(Expr::Identifier).collect()
             }
-            "JSON_OBJECT" => json_object(parser)?,
+            "JSON_OBJECT" => json::object(parser)?,
+            "JSON_ARRAY" => json::array(parser)?,
+            "JSON_VALUE" => json::value(parser)?,
             "MAP" | "ARRAY" => {
                 parser.expect_token(&Token::LBracket)?;
                 let operands = parser.parse_comma_separated(Parser::parse_expr)?;
@@ -80,24 +110,6 @@ impl FlinkDialect {
             value: Box::new(Expr::Tuple(operands)),
         })
     }
-}
-
-/// The operands of `JSON_OBJECT`: whether to omit nulls, then alternating keys and values.
-fn json_object(parser: &mut Parser<'_>) -> Parsed<Vec<Expr>> {
-    parser.expect_token(&Token::LParen)?;
-    let mut operands = Vec::new();
-    let mut more = parser.peek_token_ref().token != Token::RParen;
-    while more {
-        accept(parser, "KEY");
-        operands.push(parser.parse_expr()?);
-        expect(parser, "VALUE")?;
-        operands.push(parser.parse_expr()?);
-        more = parser.consume_token(&Token::Comma);
-    }
-    let omit_nulls = !accept(parser, "NULL ON NULL") && accept(parser, "ABSENT ON NULL");
-    operands.insert(0, Expr::value(Value::Boolean(omit_nulls)));
-    parser.expect_token(&Token::RParen)?;
-    Ok(operands)
 }
 
 impl Dialect for FlinkDialect {
@@ -150,7 +162,7 @@ impl Dialect for FlinkDialect {
             ("MATCH_RECOGNIZE", _)
             | ("TABLE", Token::Word(_))
             | ("MAP" | "ARRAY", Token::LBracket)
-            | ("CAST" | "TRY_CAST" | "JSON_OBJECT", Token::LParen) => {
+            | ("CAST" | "TRY_CAST" | "JSON_OBJECT" | "JSON_ARRAY" | "JSON_VALUE", Token::LParen) => {
                 Some(self.parse_extension(parser, &word))
             }
             // The parser would take these for column names, and report an error further on.

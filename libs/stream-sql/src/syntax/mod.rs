@@ -1,25 +1,32 @@
 //! Parsing. `sqlparser` reads queries and expressions; this module adds Flink's statements, types
 //! and table arguments.
 
+mod create_table;
 mod data_type;
+mod diagnosis;
 mod dialect;
+mod hints;
+mod json;
 mod literal;
 mod match_recognize;
+mod property;
 mod statement;
 mod term;
+mod tokens;
 
 use sqlparser::ast::{Ident, ObjectName, Spanned};
 use sqlparser::parser::{Parser, ParserError};
 use sqlparser::tokenizer::{Location, Span, Token};
 
 use crate::error::{Position, Result};
+pub(crate) use create_table::{ColumnSource, CreateTable, Like, Merge};
 pub(crate) use data_type::Length;
 pub(crate) use dialect::FlinkDialect;
+pub(crate) use hints::parse_ttl_hints;
 pub(crate) use literal::interval_unit;
 pub(crate) use match_recognize::MatchClause;
-pub(crate) use statement::{
-    ColumnSource, CreateTable, Insert, Property, Statement, parse_script, parse_ttl_hints,
-};
+pub(crate) use property::Property;
+pub(crate) use statement::{Statement, parse_script};
 pub(crate) use term::{Call, Order, Over, OverClause, Term, TermKind};
 
 type Parsed<T> = Result<T, ParserError>;
@@ -42,13 +49,19 @@ impl Position {
     }
 }
 
-/// The only part of a name. There are no catalogs or databases.
+/// The last part of a table's name.
+pub(crate) fn table_name(name: &ObjectName) -> Result<&Ident> {
+    let last = name.0.last().and_then(|part| part.as_ident());
+    last.map_or_else(|| simple_name(name), Ok)
+}
+
+/// The only part of the name of a function, a column or an alias.
 pub(crate) fn simple_name(name: &ObjectName) -> Result<&Ident> {
     match name.0.as_slice() {
         [part] if let Some(name) = part.as_ident() => Ok(name),
         _ => Position::START
             .narrow(name.span())
-            .unsupported("a name with a catalog or database"),
+            .unsupported("a qualified name in this place"),
     }
 }
 
@@ -101,4 +114,35 @@ fn names(parser: &mut Parser<'_>) -> Parsed<Vec<Ident>> {
     let names = parser.parse_comma_separated(Parser::parse_identifier)?;
     parser.expect_token(&Token::RParen)?;
     Ok(names)
+}
+
+fn here(parser: &Parser<'_>) -> Position {
+    Position::START.narrow(parser.peek_token_ref().span)
+}
+
+fn refuse_clauses(parser: &mut Parser<'_>, clauses: &[&str]) -> Parsed<()> {
+    let span = parser.peek_token_ref().span;
+    match clauses.iter().find(|clause| accept(parser, clause)) {
+        Some(clause) => refuse(
+            span,
+            &format!("{clause} is not supported in this statement"),
+        ),
+        None => Ok(()),
+    }
+}
+
+fn comment(parser: &mut Parser<'_>) -> Parsed<()> {
+    if accept(parser, "COMMENT") {
+        string(parser)?;
+    }
+    Ok(())
+}
+
+/// `[[catalog.]database.]name`. Returns the last part; [`FlinkDialect::qualifiers`] has the others.
+fn qualified_name(parser: &mut Parser<'_>) -> Parsed<Ident> {
+    let mut name = parser.parse_identifier()?;
+    while parser.consume_token(&Token::Period) {
+        name = parser.parse_identifier()?;
+    }
+    Ok(name)
 }

@@ -1,52 +1,91 @@
 //! The statements of a script.
 
-use sqlparser::ast::{Expr, Ident, Query};
-use sqlparser::keywords::Keyword;
-use sqlparser::parser::{Parser, ParserError};
-use sqlparser::tokenizer::{Token, TokenWithSpan, Tokenizer, Whitespace};
+use sqlparser::ast::{Ident, Query};
+use sqlparser::parser::Parser;
+use sqlparser::tokenizer::Token;
 
-use super::data_type::{DeclaredType, parse_type};
-use super::{FlinkDialect, Parsed, accept, expect, names, peek_word, refuse, string};
-use crate::error::{Position, Result, SqlError};
-use crate::limits::MAX_DEPTH;
-use crate::types::Field;
+use super::create_table::{CreateTable, create_table};
+use super::diagnosis::diagnose;
+use super::property::{Property, properties, property, setting_text};
+use super::tokens::tokenize;
+use super::{
+    FlinkDialect, Parsed, accept, comment, expect, here, names, peek_word, qualified_name, refuse,
+    refuse_clauses,
+};
+use crate::error::{Errors, Position, Result, SqlError};
+use crate::limits::{MAX_DEPTH, MAX_ERRORS};
 
-/// Parts of option names that mark credentials and their settings.
-const CREDENTIALS: [&str; 8] = [
-    "password",
-    "secret",
-    "token",
-    "sasl.",
-    "ssl.",
-    "security.",
-    "auth.",
-    "credential",
+/// Flink's other statements, by their first words.
+const UNSUPPORTED: [(&str, &[&str]); 8] = [
+    (
+        "user-defined functions are not supported",
+        &[
+            "CREATE FUNCTION",
+            "CREATE TEMPORARY FUNCTION",
+            "CREATE TEMPORARY SYSTEM FUNCTION",
+            "DROP FUNCTION",
+            "ADD JAR",
+            "LOAD MODULE",
+            "USE MODULES",
+        ],
+    ),
+    (
+        "ALTER is not supported; edit the CREATE statement",
+        &["ALTER"],
+    ),
+    (
+        "replacing a table or view is not supported; use DROP and CREATE",
+        &["CREATE OR REPLACE", "REPLACE TABLE"],
+    ),
+    (
+        "materialized tables are not supported; use CREATE TABLE ... AS",
+        &["CREATE MATERIALIZED"],
+    ),
+    (
+        "models are not supported",
+        &["CREATE MODEL", "CREATE TEMPORARY MODEL"],
+    ),
+    (
+        "INSERT OVERWRITE, UPDATE, DELETE and TRUNCATE need batch mode, which is not supported",
+        &["INSERT OVERWRITE", "UPDATE", "DELETE", "TRUNCATE"],
+    ),
+    (
+        "EXPLAIN is not supported in a script; run `quorate stream explain`",
+        &["EXPLAIN"],
+    ),
+    (
+        "dropping a database or catalog is not supported",
+        &["DROP DATABASE", "DROP CATALOG"],
+    ),
 ];
 
 pub(crate) enum Statement {
-    CreateTable(Box<CreateTable>),
-    CreateView(Ident, Vec<Ident>, Box<Query>),
+    CreateTable {
+        ddl: Box<CreateTable>,
+        query: Option<Box<Query>>,
+        if_not_exists: bool,
+    },
+    CreateView {
+        name: Ident,
+        columns: Vec<Ident>,
+        query: Box<Query>,
+        if_not_exists: bool,
+    },
+    Drop {
+        name: Ident,
+        if_exists: bool,
+    },
+    UseCatalog(Ident),
+    UseDatabase(Ident),
     Insert(Insert),
     Select(Box<Query>),
     Set(Property),
-}
-
-pub(crate) struct CreateTable {
-    pub name: Ident,
-    pub columns: Vec<(Ident, ColumnSource)>,
-    pub primary_key: Vec<Ident>,
-    pub watermark: Option<(Ident, Expr)>,
-    pub options: Vec<Property>,
-}
-
-pub(crate) enum ColumnSource {
-    Physical(Field),
-    Metadata {
-        field: Field,
-        key: String,
-        is_virtual: bool,
-    },
-    Computed(Box<Expr>),
+    /// `RESET`, of one setting or of all.
+    Reset(Option<String>),
+    /// A statement without effect, by its first words.
+    Ignored(&'static str),
+    /// A syntax error, and the table or view that the statement declares.
+    Invalid(SqlError, Option<Ident>),
 }
 
 pub(crate) struct Insert {
@@ -55,28 +94,22 @@ pub(crate) struct Insert {
     pub query: Box<Query>,
 }
 
-/// `'key' = 'value'`.
-#[derive(Clone)]
-pub(crate) struct Property {
-    pub position: Position,
-    pub key: String,
-    pub value: String,
-}
-
 pub(crate) fn parse_script(
     dialect: &FlinkDialect,
     sql: &str,
+    errors: &mut Errors,
 ) -> Result<Vec<(Position, Statement)>> {
     let mut parser = Parser::new(dialect)
         .with_recursion_limit(MAX_DEPTH)
         .with_tokens_with_locations(super::match_recognize::wrap_clauses(tokenize(
-            dialect, sql,
+            dialect, sql, errors,
         )?));
     let parser = &mut parser;
     let mut statements = Vec::new();
     // All INSERTs form one job, so a statement set only has to be well-formed.
     let mut open_set = None;
-    while parser.peek_token_ref().token != Token::EOF {
+    let mut invalid = 0;
+    while invalid < MAX_ERRORS && parser.peek_token_ref().token != Token::EOF {
         // Skips whitespace, to which the parser cannot rewind.
         parser.advance_token();
         parser.prev_token();
@@ -90,116 +123,20 @@ pub(crate) fn parse_script(
         } else if open_set.is_some() && accept(parser, "END") {
             open_set = None;
         } else if !parser.consume_token(&Token::SemiColon) {
-            let statement =
-                statement(parser).map_err(|error| innermost_error(parser, start, error))?;
+            let mut declared = None;
+            let statement = statement(parser, &mut declared).unwrap_or_else(|error| {
+                invalid += 1;
+                Statement::Invalid(diagnose(parser, start, error), declared)
+            });
             statements.push((position, statement));
         }
     }
-    match open_set {
-        Some(position) => position.fail("the statement set has no END"),
-        None => Ok(statements),
-    }
-}
-
-fn tokenize(dialect: &FlinkDialect, sql: &str) -> Result<Vec<TokenWithSpan>> {
-    // Some editors start a file with a byte order mark.
-    let sql = sql.trim_start_matches('\u{feff}');
-    let raw = Tokenizer::new(dialect, sql)
-        .tokenize_with_location()
-        .map_err(|error| {
-            Position::START
-                .narrow(error.location.span_to(error.location))
-                .error(error.message)
-        })?;
-    let (mut tokens, mut after_select) = (Vec::new(), false);
-    for mut token in raw {
-        let position = Position::START.narrow(token.span);
-        match &mut token.token {
-            Token::Whitespace(Whitespace::MultiLineComment(text)) if text.starts_with('+') => {
-                if !after_select {
-                    return position.unsupported("a table hint");
-                }
-            }
-            // The parser would take some other comments for hints.
-            Token::Whitespace(space) => *space = Whitespace::Space,
-
-            Token::Word(word) => after_select = word.keyword == Keyword::SELECT,
-            Token::DoubleQuotedString(_) => {
-                return position.fail("write strings in single quotes, and names in backticks");
-            }
-            // Flink has no shift operator: this closes two nested types.
-            Token::ShiftRight => {
-                token.token = Token::Gt;
-                tokens.push(token.clone());
-            }
-            _ => after_select = false,
-        }
-        tokens.push(token);
-    }
-    // Gives an unexpected end of the script a location.
-    if let Some(last) = tokens
-        .iter()
-        .rfind(|token| !matches!(token.token, Token::Whitespace(_)))
+    if let Some(position) = open_set
+        && invalid < MAX_ERRORS
     {
-        tokens.push(TokenWithSpan::at(Token::EOF, last.span.end, last.span.end));
+        errors.add(position.error("the statement set has no END"));
     }
-    Ok(tokens)
-}
-
-fn here(parser: &Parser<'_>) -> Position {
-    Position::START.narrow(parser.peek_token_ref().span)
-}
-
-fn located(error: ParserError, fallback: Position) -> SqlError {
-    let (ParserError::ParserError(text) | ParserError::TokenizerError(text)) = error else {
-        return fallback.error(
-            "the statement is nested too deeply or has too many operators; split it into views",
-        );
-    };
-    let text = text
-        .replacen("Expected:", "expected", 1)
-        .replacen("found: EOF", "found the end of the script", 1)
-        .replacen("found:", "found", 1);
-    let split = || {
-        let (message, location) = text.rsplit_once(" at Line: ")?;
-        let (line, column) = location.split_once(", Column: ")?;
-        Some(
-            Position {
-                line: line.parse().ok()?,
-                column: column.parse().ok()?,
-            }
-            .error(message),
-        )
-    };
-    split().unwrap_or_else(|| fallback.error(&text))
-}
-
-/// Locates a syntax error. The parser backtracks out of a faulty subquery and reports its start,
-/// so each subquery up to the error is parsed again on its own.
-fn innermost_error(parser: &mut Parser<'_>, start: usize, error: ParserError) -> SqlError {
-    let too_deep = error == ParserError::RecursionLimitExceeded;
-    while parser.index() > start {
-        parser.prev_token();
-    }
-    let mut best = located(error, here(parser));
-    while !too_deep && parser.peek_token_ref().token != Token::EOF && here(parser) <= best.position
-    {
-        if parser.next_token().token == Token::LParen
-            && matches!(peek_word(parser, 0).as_str(), "SELECT" | "WITH")
-        {
-            let subquery = parser.try_parse(|parser| {
-                parser
-                    .parse_query()
-                    .and_then(|_| parser.expect_token(&Token::RParen))
-            });
-            if let Err(error) = subquery {
-                best = std::cmp::max_by_key(best, located(error, Position::START), |error| {
-                    error.position
-                });
-            }
-        }
-    }
-    best
+    Ok(statements)
 }
 
 fn starts_query(parser: &Parser<'_>, ahead: usize) -> bool {
@@ -209,17 +146,34 @@ fn starts_query(parser: &Parser<'_>, ahead: usize) -> bool {
     ) || parser.peek_nth_token_ref(ahead).token == Token::LParen
 }
 
-fn statement(parser: &mut Parser<'_>) -> Parsed<Statement> {
+/// Sets `declared` as soon as the name of a new table or view is known.
+fn statement(parser: &mut Parser<'_>, declared: &mut Option<Ident>) -> Parsed<Statement> {
     let statement = if accept(parser, "CREATE TABLE") || accept(parser, "CREATE TEMPORARY TABLE") {
-        Statement::CreateTable(Box::new(create_table(parser)?))
+        let if_not_exists = accept(parser, "IF NOT EXISTS");
+        let name = declared.insert(qualified_name(parser)?).clone();
+        let ddl = Box::new(create_table(parser, name)?);
+        let query = accept(parser, "AS")
+            .then(|| parser.parse_query())
+            .transpose()?;
+        Statement::CreateTable {
+            ddl,
+            query,
+            if_not_exists,
+        }
     } else if accept(parser, "CREATE VIEW") || accept(parser, "CREATE TEMPORARY VIEW") {
-        accept(parser, "IF NOT EXISTS");
-        let (name, columns) = (parser.parse_identifier()?, names(parser)?);
+        let if_not_exists = accept(parser, "IF NOT EXISTS");
+        let name = declared.insert(qualified_name(parser)?).clone();
+        let columns = names(parser)?;
         comment(parser)?;
         expect(parser, "AS")?;
-        Statement::CreateView(name, columns, parser.parse_query()?)
-    } else if accept(parser, "INSERT INTO") {
-        let table = parser.parse_identifier()?;
+        Statement::CreateView {
+            name,
+            columns,
+            query: parser.parse_query()?,
+            if_not_exists,
+        }
+    } else if accept(parser, "INSERT INTO") || accept(parser, "EXECUTE INSERT INTO") {
+        let table = qualified_name(parser)?;
         refuse_clauses(parser, &["PARTITION"])?;
         let columns = if starts_query(parser, 1) {
             Vec::new()
@@ -236,14 +190,13 @@ fn statement(parser: &mut Parser<'_>) -> Parsed<Statement> {
             query,
         })
     } else if accept(parser, "SET") {
-        Statement::Set(property(parser)?)
+        Statement::Set(property(parser, setting_text)?)
+    } else if accept(parser, "RESET") {
+        Statement::Reset(parser.maybe_parse(setting_text)?)
     } else if starts_query(parser, 0) {
         Statement::Select(parser.parse_query()?)
     } else {
-        return refuse(
-            parser.peek_token_ref().span,
-            "this statement is not supported; use CREATE TABLE, CREATE VIEW, INSERT INTO or SET",
-        );
+        catalog_statement(parser)?
     };
     match parser.peek_token_ref().token {
         Token::SemiColon | Token::EOF => Ok(statement),
@@ -251,172 +204,60 @@ fn statement(parser: &mut Parser<'_>) -> Parsed<Statement> {
     }
 }
 
-fn refuse_clauses(parser: &mut Parser<'_>, clauses: &[&str]) -> Parsed<()> {
+fn accept_any(parser: &mut Parser<'_>, choices: &[&'static str]) -> Option<&'static str> {
+    choices.iter().copied().find(|words| accept(parser, words))
+}
+
+fn catalog_statement(parser: &mut Parser<'_>) -> Parsed<Statement> {
+    const DROP: [&str; 4] = [
+        "DROP TABLE",
+        "DROP VIEW",
+        "DROP TEMPORARY TABLE",
+        "DROP TEMPORARY VIEW",
+    ];
     let span = parser.peek_token_ref().span;
-    match clauses.iter().find(|clause| accept(parser, clause)) {
-        Some(clause) => refuse(
-            span,
-            &format!("{clause} is not supported in this statement"),
-        ),
-        None => Ok(()),
-    }
-}
-
-fn comment(parser: &mut Parser<'_>) -> Parsed<()> {
-    if accept(parser, "COMMENT") {
-        string(parser)?;
-    }
-    Ok(())
-}
-
-fn property(parser: &mut Parser<'_>) -> Parsed<Property> {
-    let (position, span) = (here(parser), parser.peek_token_ref().span);
-    let key = string(parser)?;
-    let name = key.to_ascii_lowercase();
-    let credentials = || {
-        refuse(
-            span,
-            "credentials and TLS settings are not allowed in SQL; name a CommitLog in spec.commitLog, or Secrets in spec.kafka",
-        )
-    };
-    if !name.starts_with("fields.") && CREDENTIALS.iter().any(|part| name.contains(part)) {
-        return credentials();
-    }
-    if !parser.consume_token(&Token::Eq) {
-        return refuse(span, "expected 'name' = 'value'");
-    }
-    let value = string(parser)?;
-    if (name.ends_with("url") || name.ends_with("servers")) && value.contains(['@', '?']) {
-        return credentials();
-    }
-    Ok(Property {
-        position,
-        key,
-        value,
-    })
-}
-
-fn properties(parser: &mut Parser<'_>) -> Parsed<Vec<Property>> {
-    parser.expect_token(&Token::LParen)?;
-    let properties = parser.parse_comma_separated(property)?;
-    if !parser.consume_token(&Token::RParen) {
-        return refuse(parser.peek_token_ref().span, "expected `,` or `)`");
-    }
-    Ok(properties)
-}
-
-/// Parses the text of a hint comment: `STATE_TTL('table' = 'duration', ...), ...`.
-pub(crate) fn parse_ttl_hints(text: &str, position: Position) -> Result<Vec<Property>> {
-    let dialect = FlinkDialect::default();
-    let parse = || -> Parsed<_> {
-        let mut parser = Parser::new(&dialect).try_with_sql(text)?;
-        let hints = parser.parse_comma_separated(|parser| {
-            expect(parser, "STATE_TTL").and_then(|()| properties(parser))
-        })?;
-        parser.expect_token(&Token::EOF)?;
-        Ok(hints
-            .into_iter()
-            .flatten()
-            .map(|hint| Property { position, ..hint })
-            .collect())
-    };
-    parse().or_else(|_| position.unsupported("a hint other than STATE_TTL('table' = 'duration')"))
-}
-
-fn create_table(parser: &mut Parser<'_>) -> Parsed<CreateTable> {
-    const UNSUPPORTED: &[&str] = &["LIKE", "AS", "PARTITIONED BY", "DISTRIBUTED"];
-    accept(parser, "IF NOT EXISTS");
-    let mut table = CreateTable {
-        name: parser.parse_identifier()?,
-        columns: Vec::new(),
-        primary_key: Vec::new(),
-        watermark: None,
-        options: Vec::new(),
-    };
-    refuse_clauses(parser, UNSUPPORTED)?;
-    parser.expect_token(&Token::LParen)?;
-    parser.parse_comma_separated(|parser| table_element(parser, &mut table))?;
-    if !parser.consume_token(&Token::RParen) {
-        return parser.expected_ref("`,` or `)`", parser.peek_token_ref());
-    }
-    comment(parser)?;
-    refuse_clauses(parser, UNSUPPORTED)?;
-    expect(parser, "WITH")?;
-    table.options = properties(parser)?;
-    refuse_clauses(parser, UNSUPPORTED)?;
-    Ok(table)
-}
-
-fn table_element(parser: &mut Parser<'_>, table: &mut CreateTable) -> Parsed<()> {
-    if accept(parser, "WATERMARK FOR") {
-        let column = parser.parse_identifier()?;
-        if table.watermark.is_some() {
-            return refuse(column.span, "a table can have only one watermark");
+    for (message, starts) in UNSUPPORTED {
+        if accept_any(parser, starts).is_some() {
+            return refuse(span, message);
         }
-        expect(parser, "AS")?;
-        table.watermark = Some((column, parser.parse_expr()?));
-        return Ok(());
     }
-    if primary_key(parser, table, None)? {
-        return Ok(());
-    }
-    let name = parser.parse_identifier()?;
-    let source = if accept(parser, "AS") {
-        ColumnSource::Computed(Box::new(parser.parse_expr()?))
+    Ok(if accept_any(parser, &DROP).is_some() {
+        Statement::Drop {
+            if_exists: accept(parser, "IF EXISTS"),
+            name: qualified_name(parser)?,
+        }
+    } else if accept(parser, "USE CATALOG") {
+        Statement::UseCatalog(parser.parse_identifier()?)
+    } else if accept(parser, "USE") {
+        Statement::UseDatabase(qualified_name(parser)?)
+    } else if let Some(words) = accept_any(parser, &["CREATE DATABASE", "CREATE CATALOG"]) {
+        accept(parser, "IF NOT EXISTS");
+        qualified_name(parser)?;
+        comment(parser)?;
+        let is_in_memory = |it: &Property| it.key == "type" && it.value == "generic_in_memory";
+        if accept(parser, "WITH") && !properties(parser)?.iter().all(is_in_memory) {
+            return refuse(
+                span,
+                "external catalogs and their options are not supported; declare the tables in the script",
+            );
+        }
+        Statement::Ignored(words)
+    } else if let Some(words) = accept_any(
+        parser,
+        &[
+            "SHOW CREATE TABLE",
+            "SHOW CURRENT",
+            "SHOW",
+            "DESCRIBE",
+            "DESC",
+        ],
+    ) {
+        qualified_name(parser)?;
+        Statement::Ignored(words)
     } else {
-        let DeclaredType {
-            data_type,
-            nullable,
-            ..
-        } = parse_type(parser, 0)?;
-        let field = Field {
-            name: name.value.clone(),
-            data_type,
-            nullable,
-        };
-        if accept(parser, "METADATA") {
-            let key = if accept(parser, "FROM") {
-                string(parser)?
-            } else {
-                name.value.clone()
-            };
-            ColumnSource::Metadata {
-                field,
-                key,
-                is_virtual: accept(parser, "VIRTUAL"),
-            }
-        } else {
-            primary_key(parser, table, Some(&name))?;
-            ColumnSource::Physical(field)
-        }
-    };
-    table.columns.push((name, source));
-    comment(parser)
-}
-
-/// Parses the constraint of the table or of a column, and returns whether there is one.
-fn primary_key(
-    parser: &mut Parser<'_>,
-    table: &mut CreateTable,
-    column: Option<&Ident>,
-) -> Parsed<bool> {
-    let span = parser.peek_token_ref().span;
-    if accept(parser, "CONSTRAINT") {
-        parser.parse_identifier()?;
-        expect(parser, "PRIMARY KEY")?;
-    } else if !accept(parser, "PRIMARY KEY") {
-        return Ok(false);
-    }
-    if !table.primary_key.is_empty() {
-        return refuse(span, "a table can have only one primary key");
-    }
-    table.primary_key = match column {
-        Some(column) => vec![column.clone()],
-        None => names(parser)?,
-    };
-    if table.primary_key.is_empty() {
-        return refuse(span, "expected PRIMARY KEY (column, ...)");
-    }
-    expect(parser, "NOT ENFORCED")?;
-    Ok(true)
+        return refuse(
+            span,
+            "this statement is not supported; use CREATE TABLE, CREATE VIEW, INSERT INTO or SET",
+        );
+    })
 }

@@ -261,6 +261,31 @@ impl Converter<'_> {
             } => self
                 .call_present("LIKE", &[Some(expr), Some(pattern), escape_char.as_deref()])?
                 .negate_if(*negated),
+            Ast::SimilarTo {
+                negated,
+                expr,
+                pattern,
+                escape_char,
+            } => self
+                .call_present(
+                    "SIMILAR TO",
+                    &[Some(expr), Some(pattern), escape_char.as_deref()],
+                )?
+                .negate_if(*negated),
+            Ast::Overlay {
+                expr,
+                overlay_what,
+                overlay_from,
+                overlay_for,
+            } => self.call_present(
+                "OVERLAY",
+                &[
+                    Some(expr),
+                    Some(overlay_what),
+                    Some(overlay_from),
+                    overlay_for.as_deref(),
+                ],
+            )?,
             Ast::Position { expr, r#in } => self.call("LOCATE", &[expr, r#in])?,
             Ast::Substring {
                 expr,

@@ -1,13 +1,46 @@
-//! Options of the `kafka` and `upsert-kafka` connectors and of their formats.
+//! Options of the `kafka` and `upsert-kafka` connectors.
 
-use super::options::Options;
-use crate::connector::{
-    AvroOptions, Encoding, Format, JsonOptions, KafkaSink, KafkaSource, KafkaTable, Metadata,
-    Startup,
-};
+use super::format;
+use super::options::{Options, is_name};
+use crate::connector::{Debezium, Encoding, KafkaSink, KafkaSource, KafkaTable, Metadata, Startup};
 use crate::error::Result;
 use crate::syntax::Property;
 use crate::types::{DataType, Field};
+
+/// Options that tune Flink or the Java client, or that the table's startup mode does not use.
+pub(super) const WITHOUT_EFFECT: &[&str] = &[
+    "properties.acks",
+    "properties.auto.commit.*",
+    "properties.auto.offset.reset",
+    "properties.batch.size",
+    "properties.buffer.memory",
+    "properties.check.crcs",
+    "properties.client.*",
+    "properties.compression.*",
+    "properties.connections.*",
+    "properties.default.api.timeout.ms",
+    "properties.delivery.timeout.ms",
+    "properties.enable.auto.commit",
+    "properties.enable.idempotence",
+    "properties.fetch.*",
+    "properties.heartbeat.*",
+    "properties.linger.ms",
+    "properties.max.*",
+    "properties.metadata.*",
+    "properties.metric*",
+    "properties.partition.assignment.strategy",
+    "properties.receive.buffer.bytes",
+    "properties.reconnect.*",
+    "properties.request.timeout.ms",
+    "properties.retries",
+    "properties.retry.*",
+    "properties.send.buffer.bytes",
+    "properties.session.timeout.ms",
+    "properties.socket.*",
+    "properties.zookeeper.*",
+    "sink.buffer-flush.*",
+    "sink.transaction-naming-strategy",
+];
 
 pub(super) fn metadata(key: &str) -> Option<(Metadata, DataType)> {
     Some(match key {
@@ -19,16 +52,22 @@ pub(super) fn metadata(key: &str) -> Option<(Metadata, DataType)> {
             Metadata::Headers,
             DataType::Map(DataType::String.into(), DataType::Bytes.into()),
         ),
+        "value.ingestion-timestamp" => (Metadata::Envelope("ts_ms"), DataType::TimestampLtz(3)),
+        "value.source.timestamp" => (Metadata::Origin("ts_ms"), DataType::TimestampLtz(3)),
+        "value.source.database" => (Metadata::Origin("db"), DataType::String),
+        "value.source.schema" => (Metadata::Origin("schema"), DataType::String),
+        "value.source.table" => (Metadata::Origin("table"), DataType::String),
         _ => return None,
     })
 }
 
-/// The topics and the record layout. `upsert_key` is present for `upsert-kafka`.
+/// The topics and the record layout.
 pub(super) fn table(
     options: &mut Options,
     stored: &[Field],
     metadata: Vec<(usize, Metadata)>,
-    upsert_key: Option<&[usize]>,
+    primary_key: &[usize],
+    upsert: bool,
 ) -> Result<KafkaTable> {
     if let Some(pattern) = options.take("topic-pattern") {
         return pattern
@@ -42,7 +81,10 @@ pub(super) fn table(
     )?;
     let bootstrap_servers = match options.take("properties.bootstrap.servers") {
         Some(servers) => list(
-            &servers,
+            &Property {
+                value: servers.value.replace("PLAINTEXT://", ""),
+                ..servers
+            },
             ',',
             is_address,
             "host:port pairs, separated by commas",
@@ -52,7 +94,7 @@ pub(super) fn table(
     let mut physical: Vec<_> = (0..stored.len())
         .filter(|index| metadata.iter().all(|(column, _)| column != index))
         .collect();
-    let key_columns = match (upsert_key, options.take("key.fields")) {
+    let key_columns = match (upsert.then_some(primary_key), options.take("key.fields")) {
         (Some(_), Some(fields)) => {
             return fields.invalid("is not allowed: the key of upsert-kafka is the PRIMARY KEY");
         }
@@ -76,50 +118,73 @@ pub(super) fn table(
     };
     let except_key = options.is("value.fields-include", "EXCEPT_KEY", "ALL")?;
     physical.retain(|column| !except_key || !key_columns.contains(column));
+    let fields_of =
+        |columns: &[usize]| Vec::from_iter(columns.iter().map(|it| stored[*it].clone()));
     let key = if key_columns.is_empty() {
         if let Some(format) = options.take("key.format") {
             return format.invalid("needs 'key.fields'");
         }
         None
     } else {
-        let format = options.required("key.format")?;
-        let mut key = encoding(
-            options,
-            &format,
-            format!("{}-key", topics[0]),
-            stored,
-            key_columns,
-        )?;
+        let option = options.required("key.format")?;
+        let mut fields = fields_of(&key_columns);
         if let Some(prefix) = options.take("key.fields-prefix") {
-            for field in &mut key.fields {
+            for field in &mut fields {
                 match field.name.strip_prefix(&prefix.value) {
                     Some(name) if except_key => field.name = name.to_owned(),
                     _ => return prefix.invalid("must start every key column, and needs 'value.fields-include' = 'EXCEPT_KEY'"),
                 }
             }
         }
-        Some(key)
+        Some(Encoding {
+            format: format::parse(
+                options,
+                &option,
+                false,
+                format!("{}-key", topics[0]),
+                &fields,
+            )?,
+            fields,
+            columns: key_columns,
+        })
     };
     let format = match options.take("value.format") {
         Some(format) => format,
-        None => options.required(if upsert_key.is_some() {
-            "value.format"
-        } else {
-            "format"
-        })?,
+        None => options.required(if upsert { "value.format" } else { "format" })?,
     };
-    let value = encoding(
-        options,
-        &format,
-        format!("{}-value", topics[0]),
-        stored,
-        physical,
-    )?;
+    let fields = fields_of(&physical);
+    let value = Encoding {
+        format: format::parse(
+            options,
+            &format,
+            !upsert,
+            format!("{}-value", topics[0]),
+            &fields,
+        )?,
+        fields,
+        columns: physical,
+    };
+    let debezium = format::envelope(options, &format)?.map(|has_schema| Debezium {
+        has_schema,
+        primary_key: primary_key.to_vec(),
+    });
+    if debezium.is_some() && except_key {
+        return format
+            .invalid("has all columns in its events, so it needs 'value.fields-include' = 'ALL'");
+    }
+    if debezium.is_none()
+        && metadata
+            .iter()
+            .any(|(_, it)| matches!(it, Metadata::Envelope(_) | Metadata::Origin(_)))
+    {
+        return format.invalid("has no 'value.' metadata; only the Debezium formats do");
+    }
     Ok(KafkaTable {
         position: options.position,
         topics,
         bootstrap_servers,
-        upsert: upsert_key.is_some(),
+        upsert,
+        debezium,
         key,
         value,
         metadata,
@@ -144,13 +209,6 @@ fn list(
     Ok(items)
 }
 
-fn is_name(text: &str, punctuation: &str) -> bool {
-    !text.is_empty()
-        && text
-            .chars()
-            .all(|letter| letter.is_ascii_alphanumeric() || punctuation.contains(letter))
-}
-
 fn is_topic(name: &str) -> bool {
     is_name(name, "._-") && name.len() <= 249 && !matches!(name, "." | "..")
 }
@@ -161,84 +219,14 @@ fn is_address(address: &str) -> bool {
     })
 }
 
-fn encoding(
-    options: &mut Options,
-    option: &Property,
-    subject: String,
-    stored: &[Field],
-    columns: Vec<usize>,
-) -> Result<Encoding> {
-    let name = option.choice(&["json", "avro-confluent", "raw"])?;
-    let key = |suffix| format!("{}{name}.{suffix}", option.key.trim_end_matches("format"));
-    let fields: Vec<_> = columns
-        .iter()
-        .map(|column| stored[*column].clone())
-        .collect();
-    if let Some(field) = fields
-        .iter()
-        .find(|field| !has_string_keys(&field.data_type))
-    {
-        return option.invalid(&format!(
-            "cannot encode `{}`: the keys of a map must be strings",
-            field.name
-        ));
-    }
-    if name == "json" {
-        // Decimals are never written with an exponent.
-        options.choice(&key("encode.decimal-as-plain-number"), &["true"])?;
-    }
-    let format = match (name, fields.as_slice()) {
-        ("json", _) => Format::Json(JsonOptions {
-            iso_8601: options.is(&key("timestamp-format.standard"), "ISO-8601", "SQL")?,
-            fail_on_missing_field: options.flag(&key("fail-on-missing-field"))?,
-            ignore_parse_errors: options.flag(&key("ignore-parse-errors"))?,
-            ignore_null_fields: options.flag(&key("encode.ignore-null-fields"))?,
-        }),
-        (
-            "raw",
-            [
-                Field {
-                    data_type: DataType::String | DataType::Bytes,
-                    ..
-                },
-            ],
-        ) => Format::Raw,
-        ("raw", _) => {
-            return option.invalid("= 'raw' needs exactly one column, of type STRING or BYTES");
-        }
-        _ => {
-            let url = options
-                .take(&key("url"))
-                .or_else(|| options.take(&key("schema-registry.url")));
-            if let Some(url) = &url
-                && !matches!(url.value.split_once("://"), Some(("http" | "https", rest)) if is_name(rest, "._-[:]/%~"))
-            {
-                return url.invalid("must be one http:// or https:// URL");
-            }
-            Format::Avro(AvroOptions {
-                url: url.map(|url| url.value),
-                subject: options.text(&key("subject"))?.unwrap_or(subject),
-            })
-        }
-    };
-    Ok(Encoding {
-        format,
-        fields,
-        columns,
-    })
-}
-
-fn has_string_keys(data_type: &DataType) -> bool {
-    match data_type {
-        DataType::Map(key, value) => **key == DataType::String && has_string_keys(value),
-        DataType::Array(element) => has_string_keys(element),
-        DataType::Row(fields) => fields.iter().all(|field| has_string_keys(&field.data_type)),
-        _ => true,
-    }
-}
-
 pub(super) fn source(options: &mut Options, table: KafkaTable) -> Result<KafkaSource> {
     let group_id = options.text("properties.group.id")?;
+    if let Some(interval) = options.take("scan.topic-partition-discovery.interval") {
+        if interval.duration_ms()? == 0 {
+            return interval.invalid("cannot be 0: new partitions are always read");
+        }
+        interval.ignore();
+    }
     // An upsert table is complete only if it is read from its start.
     let startup = if table.upsert {
         Startup::Earliest
@@ -289,14 +277,22 @@ fn startup(options: &mut Options, has_group: bool) -> Result<Startup> {
 }
 
 pub(super) fn sink(options: &mut Options, table: KafkaTable) -> Result<KafkaSink> {
+    // As in Flink, 'round-robin' spreads only the records without a key, like the default.
+    let is_fixed = match options.choice("sink.partitioner", &["default", "round-robin", "fixed"])? {
+        Some(partitioner) => partitioner == "fixed",
+        // Without a key, only one partition keeps the changes of a row in order.
+        None => table.debezium.is_some() && table.key.is_none(),
+    };
+    let guarantee = options
+        .take("sink.delivery-guarantee")
+        .or_else(|| options.take("sink.semantic"));
+    let guarantee = guarantee
+        .map(|it| it.choice(&["exactly-once", "at-least-once", "none"]))
+        .transpose()?;
     Ok(KafkaSink {
         table,
-        exactly_once: options
-            .choice(
-                "sink.delivery-guarantee",
-                &["exactly-once", "at-least-once"],
-            )?
-            .map(|guarantee| guarantee == "exactly-once"),
+        is_fixed,
+        exactly_once: guarantee.map(|it| it == "exactly-once"),
         transactional_id_prefix: options.text("sink.transactional-id-prefix")?,
         transaction_timeout_ms: options.number(
             "properties.transaction.timeout.ms",
@@ -307,6 +303,10 @@ pub(super) fn sink(options: &mut Options, table: KafkaTable) -> Result<KafkaSink
 }
 
 impl KafkaTable {
+    pub(crate) fn encodings(&self) -> impl Iterator<Item = &Encoding> {
+        self.key.iter().chain([&self.value])
+    }
+
     /// Keeps only these columns, and renumbers them.
     pub(crate) fn retain(&mut self, kept: &[usize]) {
         let renumber = |column| kept.iter().position(|kept| *kept == column);

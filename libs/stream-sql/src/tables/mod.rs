@@ -1,15 +1,19 @@
 //! Checks `CREATE TABLE`: columns, primary key, watermark and connector.
 
 mod datagen;
+mod derived;
+mod format;
 mod kafka;
 mod options;
+mod recovery;
+mod settings;
 
 use sqlparser::ast::Ident;
 
 use crate::Mode;
 use crate::check::coercion::{cast, is_castable};
 use crate::check::{Binder, Scope};
-use crate::connector::{Metadata, SinkConnector, Source, SourceConnector};
+use crate::connector::{Format, Metadata, SinkConnector, Source, SourceConnector};
 use crate::error::{Position, Result};
 use crate::expr::Expr;
 use crate::limits::MAX_COLUMNS;
@@ -17,7 +21,7 @@ use crate::syntax::{ColumnSource, CreateTable, FlinkDialect};
 use crate::types::{DataType, Field};
 use datagen::DatagenBuilder;
 use options::Options;
-pub(crate) use options::Settings;
+pub(crate) use settings::{Settings, TIME_ZONE};
 
 /// A declared table. Its expressions and indexes refer to the stored columns.
 #[derive(Default)]
@@ -35,6 +39,8 @@ pub(crate) struct Table {
     pub changes: Changes,
     pub source: Option<Source>,
     pub sink: Option<SinkConnector>,
+    /// Whether it replaces a faulty table, whose way to represent updates is unknown.
+    pub is_stand_in: bool,
 }
 
 /// How a table represents updates.
@@ -45,7 +51,7 @@ pub(crate) enum Changes {
     Upsert,
     /// The last stored column is the change kind. See [`Mode::Test`].
     Changelog,
-    /// The sink accepts changes as they are.
+    /// The connector reads or writes changes as they are.
     Any,
 }
 
@@ -54,6 +60,9 @@ impl Table {
         let position = Position::of(&ddl.name);
         if ddl.columns.len() > MAX_COLUMNS {
             return position.fail(format!("a table can have at most {MAX_COLUMNS} columns"));
+        }
+        if ddl.columns.is_empty() {
+            return position.fail("a table needs columns, LIKE or AS");
         }
         check_distinct(ddl.columns.iter().map(|(name, _)| name))?;
         check_distinct(&ddl.primary_key)?;
@@ -87,36 +96,13 @@ impl Table {
                 (table.sink, table.changes) = (Some(SinkConnector::Blackhole), Changes::Any)
             }
             _ => {
-                let upsert = connector == "upsert-kafka";
-                match (upsert, ddl.primary_key.first()) {
-                    (true, None) => {
-                        return position.fail("upsert-kafka needs PRIMARY KEY (...) NOT ENFORCED");
-                    }
-                    (true, Some(_)) => table.changes = Changes::Upsert,
-                    (false, _) if mode == Mode::Test && options.flag("changelog")? => {
-                        table.changes = Changes::Changelog;
-                        table.stored.push(Field::new("$kind", DataType::String));
-                    }
-                    (false, Some(key)) if mode != Mode::Test => {
-                        return Position::of(key)
-                            .fail("a PRIMARY KEY needs 'connector' = 'upsert-kafka'");
-                    }
-                    (false, _) => {}
-                }
-                let layout = kafka::table(
+                source = Some(table.connect_kafka(
+                    ddl,
                     &mut options,
-                    &table.stored,
                     metadata,
-                    upsert.then_some(&table.primary_key),
-                )?;
-                source = Some(SourceConnector::Kafka(Box::new(kafka::source(
-                    &mut options,
-                    layout.clone(),
-                )?)));
-                table.sink = Some(SinkConnector::Kafka(Box::new(kafka::sink(
-                    &mut options,
-                    layout,
-                )?)));
+                    connector == "upsert-kafka",
+                    mode,
+                )?)
             }
         }
         let mut binder = Binder::new(&scope, &[]);
@@ -153,8 +139,61 @@ impl Table {
                 max_future_ms,
             });
         }
+        options.ignore(&[
+            "scan.parallelism",
+            "scan.watermark.alignment.*",
+            "sink.parallelism",
+        ]);
+        if connector == "print" {
+            options.ignore(&["print-identifier", "standard-error"]);
+        }
         options.finish()?;
         Ok(table)
+    }
+
+    /// Sets the sink, and returns the source.
+    fn connect_kafka(
+        &mut self,
+        ddl: &CreateTable,
+        options: &mut Options,
+        metadata: Vec<(usize, Metadata)>,
+        upsert: bool,
+        mode: Mode,
+    ) -> Result<SourceConnector> {
+        if upsert && self.primary_key.is_empty() {
+            return options
+                .position
+                .fail("upsert-kafka needs PRIMARY KEY (...) NOT ENFORCED");
+        }
+        if !upsert && mode == Mode::Test && options.flag("changelog")? {
+            self.changes = Changes::Changelog;
+            self.stored.push(Field::new("$kind", DataType::String));
+        }
+        let layout = kafka::table(options, &self.stored, metadata, &self.primary_key, upsert)?;
+        match (upsert || layout.debezium.is_some(), ddl.primary_key.first()) {
+            (true, Some(_)) => self.changes = Changes::Upsert,
+            (true, None) => self.changes = Changes::Any,
+            (false, Some(key)) if mode != Mode::Test => {
+                return Position::of(key)
+                    .fail("a PRIMARY KEY needs 'connector' = 'upsert-kafka' or a Debezium format");
+            }
+            (false, _) => {}
+        }
+        if ddl.has_required_elements
+            && layout
+                .encodings()
+                .any(|it| matches!(it.format, Format::PlainAvro(_)))
+        {
+            return options
+                .position
+                .unsupported("'avro' with NOT NULL elements of an array or map");
+        }
+        let source = kafka::source(options, layout.clone())?;
+        self.sink = Some(SinkConnector::Kafka(Box::new(kafka::sink(
+            options, layout,
+        )?)));
+        options.ignore(kafka::WITHOUT_EFFECT);
+        Ok(SourceConnector::Kafka(Box::new(source)))
     }
 
     /// The sink of a bare `SELECT`.

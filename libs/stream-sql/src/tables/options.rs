@@ -1,9 +1,10 @@
-//! Reads `WITH` options and `SET` statements. An option that is never read is an error.
+//! Reads `WITH` options. An option that is never read is an error.
 
 use std::str::FromStr;
 
 use crate::error::{Position, Result};
 use crate::limits::MAX_DURATION_MS;
+use crate::session;
 use crate::syntax::Property;
 
 pub(super) struct Options {
@@ -81,6 +82,13 @@ impl Options {
             .transpose()
     }
 
+    /// Accepts the unread options that match one of the patterns, and lists them as without effect.
+    pub fn ignore(&mut self, patterns: &[&str]) {
+        for option in self.unread.extract_if(.., |it| it.matches(patterns)) {
+            option.ignore();
+        }
+    }
+
     pub fn finish(self) -> Result<()> {
         let Some(option) = self.unread.first() else {
             return Ok(());
@@ -104,6 +112,20 @@ impl Options {
 }
 
 impl Property {
+    /// Whether the key equals a pattern, or starts with what precedes a final `*`.
+    pub fn matches(&self, patterns: &[&str]) -> bool {
+        patterns
+            .iter()
+            .any(|pattern| match pattern.strip_suffix('*') {
+                Some(prefix) => self.key.starts_with(prefix),
+                None => self.key == *pattern,
+            })
+    }
+
+    pub fn ignore(&self) {
+        session::ignore(self.position, format!("'{}'", self.key.escape_debug()));
+    }
+
     pub fn invalid<T>(&self, problem: &str) -> Result<T> {
         self.position.fail(format!("'{}' {problem}", self.key))
     }
@@ -114,7 +136,11 @@ impl Property {
             .find(|value| value.eq_ignore_ascii_case(&self.value))
         {
             Some(value) => Ok(value),
-            None => self.invalid(&format!("must be '{}'", values.join("' or '"))),
+            None => self.invalid(&format!(
+                "= '{:.60}' is not supported; use '{}'",
+                self.value,
+                values.join("' or '")
+            )),
         }
     }
 
@@ -142,22 +168,9 @@ impl Property {
     }
 }
 
-/// The `SET` statements so far. They apply to the `INSERT`s that follow.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Settings {
-    pub state_ttl_ms: Option<i64>,
-    pub idle_timeout_ms: Option<i64>,
-}
-
-impl Settings {
-    pub fn set(&mut self, property: &Property) -> Result<()> {
-        match property.key.as_str() {
-            "table.exec.state.ttl" => self.state_ttl_ms = Some(property.duration_ms()?),
-            "table.exec.source.idle-timeout" => self.idle_timeout_ms = Some(property.duration_ms()?),
-            "table.local-time-zone" => _ = property.choice(&["UTC"])?,
-            "execution.runtime-mode" => _ = property.choice(&["streaming"])?,
-            _ => return property.invalid("is not supported; SET accepts 'table.exec.state.ttl' and 'table.exec.source.idle-timeout', and the resource configures checkpoints and parallelism"),
-        }
-        Ok(())
-    }
+pub(super) fn is_name(text: &str, punctuation: &str) -> bool {
+    !text.is_empty()
+        && text
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || punctuation.contains(letter))
 }

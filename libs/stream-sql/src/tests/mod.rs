@@ -4,6 +4,7 @@ mod compatibility;
 mod malformed;
 mod plans;
 mod refusals;
+mod statements;
 mod types;
 
 use crate::{Mode, Plan, SqlError, compile_with};

@@ -2,10 +2,12 @@
 
 pub(crate) mod fixture;
 mod orders;
+mod revenue;
 pub(crate) mod running_fixture;
 mod workload;
 
 pub use orders::{OrderTopics, check_example};
+pub use revenue::check_revenue_example;
 pub use workload::PipelineWorkload;
 
 /// A stateful job that needs no brokers.

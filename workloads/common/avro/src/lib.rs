@@ -77,10 +77,12 @@ pub enum Kind {
 #[derive(Clone)]
 pub struct Field {
     pub name: String,
-    aliases: BTreeSet<String>,
+    /// Its former names.
+    pub aliases: BTreeSet<String>,
     /// Its type.
     pub type_id: TypeId,
-    default: Option<Value>,
+    /// What a reader uses if the writer lacks the field.
+    pub default: Option<Value>,
     /// `doc`, `order` and custom properties.
     attributes: Map<String, Value>,
 }

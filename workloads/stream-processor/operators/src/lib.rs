@@ -8,6 +8,7 @@ mod change;
 pub mod codec;
 mod deletion_time;
 pub mod formats;
+mod json_writer;
 mod keyed;
 mod lookup_state;
 mod operator;

@@ -37,7 +37,10 @@ impl Operator {
             .map(|input| &plan.nodes[input.node])
             .collect();
         let keyed = node.is_stateful().then(|| keyed::build(node, &inputs));
-        let mut config = StoreConfig::default();
+        let mut config = StoreConfig {
+            zone: node.window_zone.clone(),
+            ..StoreConfig::default()
+        };
         if let Some(keyed) = &keyed {
             config.has_details = keyed.has_details();
             config.processing_time = keyed.uses_processing_time();
@@ -102,7 +105,11 @@ impl Operator {
     pub fn transform(&self, mut change: Change, now: i64, output: &mut Output) {
         assert!(!self.is_keyed(), "{} needs state", self.node.id);
         let clock = Clock {
-            now,
+            now: self
+                .config
+                .zone
+                .as_ref()
+                .map_or(now, |zone| zone.local_ms(now)),
             watermark: self.watermark,
         };
         let deletion_time = change.take_deletion_time(self.input_columns[0]);
@@ -258,7 +265,9 @@ impl Operator {
         assert_eq!(key.len(), self.key_types.len(), "one value per key column");
         let key = encode_key(key.iter());
         let mut state = LookupState::new(state);
-        let rows = inspect(&mut state, |store| self.keyed().lookup(&key, limit, store));
+        let rows = inspect(&mut state, self.config.zone.clone(), |store| {
+            self.keyed().lookup(&key, limit, store)
+        });
         if state.exceeds_limit() {
             return Ok(None);
         }

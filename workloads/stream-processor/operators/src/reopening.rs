@@ -13,10 +13,12 @@ pub(crate) fn has_emitted_window(
     row: &[Value],
     store: &mut Store<'_>,
 ) -> Result<bool> {
+    let zone = store.zone();
+    let instant = |time| zone.map_or(time, |zone| zone.last_instant_ms(time));
     let mut closed = gaps::closed_ranges(store)?.iter();
     Ok(closed.any(|[from, to]| {
         closing_times(operation, input, row)
-            .is_some_and(|[first, last]| first <= *to && *from <= last)
+            .is_some_and(|[first, last]| instant(first) <= *to && *from <= instant(last))
     }))
 }
 

@@ -8,6 +8,7 @@ mod backlog;
 pub(crate) mod gaps;
 mod results;
 
+use quorate_stream_sql::time::Zone;
 use quorate_stream_sql::{Row, Time, Value};
 
 pub(crate) use self::backlog::row_size;
@@ -90,13 +91,16 @@ pub struct Context<'a> {
 }
 
 /// How an operator uses its state.
-#[derive(Clone, Copy, Default)]
+#[derive(Default)]
 pub(crate) struct StoreConfig {
     /// The TTL of each input's records, in milliseconds.
     pub ttl: [Option<i64>; 2],
     /// Whether an expired record can own details.
     pub has_details: bool,
     pub processing_time: bool,
+    /// If present, the operator sees local times. Its timers are stored under the instants at
+    /// which they are due. Several local times can share one, so their IDs start with the local time.
+    pub zone: Option<Zone>,
 }
 
 /// An operator's access to its [`Context`].
@@ -325,6 +329,16 @@ impl<'a> Store<'a> {
 
     /// The time up to which timers have fired when a row is processed.
     pub fn progress(&self) -> i64 {
+        let instant = self.due_until();
+        self.zone()
+            .map_or(instant, |zone| zone.local_watermark_ms(instant))
+    }
+
+    pub fn zone(&self) -> Option<&'a Zone> {
+        self.config.zone.as_ref()
+    }
+
+    fn due_until(&self) -> i64 {
         self.timers.progress(self.watermark, self.now, self.horizon)
     }
 
@@ -343,6 +357,10 @@ impl<'a> Store<'a> {
     /// The time of a row in milliseconds. Rejects the row if it has none.
     pub fn time_of(&mut self, input: usize, row: &[Value], time: Time) -> Option<i64> {
         let now = self.now.max(self.timers.fired + 1);
+        let now = self
+            .zone()
+            .filter(|_| time == Time::Processing)
+            .map_or(now, |zone| zone.local_ms(now));
         time_of(input, row, time, now, self.output)
     }
 
@@ -355,7 +373,11 @@ impl<'a> Store<'a> {
     pub fn set_timer(&mut self, time: i64, id: &[u8]) {
         let mut key = Vec::with_capacity(10 + id.len());
         key.push(Space::Timers as u8);
-        encode_int(time, &mut key);
+        let instant = self.zone().map_or(time, |zone| zone.last_instant_ms(time));
+        encode_int(instant, &mut key);
+        if self.zone().is_some() {
+            encode_int(time, &mut key);
+        }
         key.extend_from_slice(id);
         self.state.put(&key, &[]);
         if self.timers.upcoming.last().is_some_and(|last| key < *last) {
@@ -367,13 +389,13 @@ impl<'a> Store<'a> {
             .as_ref()
             .is_none_or(|(_, first)| key < *first)
         {
-            self.timers.first = Some((time, key));
+            self.timers.first = Some((instant, key));
         }
     }
 
     pub fn has_due_timer(&self) -> bool {
         let first = self.timers.first.as_ref();
-        first.is_some_and(|(time, _)| *time <= self.progress())
+        first.is_some_and(|(time, _)| *time <= self.due_until())
     }
 
     /// Fires some of the timers that have the earliest time, ordered by ID, and returns that time.
@@ -392,7 +414,12 @@ impl<'a> Store<'a> {
         while (self.timers.upcoming.first()).is_some_and(|key| key.starts_with(&prefix)) {
             last = self.timers.upcoming.pop_first().expect("it was just seen");
             self.state.delete(&last);
-            let id = &last[prefix.len()..];
+            let mut id = &last[prefix.len()..];
+            let time = if self.zone().is_some() {
+                decode_int(&mut id)?
+            } else {
+                time
+            };
             fire(time, id, self)?;
             self.spend(id.len());
             if self.is_paused() {
@@ -425,6 +452,7 @@ fn with_time(key: Vec<u8>) -> Result<(i64, Vec<u8>)> {
 /// Runs `read` on a state outside of row processing: no timer is due and nothing expires.
 pub(crate) fn inspect(
     state: &mut dyn State,
+    zone: Option<Zone>,
     read: impl FnOnce(&mut Store<'_>) -> Result<Vec<Row>>,
 ) -> Result<Vec<Row>> {
     let mut budget = usize::MAX;
@@ -438,7 +466,13 @@ pub(crate) fn inspect(
         may_pause: false,
         output: &mut Output::default(),
     };
-    read(&mut Store::open(&mut context, &StoreConfig::default())?)
+    read(&mut Store::open(
+        &mut context,
+        &StoreConfig {
+            zone,
+            ..StoreConfig::default()
+        },
+    )?)
 }
 
 /// The time of a row in milliseconds. Rejects the row if it has none.

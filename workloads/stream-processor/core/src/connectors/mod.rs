@@ -216,13 +216,13 @@ impl Connectors {
             if let Some(bad_record) = &record.bad_record {
                 self.reject_record(node, bad_record, self.reactor.now());
             }
-            self.counters.records_in += u64::from(record.change.is_some());
+            self.counters.records_in += record.changes.len() as u64;
             match batches.last_mut() {
                 Some((time, batch)) if (*time, batch.node) == (record.time, node) => {
-                    batch.changes.extend(record.change);
+                    batch.changes.extend(record.changes);
                 }
                 _ => {
-                    let changes = Vec::from_iter(record.change);
+                    let changes = record.changes;
                     batches.push((record.time, SourceBatch { node, changes }));
                 }
             }

@@ -1,16 +1,22 @@
-//! Record formats: `json`, `avro-confluent` and `raw`, with Flink's type mappings.
+//! Record formats, with Flink's type mappings.
 
 mod avro;
+mod csv;
+pub mod debezium;
 mod json;
+mod raw;
 mod schemas;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
 
+use quorate_avro::AvroSchema;
 use quorate_stream_sql::{DataType, Encoding, Field, Format, Value};
 
-pub use json::{parse_scalar, write_json_row};
+pub use crate::json_writer::write_json_row;
+use crate::json_writer::write_object;
+pub use json::parse_scalar;
 pub use schemas::{Resolved, SchemaRequest, SchemaResponse, Schemas};
 
 /// The first byte of Confluent's framing. A big-endian schema ID follows.
@@ -35,8 +41,8 @@ impl From<String> for FormatError {
 pub struct Decoder {
     encoding: Encoding,
     registry: String,
-    /// By the ID of the writer's schema.
-    readers: BTreeMap<u32, avro::Reader>,
+    /// By the ID of the writer's schema, which plain Avro lacks.
+    readers: BTreeMap<Option<u32>, avro::Reader>,
     /// One per field; reused between records.
     slots: Vec<Option<Value>>,
 }
@@ -66,13 +72,19 @@ impl Decoder {
             Format::Json(options) => {
                 ignored = json::read_row(bytes, &self.encoding.fields, options, &mut self.slots)?
             }
-            Format::Avro(_) => self.decode_avro(bytes, schemas)?,
-            Format::Raw => {
+            Format::Avro(_) => {
+                let (id, body) = unframe(bytes).ok_or_else(|| {
+                    "the record does not start with a zero byte and a schema ID".to_owned()
+                })?;
+                self.decode_avro(Some(id), body, schemas)?
+            }
+            Format::PlainAvro(_) => self.decode_avro(None, bytes, schemas)?,
+            Format::Csv(options) => {
+                ignored = csv::read_row(bytes, &self.encoding.fields, options, &mut self.slots)?
+            }
+            Format::Raw { little_endian } => {
                 if let Some(field) = self.encoding.fields.first() {
-                    self.slots[0] = Some(match field.data_type {
-                        DataType::String => utf8(bytes)?.into(),
-                        _ => Value::Bytes(bytes.into()),
-                    });
+                    self.slots[0] = Some(raw::read(bytes, &field.data_type, *little_endian)?);
                 }
             }
         }
@@ -88,16 +100,45 @@ impl Decoder {
         Ok(ignored)
     }
 
-    fn decode_avro(&mut self, bytes: &[u8], schemas: &Schemas) -> Result<(), FormatError> {
-        let Some(([MAGIC, id @ ..], body)) = bytes.split_first_chunk::<5>() else {
-            return Err(FormatError::Invalid(
-                "the record does not start with a zero byte and a schema ID".into(),
-            ));
+    /// The parts of a record's value that are one row each, unless all of it is.
+    pub fn split<'a>(&self, bytes: &'a [u8]) -> Result<Option<Vec<&'a [u8]>>, FormatError> {
+        Ok(match &self.encoding.format {
+            Format::Json(_) => json::split_array(bytes)?,
+            Format::Csv(options) if options.allow_comments && bytes.starts_with(b"#") => {
+                Some(Vec::new())
+            }
+            _ => None,
+        })
+    }
+
+    fn avro_reader(&self, id: Option<u32>, schemas: &Schemas) -> Result<avro::Reader, FormatError> {
+        let parse = |text: &str| {
+            AvroSchema::parse(text, &BTreeMap::new())
+                .map_err(|error| format!("the table's Avro schema is invalid: {error}"))
         };
-        let id = u32::from_be_bytes(*id);
+        let (written, expected) = match (&self.encoding.format, id) {
+            (Format::Avro(options), Some(id)) => (
+                schemas.schema(&self.registry, id)?,
+                options.reader_schema.as_deref().map(parse).transpose()?,
+            ),
+            (Format::PlainAvro(fields), None) => (parse(&avro::schema_of(fields))?.into(), None),
+            _ => unreachable!("exactly the registry's format has an ID"),
+        };
+        Ok(avro::Reader::new(
+            written,
+            expected.as_ref(),
+            &self.encoding.fields,
+        ))
+    }
+
+    fn decode_avro(
+        &mut self,
+        id: Option<u32>,
+        body: &[u8],
+        schemas: &Schemas,
+    ) -> Result<(), FormatError> {
         if !self.readers.contains_key(&id) {
-            let reader =
-                avro::Reader::new(schemas.schema(&self.registry, id)?, &self.encoding.fields);
+            let reader = self.avro_reader(id, schemas)?;
             if self.readers.len() >= schemas::MAX_SCHEMAS {
                 self.readers.clear();
             }
@@ -110,7 +151,7 @@ impl Decoder {
 /// Encodes the keys or the values of one table.
 pub struct Encoder {
     encoding: Encoding,
-    /// Present for Avro.
+    /// Present for `avro-confluent`.
     registration: Option<SchemaRequest>,
 }
 
@@ -123,7 +164,7 @@ impl Encoder {
                 subject: options.subject.clone(),
                 schema: avro::schema_of(&encoding.fields),
             }),
-            Format::Json(_) | Format::Raw => None,
+            _ => None,
         };
         Self {
             encoding: encoding.clone(),
@@ -157,35 +198,43 @@ impl Encoder {
         values
             .clone()
             .try_for_each(|(field, value)| check_null(field, value))?;
+        let start = out.len();
+        if let Some(request) = &self.registration {
+            let id = schemas
+                .id(request)
+                .ok_or_else(|| FormatError::Pending(request.clone()))?;
+            out.push(MAGIC);
+            out.extend_from_slice(&id.to_be_bytes());
+        }
         match format {
-            Format::Json(options) => json::write_object(values, options, out),
-            Format::Avro(_) => {
-                let request = self.registration.as_ref().expect("Avro has a registration");
-                let id = schemas
-                    .id(request)
-                    .ok_or_else(|| FormatError::Pending(request.clone()))?;
-                let start = out.len();
-                out.push(MAGIC);
-                out.extend_from_slice(&id.to_be_bytes());
-                values
-                    .try_for_each(|(field, value)| avro::write_field(field, value, out))
-                    .inspect_err(|_| out.truncate(start))?;
+            Format::Json(options) => write_object(values, options, out),
+            Format::Avro(_) | Format::PlainAvro(_) => values
+                .try_for_each(|(field, value)| avro::write_field(field, value, out))
+                .inspect_err(|_| out.truncate(start))?,
+            Format::Csv(options) => {
+                csv::write_row(values, options, out).inspect_err(|_| out.truncate(start))?
             }
-            Format::Raw => match values.next() {
-                Some((_, Value::String(text))) => out.extend_from_slice(text.as_bytes()),
-                Some((_, Value::Bytes(bytes))) => out.extend_from_slice(bytes),
-                _ => {}
-            },
+            Format::Raw { little_endian } => values.for_each(|(field, value)| {
+                raw::write(value, &field.data_type, *little_endian, out)
+            }),
         }
         Ok(())
     }
+}
+
+/// The schema ID of Confluent's framing, and what follows it.
+fn unframe(bytes: &[u8]) -> Option<(u32, &[u8])> {
+    let ([MAGIC, id @ ..], body) = bytes.split_first_chunk::<5>()? else {
+        return None;
+    };
+    Some((u32::from_be_bytes(*id), body))
 }
 
 /// Empty if there is none. The response to a request then says so.
 fn registry(encoding: &Encoding, default: Option<&str>) -> String {
     match &encoding.format {
         Format::Avro(options) => options.url.as_deref().or(default).unwrap_or("").into(),
-        Format::Json(_) | Format::Raw => String::new(),
+        _ => String::new(),
     }
 }
 

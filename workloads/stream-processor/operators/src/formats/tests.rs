@@ -51,6 +51,7 @@ fn avro(fields: Vec<Field>) -> Encoding {
         Format::Avro(AvroOptions {
             url: None,
             subject: "s".into(),
+            reader_schema: None,
         }),
         fields,
     )
@@ -293,4 +294,26 @@ fn a_mutated_record_is_refused_or_gives_valid_json() {
             );
         }
     }
+}
+
+#[test]
+fn avro_fields_resolve_by_the_aliases_of_either_schema() {
+    let record = |fields| format!(r#"{{"type":"record","name":"r","fields":[{fields}]}}"#);
+    let written = schemas(&record(
+        r#"{"name":"new","aliases":["a"],"type":"int"},{"name":"old","type":"int"}"#,
+    ));
+    let bytes = [0, 0, 0, 0, 7, 2, 4];
+    let mut table = avro(fields(&[T::Int, T::Int, T::Int]));
+    assert_eq!(
+        decode(&table, &bytes, &written),
+        r#"{"a":1,"b":null,"c":null}"#
+    );
+    table.format = Format::Avro(AvroOptions {
+        url: None,
+        subject: "s".into(),
+        reader_schema: Some(record(
+            r#"{"name":"b","aliases":["old"],"type":"int"},{"name":"c","type":"int","default":3}"#,
+        )),
+    });
+    assert_eq!(decode(&table, &bytes, &written), r#"{"a":1,"b":2,"c":3}"#);
 }

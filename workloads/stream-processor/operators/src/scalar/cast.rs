@@ -1,7 +1,7 @@
 //! `CAST`, including the text form of every type.
 
 use quorate_stream_sql::time::{
-    civil_from_days, parse_date, parse_time, parse_timestamp, starts_with_year,
+    Zone, civil_from_days, parse_date, parse_local_timestamp, parse_time, starts_with_year,
 };
 use quorate_stream_sql::{DataType as T, Value};
 
@@ -11,21 +11,45 @@ use super::{EvalError, Result, map, narrow, string};
 
 /// Converts a value of the type `from`. A decimal that exceeds its precision becomes null.
 pub fn cast(value: &Value, from: &T, to: &T) -> Result {
+    cast_in(value, from, to, None)
+}
+
+/// A `TIMESTAMP_LTZ` is converted in the zone, or else in UTC.
+pub(super) fn cast_in(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Result {
     // The message reaches logs and the status, so it does not quote the user's data.
-    convert(value, from, to).ok_or_else(|| {
+    convert(value, from, to, zone).ok_or_else(|| {
         EvalError(format!(
             "cannot cast this {from} to {to}; TRY_CAST returns NULL instead"
         ))
     })
 }
 
-fn convert(value: &Value, from: &T, to: &T) -> Option<Value> {
+fn convert(value: &Value, from: &T, to: &T, zone: Option<&Zone>) -> Option<Value> {
+    if let (Some(zone), &Value::Int(time)) = (zone, value) {
+        match (from, to) {
+            (T::TimestampLtz(_), T::TimestampLtz(_)) => {}
+            (T::TimestampLtz(digits), _) => {
+                return convert(
+                    &Value::Int(zone.local(time)),
+                    &T::Timestamp(*digits),
+                    to,
+                    None,
+                );
+            }
+            (_, T::TimestampLtz(_)) => {
+                return Some(Value::Int(
+                    zone.instant(convert(value, from, to, None)?.as_int()?),
+                ));
+            }
+            _ => {}
+        }
+    }
     let converted = match (value, to) {
         _ if value.is_null() || from == to => value.clone(),
-        (_, T::String) => string(display(value, from)),
+        (_, T::String) => string(display(value, from, zone)),
         (Value::String(text), T::Bytes) => Value::Bytes(text.as_bytes().into()),
-        (Value::String(text), _) => parse(text.trim(), to)?,
-        (&Value::Bool(value), _) => convert(&Value::Int(value.into()), &T::Int, to)?,
+        (Value::String(text), _) => parse(text.trim(), to, zone)?,
+        (&Value::Bool(value), _) => convert(&Value::Int(value.into()), &T::Int, to, None)?,
         (&Value::Int(days), _) if *from == T::Date && to.is_timestamp() => {
             Value::Int(days.checked_mul(DAY)?)
         }
@@ -53,8 +77,14 @@ fn convert(value: &Value, from: &T, to: &T) -> Option<Value> {
             _ => Value::Int((value / 10i128.pow(scale_of(from) as u32)) as i64),
         },
         (Value::List(values), _) => {
-            let element =
-                |(index, value)| convert(value, element_type(from, index), element_type(to, index));
+            let element = |(index, value)| {
+                convert(
+                    value,
+                    element_type(from, index),
+                    element_type(to, index),
+                    zone,
+                )
+            };
             let values: Vec<_> = values
                 .iter()
                 .enumerate()
@@ -80,7 +110,7 @@ fn element_type(nested: &T, index: usize) -> &T {
     }
 }
 
-fn parse(text: &str, to: &T) -> Option<Value> {
+fn parse(text: &str, to: &T, zone: Option<&Zone>) -> Option<Value> {
     Some(match to {
         T::Boolean => match text.to_ascii_lowercase().as_str() {
             "true" | "t" | "yes" | "y" | "1" => Value::Bool(true),
@@ -99,20 +129,27 @@ fn parse(text: &str, to: &T) -> Option<Value> {
         T::Date => Value::Int(parse_date(text.split(' ').next()?)?),
         T::Time(digits) => Value::Int(truncate(parse_time(text)?, *digits)),
         T::Timestamp(digits) | T::TimestampLtz(digits) => {
-            let time = parse_timestamp(text).filter(|_| starts_with_year(text))?;
+            let (local, offset) = parse_local_timestamp(text).filter(|_| starts_with_year(text))?;
+            let time = match (offset, zone, to) {
+                (None, Some(zone), T::TimestampLtz(_)) => zone.instant(local),
+                _ => local - offset.unwrap_or(0),
+            };
             Value::Int(truncate(time, *digits))
         }
         _ => return None,
     })
 }
 
-fn display(value: &Value, from: &T) -> String {
+fn display(value: &Value, from: &T, zone: Option<&Zone>) -> String {
     match value {
         Value::Null => "NULL".to_owned(),
         Value::Bool(value) => if *value { "TRUE" } else { "FALSE" }.to_owned(),
         &Value::Int(value) => {
             let (sign, magnitude) = (if value < 0 { '-' } else { '+' }, value.saturating_abs());
             match from {
+                T::TimestampLtz(_) if let Some(zone) = zone => {
+                    display(&Value::Int(zone.local(value)), from, None)
+                }
                 T::Date => date(value),
                 T::Time(digits) => time_of_day(value, *digits),
                 T::Timestamp(digits) | T::TimestampLtz(digits) => format!(
@@ -130,7 +167,7 @@ fn display(value: &Value, from: &T) -> String {
         Value::String(text) => text.to_string(),
         Value::Bytes(bytes) => String::from_utf8_lossy(bytes).into_owned(),
         Value::List(values) => {
-            let element = |(index, value)| display(value, element_type(from, index));
+            let element = |(index, value)| display(value, element_type(from, index), zone);
             let texts: Vec<_> = values.iter().enumerate().map(element).collect();
             match from {
                 T::Array(_) => format!("[{}]", texts.join(", ")),

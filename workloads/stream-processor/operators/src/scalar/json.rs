@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
-use quorate_stream_sql::{Function as F, Value};
+use quorate_stream_sql::{DataType, Function as F, JsonOptions, Value};
 use serde_json::value::RawValue;
 
 use super::size::check_size;
 use super::{Result, int, string, text};
+use crate::json_writer::write_value;
 
 /// Bounds the recursion of `JSON_QUERY`.
 const MAX_DEPTH: usize = 100;
@@ -46,6 +47,23 @@ pub(super) fn object(values: &[Value]) -> Result {
         "{{{}}}",
         Vec::from_iter(members.into_values()).join(",")
     )))
+}
+
+pub(super) fn array(values: &[Value]) -> Result {
+    let for_null = (values[0] != Value::Bool(true)).then_some("null");
+    let elements = super::strings::join(&values[1..], ",", for_null)?;
+    Ok(string(format!("[{}]", text(&elements))))
+}
+
+pub(super) fn serialize(value: &Value, data_type: &DataType) -> Result {
+    let options = JsonOptions {
+        iso_8601: true,
+        ..JsonOptions::default()
+    };
+    let mut json = Vec::new();
+    write_value(value, data_type, &options, &mut json);
+    check_size(json.len())?;
+    Ok(normalize(&String::from_utf8_lossy(&json), 0).map_or(Value::Null, string))
 }
 
 fn find<'a>(document: &'a str, path: &[&Value]) -> Option<&'a str> {

@@ -2,13 +2,16 @@
 
 mod calendar;
 mod cast;
+mod collections;
 pub(crate) mod decimal;
 mod json;
 mod numbers;
 mod patterns;
+mod random;
 mod size;
 mod strings;
 mod url;
+mod zones;
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
@@ -118,6 +121,9 @@ fn call(function: F, args: &[Expr], result: &DataType, row: &[Value], clock: Clo
         F::Now => Value::from_millis(clock.now),
         F::CurrentWatermark if clock.watermark == i64::MIN => Value::Null,
         F::CurrentWatermark => Value::from_millis(clock.watermark),
+        F::Uuid => random::uuid(),
+        F::Rand => random::fraction(),
+        F::JsonArray => json::array(&all()?)?,
         F::List => Value::List(all()?.into()),
         F::Map => map(&all()?),
         F::JsonObject => json::object(&all()?)?,
@@ -144,6 +150,8 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
     let (first, first_type) = (values[0], &args[0].data_type);
     let test =
         |holds: fn(Ordering) -> bool| Value::Bool(compare(first, values[1]).is_some_and(holds));
+    let zone = || zones::find(text(values.get(1)?));
+    let convert = || cast::cast_in(first, first_type, result, zone().as_ref());
     let is_map = matches!(first_type, DataType::Map(..));
     Ok(match function {
         F::Not => Value::Bool(*first == Value::Bool(false)),
@@ -155,8 +163,26 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         F::GtEq => test(Ordering::is_ge),
         F::Greatest => values.iter().copied().fold(first, Ord::max).clone(),
         F::Least => values.iter().copied().fold(first, Ord::min).clone(),
-        F::Cast => cast(first, first_type, result)?,
-        F::TryCast => cast(first, first_type, result).unwrap_or(Value::Null),
+        F::Cast => convert()?,
+        F::TryCast => convert().unwrap_or(Value::Null),
+        F::ConvertTz => zones::convert(text(first), text(values[1]), text(values[2]))
+            .map_or(Value::Null, string),
+        F::LastInstant => Value::from_millis(
+            zone()
+                .expect("the planner checked the zone")
+                .last_instant_ms(int(first).div_euclid(1000)),
+        ),
+        F::JsonString => json::serialize(first, first_type)?,
+        F::Chr | F::Bin | F::Hex if first_type.is_integer() => {
+            strings::from_integer(function, int(first))
+        }
+        F::MapKeys
+        | F::MapValues
+        | F::ArrayDistinct
+        | F::ArrayPosition
+        | F::ArrayMax
+        | F::ArrayMin
+        | F::ArrayConcat => collections::call(function, values)?,
         F::Field(index) => list(first)[index].clone(),
         F::Cardinality => Value::Int(list(first).len() as i64 / if is_map { 2 } else { 1 }),
         F::Enumerate => {
@@ -198,7 +224,7 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
             .map_or(Value::Null, Value::Int),
         F::LeadingTimestamp if values.len() == 1 => match cast(first, first_type, result) {
             Ok(time) => time,
-            Err(_) => patterns::call(function, &[first, &DEFAULT_PATTERN.into()], result)?,
+            Err(_) => patterns::call(function, &[first, &DEFAULT_PATTERN.into()])?,
         },
         F::Like
         | F::Regexp
@@ -206,7 +232,7 @@ fn strict(function: F, values: &[&Value], args: &[Expr], result: &DataType) -> R
         | F::RegexpReplace
         | F::DateFormat
         | F::ToTimestamp
-        | F::LeadingTimestamp => patterns::call(function, values, result)?,
+        | F::LeadingTimestamp => patterns::call(function, values)?,
         F::StrToMap => patterns::split_to_map(text(first), text(values[1]), text(values[2]))?,
         F::ArrayJoin => strings::join(
             list(first),

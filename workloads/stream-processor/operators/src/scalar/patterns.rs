@@ -4,12 +4,12 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use quorate_stream_sql::time::{Pattern, parse_jdbc_timestamp};
-use quorate_stream_sql::{DataType, Function as F, Value};
+use quorate_stream_sql::{Function as F, Value};
 use regex_lite::{NoExpand, Regex};
 
 use super::size::check_size;
 use super::strings::collect_parts;
-use super::{Result, cast, int, map, string, text};
+use super::{Result, int, map, string, text, zones};
 
 // These patterns are literals, so the script bounds their number.
 thread_local! {
@@ -17,7 +17,7 @@ thread_local! {
     static DATE_FORMATS: RefCell<BTreeMap<String, Pattern>> = RefCell::default();
 }
 
-pub(super) fn call(function: F, values: &[&Value], result: &DataType) -> Result {
+pub(super) fn call(function: F, values: &[&Value]) -> Result {
     let pattern = text(values[1]);
     match function {
         F::Like => {
@@ -27,19 +27,7 @@ pub(super) fn call(function: F, values: &[&Value], result: &DataType) -> Result 
         F::DateFormat | F::ToTimestamp | F::LeadingTimestamp => {
             DATE_FORMATS.with_borrow_mut(|cache| {
                 let format = compiled(cache, pattern, |pattern| Pattern::new(pattern).ok());
-                if function == F::DateFormat {
-                    return Ok(string(format.format(int(values[0]))));
-                }
-                let subject = text(values[0]);
-                let time = if function == F::LeadingTimestamp {
-                    format.parse_prefix(subject)
-                } else {
-                    format
-                        .parse(subject)
-                        .or_else(|| parse_jdbc_timestamp(subject.trim()))
-                };
-                let time = time.map_or(Value::Null, Value::Int);
-                cast(&time, &DataType::Timestamp(6), result)
+                Ok(date_pattern(function, format, values).unwrap_or(Value::Null))
             })
         }
         _ => REGEXES.with_borrow_mut(|cache| {
@@ -50,6 +38,30 @@ pub(super) fn call(function: F, values: &[&Value], result: &DataType) -> Result 
             )
         }),
     }
+}
+
+fn date_pattern(function: F, format: &Pattern, values: &[&Value]) -> Option<Value> {
+    let zone = match values.get(2) {
+        Some(name) => Some(zones::find(text(name))?),
+        None => None,
+    };
+    if function == F::DateFormat {
+        return Some(string(format.format_in(int(values[0]), zone.as_ref())));
+    }
+    let subject = text(values[0]);
+    let (local, offset) = if function == F::LeadingTimestamp {
+        format.parse_prefix(subject)?
+    } else {
+        format
+            .parse(subject)
+            .or_else(|| Some((parse_jdbc_timestamp(subject.trim())?, None)))?
+    };
+    Some(Value::Int(match (zone, offset) {
+        (None, _) => local,
+        (_, Some(offset)) => local - offset,
+        (Some(zone), None) if function == F::LeadingTimestamp => zone.later_instant(local),
+        (Some(zone), None) => zone.instant(local),
+    }))
 }
 
 pub(super) fn split_to_map(subject: &str, between_entries: &str, after_key: &str) -> Result {

@@ -95,6 +95,17 @@ pub(super) fn call(function: F, values: &[&Value]) -> Result {
         }
         F::StartsWith => Value::Bool(subject.starts_with(second())),
         F::EndsWith => Value::Bool(subject.ends_with(second())),
+        F::Ascii => Value::Int(
+            subject
+                .bytes()
+                .next()
+                .map_or(0, |byte| byte.cast_signed().into()),
+        ),
+        F::Hex => {
+            check_size(subject.len() * 2)?;
+            string(text(&hexadecimal(subject.as_bytes())).to_ascii_uppercase())
+        }
+        F::Sha1 => hexadecimal(&sha1_smol::Sha1::from(subject).digest().bytes()),
         F::Md5 => hexadecimal(&<md5::Md5 as md5::Digest>::digest(subject)),
         F::Sha256 => hexadecimal(&<sha2::Sha256 as sha2::Digest>::digest(subject)),
         F::Sha2 => match number(1) {
@@ -119,6 +130,15 @@ pub(super) fn call(function: F, values: &[&Value]) -> Result {
         F::UrlDecode => url::decode(subject).map_or(Value::Null, string),
         F::UrlEncode => string(url::encode(subject)?),
         _ => unreachable!("{function:?} is not a string function"),
+    })
+}
+
+pub(super) fn from_integer(function: F, number: i64) -> Value {
+    string(match function {
+        F::Hex => format!("{number:X}"),
+        F::Bin => format!("{number:b}"),
+        _ if number < 0 => String::new(),
+        _ => char::from(number as u8).to_string(),
     })
 }
 

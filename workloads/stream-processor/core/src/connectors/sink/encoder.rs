@@ -2,7 +2,7 @@
 
 use quorate_kafka::{NewRecord, encode_headers};
 use quorate_kafka_client::ProducerRecord;
-use quorate_stream_processor_operators::formats::{Encoder, FormatError, Schemas};
+use quorate_stream_processor_operators::formats::{Encoder, FormatError, Schemas, debezium};
 use quorate_stream_processor_operators::{Change, ChangeKind};
 use quorate_stream_sql::{Encoding, Format, KafkaTable, Metadata, Value};
 
@@ -10,6 +10,8 @@ use crate::connectors::registry::Registry;
 
 pub(in crate::connectors) struct RecordEncoder {
     upsert: bool,
+    /// The layout of the rows within Debezium events.
+    event_rows: Option<Encoding>,
     metadata: Vec<(usize, Metadata)>,
     key: Option<PartEncoder>,
     value: PartEncoder,
@@ -55,18 +57,21 @@ impl RecordEncoder {
                 .columns
                 .first()
                 .copied()
-                .filter(|_| encoding.format == Format::Raw);
+                .filter(|_| matches!(encoding.format, Format::Raw { .. }));
             PartEncoder {
                 encoder,
                 raw_column,
                 bytes: Vec::new(),
             }
         };
+        let event_rows = table.debezium.is_some().then(|| table.value.clone());
+        let events = event_rows.as_ref().map(debezium::event_encoding);
         Self {
+            event_rows,
             upsert: table.upsert,
             metadata: table.metadata.clone(),
             key: table.key.as_ref().map(&mut part),
-            value: part(&table.value),
+            value: part(events.as_ref().unwrap_or(&table.value)),
             headers: Vec::new(),
         }
     }
@@ -79,10 +84,13 @@ impl RecordEncoder {
         now: i64,
     ) -> Result<Option<ProducerRecord<'_>>, String> {
         assert!(
-            self.upsert || change.kind == ChangeKind::Insert,
-            "the planner gives updates only to upsert sinks"
+            self.upsert || self.event_rows.is_some() || change.kind == ChangeKind::Insert,
+            "the planner gives updates only to upsert and Debezium sinks"
         );
         let value = match change.kind {
+            _ if let Some(rows) = &self.event_rows => self
+                .value
+                .encode(&debezium::event(rows, change)?, schemas)?,
             ChangeKind::UpdateBefore => return Ok(None),
             ChangeKind::Delete => None,
             ChangeKind::Insert | ChangeKind::UpdateAfter => {

@@ -91,13 +91,14 @@ impl Sinks {
             .iter()
             .position(|it| it.destination == destination);
         let writer = known.unwrap_or(self.writers.len());
+        let is_fixed = sink.is_some_and(|it| it.is_fixed);
         let same = self
             .targets
             .iter()
-            .position(|it| it.topic == topic && it.writer == writer);
+            .position(|it| it.topic == topic && it.writer == writer && it.is_fixed == is_fixed);
         self.first_of_topic
             .push(same.unwrap_or(self.targets.len()) as u32);
-        self.targets.push(Target::new(topic, writer));
+        self.targets.push(Target::new(topic, writer, is_fixed));
         if known.is_none() {
             self.writers.push(self.writer(destination));
         }
@@ -181,7 +182,7 @@ impl Sinks {
         let (partitions, sticky) = if self.is_ordered() {
             (records.get_u32(), records.get_u32())
         } else {
-            (0, 0)
+            (self.targets[target as usize].is_fixed.into(), 0)
         };
         let target = &self.targets[target as usize];
         let outbox = self.writers[target.writer]

@@ -16,6 +16,8 @@ pub(super) struct Target {
     pub topic: String,
     /// The index of its writer.
     pub writer: usize,
+    /// Whether only partition 0 is used.
+    pub is_fixed: bool,
     /// The partition count, or 0 until the first record has caused a lookup.
     pub partitions: u32,
     /// The partition of records without a key. It changes only between two chunks.
@@ -33,10 +35,11 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub fn new(topic: &str, writer: usize) -> Self {
+    pub fn new(topic: &str, writer: usize, is_fixed: bool) -> Self {
         Self {
             topic: topic.into(),
             writer,
+            is_fixed,
             partitions: 0,
             sticky: 0,
             unpartitioned: Vec::new(),
@@ -78,7 +81,7 @@ impl Target {
                     self.lookup.succeed();
                     self.is_used = false;
                     self.looked_up_ms = now;
-                    return Some(partitions);
+                    return Some(if self.is_fixed { 1 } else { partitions });
                 }
                 Some(Err(_)) => client.invalidate(),
                 None if self.lookup.is_running() => return None,

@@ -9,7 +9,7 @@ use crate::connectors::dead_letter::BadRecord;
 pub(in crate::connectors) struct ReadBatch {
     pub changes: Vec<Change>,
     pub bad_records: Vec<BadRecord>,
-    /// How many more records it takes.
+    /// How many more rows it takes. The rows of one record stay together.
     pub room: usize,
     /// Whether a source skips a bad record instead of stopping before it.
     pub has_dead_letters: bool,
@@ -32,16 +32,36 @@ impl ReadBatch {
         }
     }
 
-    /// Adds a change and advances its partition's watermark, unless it has no valid event time.
-    /// `timestamp` is that of its record.
+    /// Takes the changes of one record and advances its partition's watermark. If a change has no
+    /// valid event time, neither happens. `timestamp` is that of the record.
     pub fn push(
         &mut self,
         source: &Source,
-        mut change: Change,
+        changes: &mut Vec<Change>,
         timestamp: i64,
         watermark: &mut i64,
     ) -> Result<(), String> {
-        let mut has_advanced = false;
+        let mut next = *watermark;
+        for change in &mut *changes {
+            self.apply_time(source, change, timestamp, &mut next)?;
+        }
+        self.room = if next > *watermark && source.watermark_on_event {
+            0
+        } else {
+            self.room.saturating_sub(changes.len().max(1))
+        };
+        *watermark = next;
+        self.changes.append(changes);
+        Ok(())
+    }
+
+    fn apply_time(
+        &self,
+        source: &Source,
+        change: &mut Change,
+        timestamp: i64,
+        watermark: &mut i64,
+    ) -> Result<(), String> {
         if let Some(expression) = &source.watermark {
             let time = |expression| match eval(expression, &change.row, self.now) {
                 Ok(value) => Ok(value.as_millis()),
@@ -69,15 +89,9 @@ impl ReadBatch {
                 return Err("the event time is NULL".into());
             }
             if let Some(next) = next.filter(|next| next > watermark) {
-                (*watermark, has_advanced) = (next, true);
+                *watermark = next;
             }
         }
-        self.room = if has_advanced && source.watermark_on_event {
-            0
-        } else {
-            self.room - 1
-        };
-        self.changes.push(change);
         Ok(())
     }
 

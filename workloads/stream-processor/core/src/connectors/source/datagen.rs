@@ -127,7 +127,8 @@ impl Reader for DatagenReader {
                 kind: ChangeKind::Insert,
                 row: self.row(batch.now),
             };
-            if let Err(error) = batch.push(source, change, batch.now, &mut self.watermark)
+            if let Err(error) =
+                batch.push(source, &mut vec![change], batch.now, &mut self.watermark)
                 && !batch.reject(BadRecord::new(&self.table, 0, self.next as i64, error))
             {
                 break;

@@ -3,15 +3,20 @@
 use std::collections::BTreeMap;
 
 use quorate_kafka::{Record, record_headers};
+use quorate_stream_processor_operators::formats::debezium::EventDecoder;
 use quorate_stream_processor_operators::formats::{Decoder, FormatError, Schemas};
 use quorate_stream_processor_operators::{Change, ChangeKind};
 use quorate_stream_sql::{Format, KafkaTable, Metadata, Value};
+
+/// Bounds the memory for a JSON array, in which a row can take three bytes.
+const MAX_VALUES: usize = 500_000;
 
 pub(super) struct RecordDecoder {
     table: KafkaTable,
     columns: usize,
     key: Option<Decoder>,
     value: Decoder,
+    events: Option<EventDecoder>,
 }
 
 /// Why a record gave no change.
@@ -34,7 +39,11 @@ impl DecodeError {
     fn of(format: &Format, error: FormatError) -> Self {
         Self {
             error,
-            is_ignored: matches!(format, Format::Json(options) if options.ignore_parse_errors),
+            is_ignored: match format {
+                Format::Json(options) => options.ignore_parse_errors,
+                Format::Csv(options) => options.ignore_parse_errors,
+                _ => false,
+            },
         }
     }
 }
@@ -48,6 +57,7 @@ impl RecordDecoder {
                 .key
                 .as_ref()
                 .map(|key| Decoder::new(key, default_registry)),
+            events: EventDecoder::new(table, default_registry),
             value: Decoder::new(&table.value, default_registry),
         }
     }
@@ -57,14 +67,16 @@ impl RecordDecoder {
         DecodeError::of(&self.table.value.format, error.into())
     }
 
-    /// Returns the change, and the error of a field that `ignore-parse-errors` has made null.
+    /// Appends the record's changes, which are void after an error. Returns the error of a field
+    /// that `ignore-parse-errors` has made null.
     pub fn decode(
         &mut self,
         (topic, partition): (&str, i32),
         record: &Record<'_>,
         encoded: &[u8],
         schemas: &Schemas,
-    ) -> Result<(Change, Option<String>), DecodeError> {
+        changes: &mut Vec<Change>,
+    ) -> Result<Option<String>, DecodeError> {
         let table = &self.table;
         let mut row = vec![Value::Null; self.columns];
         let mut ignored = None;
@@ -76,19 +88,6 @@ impl RecordDecoder {
         } else if table.upsert && record.key.is_none() {
             return Err("the record has no key".to_owned().into());
         }
-        if let Some(value) = record.value {
-            ignored = self
-                .value
-                .decode(value, &mut row, schemas)
-                .map_err(|error| DecodeError::of(&table.value.format, error))?
-                .or(ignored);
-        } else if !table.upsert && table.value.format != Format::Raw {
-            // Flink skips the tombstones of an append-only table too.
-            return Err(DecodeError {
-                error: "the record has no value".to_owned().into(),
-                is_ignored: true,
-            });
-        }
         for (column, metadata) in &table.metadata {
             row[*column] = match metadata {
                 Metadata::Topic => topic.into(),
@@ -96,14 +95,54 @@ impl RecordDecoder {
                 Metadata::Offset => Value::Int(record.offset),
                 Metadata::Timestamp => Value::from_millis(record.timestamp),
                 Metadata::Headers => headers(encoded)?,
+                Metadata::Envelope(_) | Metadata::Origin(_) => continue,
             };
         }
-        let kind = match record.value {
-            _ if !table.upsert => ChangeKind::Insert,
-            Some(_) => ChangeKind::UpdateAfter,
-            None => ChangeKind::Delete,
+        let of_value = |error| DecodeError::of(&table.value.format, error);
+        let Some(value) = record.value else {
+            let kind = match table.value.format {
+                // Debezium follows each delete event with a tombstone, for compaction.
+                _ if self.events.is_some() => return Ok(ignored),
+                _ if table.upsert => ChangeKind::Delete,
+                Format::Raw { .. } => ChangeKind::Insert,
+                // Flink skips the tombstones of an append-only table too.
+                _ => {
+                    return Err(DecodeError {
+                        error: "the record has no value".to_owned().into(),
+                        is_ignored: true,
+                    });
+                }
+            };
+            changes.push(Change { kind, row });
+            return Ok(ignored);
         };
-        Ok((Change { kind, row }, ignored))
+        if let Some(events) = &mut self.events {
+            return Ok(events
+                .decode(value, row, schemas, changes)
+                .map_err(of_value)?
+                .or(ignored));
+        }
+        let kind = if table.upsert {
+            ChangeKind::UpdateAfter
+        } else {
+            ChangeKind::Insert
+        };
+        let parts = self.value.split(value).map_err(of_value)?;
+        let parts = parts.as_deref().unwrap_or(std::slice::from_ref(&value));
+        if parts.len() * self.columns.max(1) > MAX_VALUES {
+            return Err(of_value(
+                format!("the rows of the record have more than {MAX_VALUES} values").into(),
+            ));
+        }
+        for (part, mut row) in parts.iter().zip(std::iter::repeat_n(row, parts.len())) {
+            ignored = self
+                .value
+                .decode(part, &mut row, schemas)
+                .map_err(of_value)?
+                .or(ignored);
+            changes.push(Change { kind, row });
+        }
+        Ok(ignored)
     }
 }
 

@@ -31,7 +31,7 @@ pub(in crate::connectors) struct Decoded {
     /// The highest time in the partition so far, so that merging keeps the partition's order.
     pub time: i64,
     pub timestamp: Option<i64>,
-    pub change: Option<Change>,
+    pub changes: Vec<Change>,
     pub bad_record: Option<Box<BadRecord>>,
     bytes: usize,
 }
@@ -61,10 +61,10 @@ impl ReadAhead {
 
     /// Takes the only record of `batch`.
     pub fn push(&mut self, before: Cursor, batch: &mut ReadBatch, source: &Source, by: MergeBy) {
-        let change = batch.changes.pop();
+        let changes = Vec::from_iter(batch.changes.drain(..));
         let time = match by {
             MergeBy::RecordTimestamp => batch.timestamp,
-            MergeBy::EventTime => change.as_ref().and_then(|change| {
+            MergeBy::EventTime => changes.last().and_then(|change| {
                 let time = eval(source.event_time.as_ref()?, &change.row, batch.now);
                 time.ok()?.as_millis()
             }),
@@ -73,13 +73,13 @@ impl ReadAhead {
         if let Some(time) = time.filter(|time| *time <= batch.now + FAR_AHEAD_MS) {
             self.time = self.time.max(time);
         }
-        let bytes = size_of::<Decoded>() + std::mem::take(&mut batch.bytes);
+        let bytes = size_of::<Decoded>() * changes.len().max(1) + std::mem::take(&mut batch.bytes);
         self.bytes += bytes;
         self.records.push_back(Decoded {
             before,
             time: self.time,
             timestamp: batch.timestamp.take(),
-            change,
+            changes,
             bad_record: batch.bad_records.pop().map(Box::new),
             bytes,
         });

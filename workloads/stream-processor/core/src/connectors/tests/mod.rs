@@ -2,7 +2,9 @@
 //! Each of those is named after its report.
 
 mod fixture;
+mod formats;
 mod jobs;
 mod malformed;
+mod scripts;
 mod sinks;
 mod sources;

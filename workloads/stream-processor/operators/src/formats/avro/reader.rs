@@ -1,11 +1,12 @@
 //! Resolves a writer's schema against a table's fields once, and decodes records with the result.
-//! Fields match by name. A field that the writer lacks is `NULL`.
+//! Fields match by name, or else by an alias. A field that the writer lacks is `NULL`, unless the
+//! table's own schema has a default.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-use quorate_avro::{AvroSchema, Kind, Type, TypeId};
+use quorate_avro::{AvroSchema, Field as AvroField, Kind, Type, TypeId};
 use quorate_stream_sql::time::{DAY, TIMESTAMPS};
 use quorate_stream_sql::{DataType, Field, MAX_DECIMAL_PRECISION, Value};
 
@@ -23,7 +24,8 @@ pub struct Reader {
 
 /// How to read one value. An `Option<usize>` is the size of a `fixed`.
 enum Step {
-    Null,
+    /// A null, or a default. It takes no bytes.
+    Constant(Value),
     Boolean,
     Integer {
         multiplier: i64,
@@ -53,8 +55,14 @@ enum FieldStep {
 }
 
 impl Reader {
-    pub fn new(schema: Arc<AvroSchema>, fields: &[Field]) -> Self {
-        let root = resolve(&schema, schema.root, &DataType::Row(fields.into()), &mut 0);
+    pub fn new(schema: Arc<AvroSchema>, expected: Option<&AvroSchema>, fields: &[Field]) -> Self {
+        let root = resolve(
+            &schema,
+            schema.root,
+            &DataType::Row(fields.into()),
+            expected.map(|it| (it, it.root)),
+            &mut 0,
+        );
         Self { schema, root }
     }
 
@@ -98,7 +106,7 @@ impl Reader {
         input.count_value()?;
         let out_of_range = |to: &DataType| format!("the value does not fit {to}");
         Ok(match step {
-            Step::Null => Value::Null,
+            Step::Constant(value) => value.clone(),
             Step::Boolean => Value::Bool(input.array()? != [0]),
             Step::Integer {
                 multiplier,
@@ -174,7 +182,13 @@ fn unscaled(bytes: &[u8]) -> Option<i128> {
     (number.unsigned_abs() < 10_u128.pow(MAX_DECIMAL_PRECISION.into())).then_some(number)
 }
 
-fn resolve(schema: &AvroSchema, id: TypeId, to: &DataType, steps: &mut usize) -> Step {
+fn resolve(
+    schema: &AvroSchema,
+    id: TypeId,
+    to: &DataType,
+    expected: Expected<'_>,
+    steps: &mut usize,
+) -> Step {
     *steps += 1;
     if *steps > MAX_STEPS {
         return Step::Mismatch("the Avro schema is too complex".into());
@@ -184,28 +198,19 @@ fn resolve(schema: &AvroSchema, id: TypeId, to: &DataType, steps: &mut usize) ->
         (Kind::Union(branches), _) => Step::Union(
             branches
                 .iter()
-                .map(|id| resolve(schema, *id, to, steps))
+                .map(|id| resolve(schema, *id, to, expected, steps))
                 .collect(),
         ),
         (Kind::Array(id), DataType::Array(to)) => {
-            Step::Array(resolve(schema, *id, to, steps).into())
+            Step::Array(resolve(schema, *id, to, expected, steps).into())
         }
-        (Kind::Map(id), DataType::Map(key, to)) => {
-            Step::Map(DataType::clone(key), resolve(schema, *id, to, steps).into())
-        }
+        (Kind::Map(id), DataType::Map(key, to)) => Step::Map(
+            DataType::clone(key),
+            resolve(schema, *id, to, expected, steps).into(),
+        ),
         (Kind::Enum { .. }, DataType::String) => Step::Enum(id),
         (Kind::Record(written), DataType::Row(fields)) => {
-            *steps += written.len();
-            let field_steps = written.iter().map(|field| {
-                match fields.iter().position(|it| it.name == field.name) {
-                    Some(index) => FieldStep::Read(
-                        index,
-                        resolve(schema, field.type_id, &fields[index].data_type, steps),
-                    ),
-                    None => FieldStep::Skip(field.type_id),
-                }
-            });
-            Step::Record(Arc::clone(fields), field_steps.collect())
+            resolve_record(schema, written, fields, expected, steps)
         }
         _ => resolve_scalar(from, to).unwrap_or_else(|| {
             Step::Mismatch(format!(
@@ -214,6 +219,80 @@ fn resolve(schema: &AvroSchema, id: TypeId, to: &DataType, steps: &mut usize) ->
             ))
         }),
     }
+}
+
+/// The type in the table's own schema, if it has one, of the field that is being resolved.
+type Expected<'a> = Option<(&'a AvroSchema, TypeId)>;
+
+/// The fields of the record within any unions, arrays and maps.
+fn record_fields(schema: &AvroSchema, id: TypeId) -> Option<&[AvroField]> {
+    match &schema.types[id].kind {
+        Kind::Record(fields) => Some(fields),
+        Kind::Array(id) | Kind::Map(id) => record_fields(schema, *id),
+        Kind::Union(branches) => branches.iter().find_map(|id| record_fields(schema, *id)),
+        _ => None,
+    }
+}
+
+fn resolve_record(
+    schema: &AvroSchema,
+    written: &[AvroField],
+    fields: &Arc<[Field]>,
+    expected: Expected<'_>,
+    steps: &mut usize,
+) -> Step {
+    *steps += written.len();
+    let mut field_steps = Vec::from_iter(written.iter().map(|it| FieldStep::Skip(it.type_id)));
+    let declared = expected
+        .and_then(|(schema, id)| record_fields(schema, id))
+        .unwrap_or(&[]);
+    for (index, field) in fields.iter().enumerate() {
+        let declared = declared.iter().find(|it| it.name == field.name);
+        // A written field goes to one column, and that of its own name comes first.
+        let is_alias = |it: &AvroField| {
+            (it.aliases.contains(&field.name)
+                || declared.is_some_and(|own| own.aliases.contains(&it.name)))
+                && fields.iter().all(|other| other.name != it.name)
+        };
+        let found = written
+            .iter()
+            .position(|it| it.name == field.name)
+            .or_else(|| written.iter().position(is_alias));
+        if let Some(found) = found {
+            let expected = expected
+                .zip(declared)
+                .map(|((schema, _), it)| (schema, it.type_id));
+            field_steps[found] = FieldStep::Read(
+                index,
+                resolve(
+                    schema,
+                    written[found].type_id,
+                    &field.data_type,
+                    expected,
+                    steps,
+                ),
+            );
+        } else if let Some(default) = declared.and_then(|it| it.default.as_ref()) {
+            field_steps.push(FieldStep::Read(
+                index,
+                resolve_default(default, &field.data_type),
+            ));
+        }
+    }
+    Step::Record(Arc::clone(fields), field_steps)
+}
+
+fn resolve_default(default: &serde_json::Value, to: &DataType) -> Step {
+    let value = match (default.to_string().as_str(), to) {
+        ("null", _) => Some(Value::Null),
+        ("[]", DataType::Array(_)) | ("{}", DataType::Map(..)) => Some(Value::List([].into())),
+        (_, DataType::String) => default.as_str().map(Value::from),
+        (text, _) => parse_scalar(text, to),
+    };
+    value.map_or_else(
+        || Step::Mismatch(format!("its default cannot be read as {to}")),
+        Step::Constant,
+    )
 }
 
 enum TimeUnit {
@@ -257,7 +336,7 @@ fn resolve_scalar(from: &Type, to: &DataType) -> Option<Step> {
     let unit = time_unit(from);
     let unitless = |step: Step, range| Step::Unitless(step.into(), range);
     Some(match (name, to) {
-        ("null", _) => Step::Null,
+        ("null", _) => Step::Constant(Value::Null),
         ("boolean", DataType::Boolean) => Step::Boolean,
         ("int" | "long", _) if to.is_integer() => scaled(1, 1),
         ("int" | "long", _) if to.is_numeric() => {
@@ -283,6 +362,10 @@ fn resolve_scalar(from: &Type, to: &DataType) -> Option<Step> {
         ("float", DataType::Float | DataType::Double) => Step::Float,
         ("double", DataType::Double) => Step::Double,
         ("string" | "bytes", DataType::String) if fixed.is_none() => Step::String,
+        // Debezium writes a column with a time zone as text.
+        ("string", _) if to.is_timestamp() => {
+            Step::Cast(Step::String.into(), DataType::String, to.clone())
+        }
         ("string" | "bytes", DataType::Bytes) => Step::Bytes(fixed),
         ("bytes", DataType::Decimal(..)) if logical == Some("decimal") => {
             let scale = from

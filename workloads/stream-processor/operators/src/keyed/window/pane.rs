@@ -116,7 +116,7 @@ pub(super) fn preview(
     store: &mut Store<'_>,
 ) -> Result<Vec<Row>> {
     let closed = store.progress();
-    inspect(&mut MemoryState::new(), |copy| {
+    inspect(&mut MemoryState::new(), None, |copy| {
         for space in [Space::Panes, Space::Details, Space::Buffer] {
             store.for_each(space, key, key, |_, id, mut stored| {
                 copy.put(space, id, stored);

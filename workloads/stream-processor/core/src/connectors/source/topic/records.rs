@@ -27,6 +27,7 @@ impl TopicReader {
     ) {
         let state = self.partitions.get_mut(&index).expect("it is assigned");
         let reader = self.consumer.partition_mut(index).expect("it is assigned");
+        let mut changes = Vec::new();
         reader.consume(|consumed| {
             let (record, encoded) = match consumed {
                 _ if batch.room == 0 => return false,
@@ -41,13 +42,18 @@ impl TopicReader {
             state.timestamp = Some(record.timestamp);
             batch.timestamp = state.timestamp;
             batch.bytes += encoded.len();
-            let change =
-                self.decoder
-                    .decode((&self.topic, index), &record, encoded, &registry.schemas);
+            changes.clear();
+            let decoded = self.decoder.decode(
+                (&self.topic, index),
+                &record,
+                encoded,
+                &registry.schemas,
+                &mut changes,
+            );
             let watermark = state.watermark;
-            let pushed = change.and_then(|(change, ignored)| {
+            let pushed = decoded.and_then(|ignored| {
                 batch
-                    .push(source, change, record.timestamp, &mut state.watermark)
+                    .push(source, &mut changes, record.timestamp, &mut state.watermark)
                     .map_err(|error| self.decoder.invalid_time(error))?;
                 Ok(ignored)
             });

@@ -12,9 +12,28 @@ use serde::de::{
 };
 use serde_json::value::RawValue;
 
-use crate::formats::{integer, map, nested_row, utf8};
+use crate::formats::{integer, map, nested_row, unframe, utf8};
 
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
+
+/// The JSON of a record. The registry's serializer puts a schema ID first, which no JSON resembles.
+fn document(bytes: &[u8]) -> &[u8] {
+    let bytes = unframe(bytes).map_or(bytes, |(_, body)| body);
+    bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
+}
+
+/// The elements of a record that is an array.
+pub fn split_array(bytes: &[u8]) -> Result<Option<Vec<&[u8]>>, String> {
+    let bytes = document(bytes);
+    if !bytes.trim_ascii_start().starts_with(b"[") {
+        return Ok(None);
+    }
+    let elements: Vec<&RawValue> =
+        serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
+    Ok(Some(
+        elements.into_iter().map(|it| it.get().as_bytes()).collect(),
+    ))
+}
 
 /// Fills the slot of each field that the record has, and returns the first error that it ignored.
 /// Errors quote no text, because they reach the resource's status.
@@ -24,7 +43,7 @@ pub fn read_row(
     options: &JsonOptions,
     slots: &mut [Option<Value>],
 ) -> Result<Option<String>, String> {
-    let bytes = bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes);
+    let bytes = document(bytes);
     if !bytes.trim_ascii_start().starts_with(b"{") {
         return Err("the record is not a JSON object".into());
     }

@@ -1,7 +1,12 @@
-//! The proleptic Gregorian calendar in UTC, and the text forms of dates and times.
+//! The proleptic Gregorian calendar, time zones, and the text forms of dates and times.
 
-use std::fmt::Write;
+mod pattern;
+mod zone;
+
 use std::ops::Range;
+
+pub use pattern::Pattern;
+pub use zone::Zone;
 
 /// Microseconds per second.
 pub const SECOND: i64 = 1_000_000;
@@ -121,7 +126,7 @@ impl Cursor<'_> {
     }
 
     fn offset(&mut self) -> Option<i64> {
-        if self.0.is_empty() || self.skip(b'Z').is_some() {
+        if self.skip(b'Z').is_some() {
             return Some(0);
         }
         let sign = if self.skip(b'-').is_some() {
@@ -161,155 +166,21 @@ pub fn parse_time(text: &str) -> Option<i64> {
 
 /// Parses a date, an optional time after a space or `T`, and an optional offset into microseconds.
 pub fn parse_timestamp(text: &str) -> Option<i64> {
+    parse_local_timestamp(text).map(|(local, offset)| local - offset.unwrap_or(0))
+}
+
+/// Like [`parse_timestamp`], but returns the local time and the offset separately.
+pub fn parse_local_timestamp(text: &str) -> Option<(i64, Option<i64>)> {
     let mut cursor = Cursor(text.as_bytes());
     let mut micros = cursor.date()? * DAY;
+    let mut offset = None;
     if cursor.skip(b' ').is_some() || cursor.skip(b'T').is_some() {
-        micros += cursor.time()? - cursor.offset()?;
-    }
-    cursor.0.is_empty().then_some(micros)
-}
-
-/// A Java date pattern in English, such as `yyyy-MM-dd HH:mm:ss.SSS`.
-#[derive(Clone, Debug)]
-pub struct Pattern(Vec<Part>);
-
-#[derive(Clone, Debug)]
-enum Part {
-    Text(char),
-    /// An index into `FIELD_LETTERS`, and a width.
-    Field(usize, usize),
-    Fraction(usize),
-    MonthName,
-    /// The hour from 1 to 12, and a width.
-    ClockHour(usize),
-    AmPm,
-}
-
-const MONTHS: [&str; 12] = [
-    "Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec",
-];
-const AM_PM: [&str; 2] = ["AM", "PM"];
-const FIELD_LETTERS: &str = "yMdHms";
-
-impl Pattern {
-    /// Parses a pattern.
-    ///
-    /// # Errors
-    /// It has an unsupported letter, an open quote, or `h` without `a`.
-    pub fn new(pattern: &str) -> Result<Self, String> {
-        let (mut parts, mut quoted) = (Vec::new(), false);
-        let mut letters = pattern.chars().peekable();
-        while let Some(letter) = letters.next() {
-            if letter == '\'' && letters.next_if_eq(&'\'').is_none() {
-                quoted = !quoted;
-            } else if quoted || !(letter.is_ascii_alphabetic() || letter == '[') {
-                parts.push(Part::Text(letter));
-            } else {
-                let width = 1 + std::iter::from_fn(|| letters.next_if_eq(&letter)).count();
-                parts.push(match (FIELD_LETTERS.find(letter), width) {
-                    (Some(field @ 0), 2 | 4) | (Some(field @ 1..), 1 | 2) => Part::Field(field, width),
-                    (_, 3) if letter == 'M' => Part::MonthName,
-                    (_, 1 | 2) if letter == 'h' => Part::ClockHour(width),
-                    (_, 1) if letter == 'a' => Part::AmPm,
-                    (None, ..=9) if letter == 'S' => Part::Fraction(width),
-                    _ => return Err(format!("`{}` is not supported in a date pattern; use yyyy, yy, MMM, MM, dd, HH, hh, mm, ss, S and a", letter.to_string().repeat(width))),
-                });
-            }
+        micros += cursor.time()?;
+        if !cursor.0.is_empty() {
+            offset = Some(cursor.offset()?);
         }
-        if quoted {
-            return Err("the date pattern has an open quote".to_owned());
-        }
-        if parts.iter().any(|part| matches!(part, Part::ClockHour(_)))
-            && !parts.iter().any(|part| matches!(part, Part::AmPm))
-        {
-            return Err("`h` needs `a` in a date pattern; use HH for a 24-hour clock".to_owned());
-        }
-        Ok(Self(parts))
     }
-
-    /// Formats a timestamp.
-    pub fn format(&self, micros: i64) -> String {
-        let (year, month, day) = civil_from_days(micros.div_euclid(DAY));
-        let time = micros.rem_euclid(DAY);
-        let fields = [
-            year,
-            month,
-            day,
-            time / HOUR,
-            time / MINUTE % 60,
-            time / SECOND % 60,
-        ];
-        let mut text = String::new();
-        for part in &self.0 {
-            let (value, width) = match *part {
-                Part::Text(letter) => {
-                    text.push(letter);
-                    continue;
-                }
-                Part::MonthName => {
-                    text.push_str(MONTHS[month as usize - 1]);
-                    continue;
-                }
-                Part::AmPm => {
-                    text.push_str(AM_PM[usize::from(time >= 12 * HOUR)]);
-                    continue;
-                }
-                Part::ClockHour(width) => ((time / HOUR + 11) % 12 + 1, width),
-                Part::Field(0, 2) => (year % 100, 2),
-                Part::Field(field, width) => (fields[field], width),
-                Part::Fraction(width) => (time % SECOND * 10_i64.pow(width as u32) / SECOND, width),
-            };
-            write!(text, "{value:0width$}").expect("writing to a string succeeds");
-        }
-        text
-    }
-
-    /// Parses a timestamp.
-    pub fn parse(&self, text: &str) -> Option<i64> {
-        let mut cursor = Cursor(text.as_bytes());
-        self.read(&mut cursor).filter(|_| cursor.0.is_empty())
-    }
-
-    /// Parses a timestamp at the start of a text, unless it ends inside a number.
-    pub fn parse_prefix(&self, text: &str) -> Option<i64> {
-        let mut cursor = Cursor(text.as_bytes());
-        let micros = self.read(&mut cursor)?;
-        let splits_number = cursor.0.first().is_some_and(u8::is_ascii_digit)
-            && !matches!(self.0.last(), Some(Part::Text(_)));
-        (!splits_number).then_some(micros)
-    }
-
-    fn read(&self, cursor: &mut Cursor<'_>) -> Option<i64> {
-        let (mut clock_hour, mut half_day) = (None, None);
-        let (mut fields, mut fraction) = ([1970, 1, 1, 0, 0, 0], 0);
-        for part in &self.0 {
-            match *part {
-                Part::Text(letter) => {
-                    cursor.0 = cursor
-                        .0
-                        .strip_prefix(letter.encode_utf8(&mut [0; 4]).as_bytes())?
-                }
-                Part::MonthName => fields[1] = cursor.name(&MONTHS)? + 1,
-                Part::AmPm => half_day = Some(cursor.name(&AM_PM)?),
-                Part::ClockHour(_) => {
-                    clock_hour = Some(cursor.number(2).filter(|hour| *hour <= 12)?)
-                }
-                Part::Field(0, 2) => fields[0] = 2000 + cursor.number(2)?,
-                Part::Field(0, _) => fields[0] = cursor.year()?,
-                Part::Field(field, _) => fields[field] = cursor.number(2)?,
-                Part::Fraction(_) => fraction = cursor.fraction()?,
-            }
-        }
-        let [year, month, day, hour, minute, second] = fields;
-        let hour = clock_hour
-            .zip(half_day)
-            .map_or(hour, |(hour, half)| hour % 12 + half * 12);
-        if half_day.is_some_and(|half| half != hour / 12) {
-            return None;
-        }
-        let micros = checked_date(year, month, day)? * DAY + checked_time(hour, minute, second)?;
-        Some(micros + fraction)
-    }
+    cursor.0.is_empty().then_some((micros, offset))
 }
 
 #[cfg(test)]
@@ -350,6 +221,6 @@ mod tests {
         }
         let pattern = Pattern::new("yyMMdd'T'H:mm:ss.SSS").expect("a pattern");
         assert_eq!(pattern.format(micros), "010909T1:46:40.250");
-        assert_eq!(pattern.parse("010909T1:46:40.250"), Some(micros));
+        assert_eq!(pattern.parse("010909T1:46:40.250"), Some((micros, None)));
     }
 }

@@ -1,4 +1,4 @@
-//! Encodes rows as JSON objects.
+//! Encodes values as JSON, for the format and for `JSON_STRING`.
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use quorate_stream_sql::{DataType, Field, JsonOptions, Value, time};
@@ -29,7 +29,7 @@ pub fn write_object<'a>(
     close(b'}', out);
 }
 
-fn write_value(value: &Value, data_type: &DataType, options: &JsonOptions, out: &mut Vec<u8>) {
+pub fn write_value(value: &Value, data_type: &DataType, options: &JsonOptions, out: &mut Vec<u8>) {
     match (value, data_type) {
         (Value::Null, _) => out.extend_from_slice(b"null"),
         (Value::Bool(value), _) => write(value, out),

@@ -1,0 +1,201 @@
+//! Debezium's change events, in JSON or Avro. An event is read and written as a row of its own.
+
+use quorate_stream_sql::{DataType, Debezium, Encoding, Field, KafkaTable, Metadata, Row, Value};
+
+use super::{Decoder, FormatError, Schemas, check_null};
+use crate::change::{Change, ChangeKind};
+
+fn event_fields(row: &[Field]) -> Vec<Field> {
+    let row = DataType::Row(row.into());
+    vec![
+        Field::new("before", row.clone()),
+        Field::new("after", row),
+        Field::new("op", DataType::String),
+    ]
+}
+
+fn with_fields(value: &Encoding, fields: Vec<Field>) -> Encoding {
+    Encoding {
+        format: value.format.clone(),
+        columns: (0..fields.len()).collect(),
+        fields,
+    }
+}
+
+/// The encoding of the rows that [`event`] returns.
+pub fn event_encoding(value: &Encoding) -> Encoding {
+    with_fields(value, event_fields(&value.fields))
+}
+
+/// The event for a change. As in Flink, an update is written as a delete and a create.
+pub fn event(value: &Encoding, change: &Change) -> Result<Row, String> {
+    let values = value.columns.iter().map(|column| &change.row[*column]);
+    value
+        .fields
+        .iter()
+        .zip(values.clone())
+        .try_for_each(|(field, value)| check_null(field, value))?;
+    let row = Value::List(values.cloned().collect());
+    Ok(if change.kind.is_retraction() {
+        vec![row, Value::Null, "d".into()]
+    } else {
+        vec![Value::Null, row, "c".into()]
+    })
+}
+
+/// Turns the events of one table into changes.
+pub struct EventDecoder {
+    decoder: Decoder,
+    value: Encoding,
+    options: Debezium,
+    /// The columns for the fields after `source`, and for those within it.
+    envelope_columns: Vec<usize>,
+    origin_columns: Vec<usize>,
+}
+
+impl EventDecoder {
+    /// `None` if the table has another format.
+    pub fn new(table: &KafkaTable, default_registry: Option<&str>) -> Option<Self> {
+        let options = table.debezium.clone()?;
+        let select = |name_of: fn(Metadata) -> Option<&'static str>| -> (Vec<_>, Vec<_>) {
+            let named = table
+                .metadata
+                .iter()
+                .filter_map(|(column, it)| Some((*column, name_of(*it)?)));
+            named
+                .map(|(column, name)| {
+                    (
+                        column,
+                        Field::new(
+                            name,
+                            if name == "ts_ms" {
+                                DataType::BigInt
+                            } else {
+                                DataType::String
+                            },
+                        ),
+                    )
+                })
+                .unzip()
+        };
+        let (envelope_columns, envelope) = select(|it| match it {
+            Metadata::Envelope(name) => Some(name),
+            _ => None,
+        });
+        let (origin_columns, origin) = select(|it| match it {
+            Metadata::Origin(name) => Some(name),
+            _ => None,
+        });
+        // A `before` may have only the key, so NOT NULL is checked later.
+        let row = table
+            .value
+            .fields
+            .iter()
+            .map(|it| Field::new(&it.name, it.data_type.clone()));
+        let mut fields = event_fields(&Vec::from_iter(row));
+        fields.push(Field::new("source", DataType::Row(origin.into())));
+        fields.extend(envelope);
+        if options.has_schema {
+            fields = vec![Field::new("payload", DataType::Row(fields.into()))];
+        }
+        Some(Self {
+            decoder: Decoder::new(&with_fields(&table.value, fields), default_registry),
+            value: table.value.clone(),
+            options,
+            envelope_columns,
+            origin_columns,
+        })
+    }
+
+    /// Appends the event's changes. `base` has the record's key and metadata. The result is that of
+    /// [`Decoder::decode`].
+    pub fn decode(
+        &mut self,
+        bytes: &[u8],
+        mut base: Row,
+        schemas: &Schemas,
+        changes: &mut Vec<Change>,
+    ) -> Result<Option<String>, FormatError> {
+        let mut decoded = vec![Value::Null; self.decoder.encoding.fields.len()];
+        let ignored = self.decoder.decode(bytes, &mut decoded, schemas)?;
+        let event = if self.options.has_schema {
+            fields_of(&decoded[0])
+        } else {
+            &decoded
+        };
+        let [before, after, Value::String(op), origin, envelope @ ..] = event else {
+            return Err("the event has no `op`; set 'debezium-json.schema-include' exactly if events have a `payload`".to_owned().into());
+        };
+        let origin = self.origin_columns.iter().zip(fields_of(origin));
+        for (column, value) in origin.chain(self.envelope_columns.iter().zip(envelope)) {
+            base[*column] = value
+                .as_int()
+                .map_or_else(|| value.clone(), Value::from_millis);
+        }
+        let mut emit = |kind, row| changes.push(Change { kind, row });
+        let key = &self.options.primary_key;
+        let old = || self.image("before", before, &base, key);
+        let new = || self.image("after", after, &base, &[]);
+        match &**op {
+            "c" | "r" => emit(ChangeKind::Insert, new()?),
+            "d" => emit(ChangeKind::Delete, old()?),
+            "u" => {
+                let new = new()?;
+                if key.is_empty() {
+                    emit(ChangeKind::UpdateBefore, old()?);
+                } else if !before.is_null() {
+                    let old = old()?;
+                    if key.iter().any(|column| old[*column] != new[*column]) {
+                        emit(ChangeKind::Delete, old);
+                    }
+                }
+                emit(ChangeKind::UpdateAfter, new);
+            }
+            _ => {
+                return Err(
+                    "the event's `op` is not c, r, u or d; a TRUNCATE cannot be applied"
+                        .to_owned()
+                        .into(),
+                );
+            }
+        }
+        Ok(ignored)
+    }
+
+    /// The row before or after the change. A non-empty `key` selects only these columns, as a
+    /// tombstone has them: the old row's event time is not the time of its deletion.
+    fn image(
+        &self,
+        name: &str,
+        image: &Value,
+        base: &[Value],
+        key: &[usize],
+    ) -> Result<Row, String> {
+        if image.is_null() {
+            return Err(format!(
+                "the event has no `{name}`; declare a PRIMARY KEY, or let the database log whole rows (REPLICA IDENTITY FULL)"
+            ));
+        }
+        let mut row = base.to_vec();
+        for ((field, column), value) in self
+            .value
+            .fields
+            .iter()
+            .zip(&self.value.columns)
+            .zip(fields_of(image))
+        {
+            if key.is_empty() || key.contains(column) {
+                check_null(field, value)?;
+                row[*column] = value.clone();
+            }
+        }
+        Ok(row)
+    }
+}
+
+fn fields_of(row: &Value) -> &[Value] {
+    match row {
+        Value::List(fields) => fields,
+        _ => &[],
+    }
+}
