@@ -49,7 +49,7 @@ pub(super) fn resolve(name: &str, args: &[Expr]) -> Checked {
             format(unix_time(seconds)?, &Expr::string(DEFAULT_PATTERN))?
         }
         ("FROM_UNIXTIME", [seconds, pattern]) => format(unix_time(seconds)?, pattern)?,
-        ("UNIX_TIMESTAMP", []) => extract("EPOCH", &now)?,
+        ("UNIX_TIMESTAMP", []) => scale(Function::Divide, now.clone(), SECOND, DataType::BigInt),
         ("UNIX_TIMESTAMP", [text, ..]) => unix_timestamp(text, args)?,
         ("TO_TIMESTAMP", _) => parse(Function::TryCast, Function::ToTimestamp, args)?,
         ("TO_DATE", _) => cast(
@@ -220,9 +220,10 @@ fn unit_length(unit: &Expr) -> Checked<(i64, DataType)> {
 
 fn extract(name: &str, time: &Expr) -> Checked {
     if name == "EPOCH" {
+        // Flink counts the seconds of the local time, too.
         return Ok(scale(
             Function::Divide,
-            timestamp(time)?,
+            local_time(&timestamp(time)?),
             SECOND,
             DataType::BigInt,
         ));

@@ -1,6 +1,6 @@
 //! Functions that format or parse a time.
 
-use super::coercion::{cast, conversion, zone_argument};
+use super::coercion::{cast, zone_argument};
 use super::{CallError, Checked, constant};
 use crate::expr::Expr;
 use crate::function::Function as F;
@@ -62,23 +62,21 @@ fn parse_with(function: F, text: &Expr, pattern: &Expr, zone: Option<Expr>) -> C
 
 /// The zone for parsing an instant. None is needed in UTC, unless the text can have an offset.
 fn parsing_zone(pattern: &Expr) -> Checked<Option<Expr>> {
-    let has_offset = compile(pattern)?.has_any("XxZ");
+    let has_offset = compile(pattern)?.has_any("XxZz");
     Ok(zone_argument().or(has_offset.then(|| Expr::string("UTC"))))
 }
 
-/// `TO_TIMESTAMP_LTZ` of a text.
+/// `TO_TIMESTAMP_LTZ` of a text. As in Flink, the zone defaults to UTC instead of the script's.
 pub(super) fn parse_instant(args: &[Expr]) -> Checked {
     let time = match args {
         [text, pattern, zone] => {
             check_zone(zone)?;
             parse_with(F::ToTimestamp, text, pattern, Some(zone.clone()))?
         }
-        [text, pattern] if let Some(zone) = parsing_zone(pattern)? => {
-            parse_with(F::ToTimestamp, text, pattern, Some(zone))?
+        [text, pattern] if parsing_zone(pattern)?.is_some() => {
+            parse_with(F::ToTimestamp, text, pattern, Some(Expr::string("UTC")))?
         }
-        [text] if zone_argument().is_some() => {
-            conversion(F::TryCast, text.clone(), &TimestampLtz(3))
-        }
+        [_] if zone_argument().is_some() => Expr::call(F::TryCast, args.to_vec(), TimestampLtz(3)),
         _ => parse(F::TryCast, F::ToTimestamp, args)?,
     };
     Ok(cast(&time, &TimestampLtz(3)))

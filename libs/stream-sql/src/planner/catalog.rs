@@ -59,7 +59,7 @@ impl Planner<'_> {
         let name = self.full_name(name)?;
         if self.dropped.contains(&name) {
             return position.fail(format!(
-                "an earlier statement uses the dropped table `{name}`; give this one another name"
+                "`{name}` cannot change after a view or query has used it; move this up, or use another name"
             ));
         }
         if !(1..=255).contains(&name.len()) || name.contains(char::is_control) {

@@ -160,6 +160,12 @@ impl Script<'_> {
                 let view = rename(planner.query(&query)?, columns.iter().collect())?;
                 planner.define(&name, Definition::View(view))?;
             }
+            Statement::AlterTable(mut ddl, like) => {
+                ddl.inherit(planner.declaration(&like.table)?.0, &like)?;
+                planner.charge_table(&ddl)?;
+                planner.remove(&like.table)?;
+                self.create_table(ddl)?;
+            }
             Statement::Insert(insert) => {
                 let query = planner.query(&insert.query)?;
                 let (table, query) = planner.insert(&insert.table, &insert.columns, query)?;

@@ -1,4 +1,4 @@
-//! `CREATE TABLE`.
+//! `CREATE TABLE` and `ALTER TABLE`.
 
 use sqlparser::ast::{Expr, Ident};
 use sqlparser::parser::Parser;
@@ -7,7 +7,8 @@ use sqlparser::tokenizer::Token;
 use super::data_type::{DeclaredType, parse_type};
 use super::property::{Property, properties};
 use super::{
-    Parsed, accept, comment, expect, names, qualified_name, refuse, refuse_clauses, string,
+    Parsed, accept, comment, expect, names, peek_word, qualified_name, refuse, refuse_clauses,
+    string,
 };
 use crate::types::Field;
 
@@ -51,25 +52,68 @@ pub(crate) enum Merge {
     Overwriting,
 }
 
+impl CreateTable {
+    fn empty(name: Ident) -> Self {
+        Self {
+            name,
+            columns: Vec::new(),
+            primary_key: Vec::new(),
+            watermark: None,
+            options: Vec::new(),
+            has_required_elements: false,
+            like: None,
+            bytes: 0,
+        }
+    }
+}
+
+/// Parses what follows `ALTER TABLE`, as a table that is `LIKE` its former self.
+pub(super) fn alter_table(parser: &mut Parser<'_>) -> Parsed<(CreateTable, Like)> {
+    let start = parser.index();
+    let name = qualified_name(parser)?;
+    let mut table = CreateTable::empty(name.clone());
+    let mut rules = Vec::new();
+    if accept(parser, "SET") {
+        table.options = properties(parser)?;
+    } else if peek_word(parser, 1) == "WATERMARK" && accept(parser, "MODIFY") {
+        rules.push((Merge::Overwriting, "WATERMARKS"));
+        table_element(parser, &mut table)?;
+    } else if !accept(parser, "ADD") {
+        return refuse(
+            parser.peek_token_ref().span,
+            "ALTER TABLE supports only SET, ADD and MODIFY WATERMARK; edit the CREATE statement",
+        );
+    } else if !element_list(parser, &mut table)? {
+        table_element(parser, &mut table)?;
+    }
+    refuse_clauses(parser, &["FIRST", "AFTER"])?;
+    table.bytes = bytes_since(parser, start);
+    Ok((table, Like { table: name, rules }))
+}
+
+fn bytes_since(parser: &Parser<'_>, start: usize) -> usize {
+    (start..parser.index())
+        .map(|index| parser.token_at(index).to_string().len())
+        .sum()
+}
+
+/// Parses elements in parentheses, and returns whether there are any.
+fn element_list(parser: &mut Parser<'_>, table: &mut CreateTable) -> Parsed<bool> {
+    if !parser.consume_token(&Token::LParen) {
+        return Ok(false);
+    }
+    parser.parse_comma_separated(|parser| table_element(parser, table))?;
+    if !parser.consume_token(&Token::RParen) {
+        return parser.expected_ref("`,` or `)`", parser.peek_token_ref());
+    }
+    Ok(true)
+}
+
 /// Parses what follows the name, up to `AS`.
 pub(super) fn create_table(parser: &mut Parser<'_>, name: Ident) -> Parsed<CreateTable> {
     let start = parser.index();
-    let mut table = CreateTable {
-        name,
-        columns: Vec::new(),
-        primary_key: Vec::new(),
-        watermark: None,
-        options: Vec::new(),
-        has_required_elements: false,
-        like: None,
-        bytes: 0,
-    };
-    if parser.consume_token(&Token::LParen) {
-        parser.parse_comma_separated(|parser| table_element(parser, &mut table))?;
-        if !parser.consume_token(&Token::RParen) {
-            return parser.expected_ref("`,` or `)`", parser.peek_token_ref());
-        }
-    }
+    let mut table = CreateTable::empty(name);
+    element_list(parser, &mut table)?;
     comment(parser)?;
     refuse_clauses(parser, &["PARTITIONED BY", "DISTRIBUTED"])?;
     if accept(parser, "WITH") {
@@ -78,9 +122,7 @@ pub(super) fn create_table(parser: &mut Parser<'_>, name: Ident) -> Parsed<Creat
     if accept(parser, "LIKE") {
         table.like = Some(like(parser)?);
     }
-    table.bytes = (start..parser.index())
-        .map(|index| parser.token_at(index).to_string().len())
-        .sum();
+    table.bytes = bytes_since(parser, start);
     Ok(table)
 }
 

@@ -4,7 +4,7 @@ use sqlparser::ast::{Ident, Query};
 use sqlparser::parser::Parser;
 use sqlparser::tokenizer::Token;
 
-use super::create_table::{CreateTable, create_table};
+use super::create_table::{CreateTable, Like, alter_table, create_table};
 use super::diagnosis::diagnose;
 use super::property::{Property, properties, property, setting_text};
 use super::tokens::tokenize;
@@ -30,7 +30,7 @@ const UNSUPPORTED: [(&str, &[&str]); 8] = [
         ],
     ),
     (
-        "ALTER is not supported; edit the CREATE statement",
+        "ALTER is supported only for tables; edit the CREATE statement",
         &["ALTER"],
     ),
     (
@@ -65,6 +65,7 @@ pub(crate) enum Statement {
         query: Option<Box<Query>>,
         if_not_exists: bool,
     },
+    AlterTable(Box<CreateTable>, Like),
     CreateView {
         name: Ident,
         columns: Vec<Ident>,
@@ -189,6 +190,9 @@ fn statement(parser: &mut Parser<'_>, declared: &mut Option<Ident>) -> Parsed<St
             columns,
             query,
         })
+    } else if accept(parser, "ALTER TABLE") {
+        let (ddl, like) = alter_table(parser)?;
+        Statement::AlterTable(Box::new(ddl), like)
     } else if accept(parser, "SET") {
         Statement::Set(property(parser, setting_text)?)
     } else if accept(parser, "RESET") {

@@ -17,15 +17,20 @@ pub(super) struct Options {
 
 impl Options {
     pub fn new(position: Position, properties: &[Property]) -> Result<Self> {
-        let mut keys = std::collections::BTreeSet::new();
-        match properties.iter().find(|option| !keys.insert(&option.key)) {
-            Some(option) => option.invalid("is set twice"),
-            None => Ok(Self {
-                position,
-                unread: properties.to_vec(),
-                known: Vec::new(),
-            }),
+        let mut values = std::collections::BTreeMap::new();
+        let mut unread = Vec::new();
+        for option in properties {
+            match values.insert(&option.key, &option.value) {
+                None => unread.push(option.clone()),
+                Some(earlier) if *earlier == option.value => {}
+                Some(_) => return option.invalid("is set twice"),
+            }
         }
+        Ok(Self {
+            position,
+            unread,
+            known: Vec::new(),
+        })
     }
 
     pub fn take(&mut self, key: &str) -> Option<Property> {

@@ -11,6 +11,10 @@ fn explain(sql: &str) -> String {
 fn statements_shape_the_plan() {
     for (sql, expected) in [
         (
+            "ALTER TABLE log SET ('format' = 'csv'); ALTER TABLE log ADD (t TIMESTAMP(3), WATERMARK FOR t AS t); SELECT t FROM log",
+            "topic log (csv)\n  watermark  t\n",
+        ),
+        (
             "CREATE TABLE t (x AS n + 1) WITH ('topic' = 't') LIKE orders; SELECT x FROM t",
             "topic t (json)\n  watermark  ts - 5 s",
         ),
@@ -143,6 +147,6 @@ fn a_source_that_starts_to_retract_needs_a_reset() {
             "SELECT MAX(n) FROM orders /*+ OPTIONS('format' = '{format}') */"
         ))
     };
-    assert!(compare(&with("json"), &with("csv")).is_compatible());
+    assert!(compare(&with("json"), &with("avro")).is_compatible());
     assert!(!compare(&with("json"), &with("debezium-json")).is_compatible());
 }

@@ -31,6 +31,21 @@ const WEEKDAYS: [&str; 7] = [
     "Saturday",
 ];
 const AM_PM: [&str; 2] = ["AM", "PM"];
+/// The abbreviations that can be parsed, with their offsets in hours.
+const ZONES: [(&str, i64); 12] = [
+    ("UTC", 0),
+    ("GMT", 0),
+    ("CET", 1),
+    ("CEST", 2),
+    ("EST", -5),
+    ("EDT", -4),
+    ("CST", -6),
+    ("CDT", -5),
+    ("MST", -7),
+    ("MDT", -6),
+    ("PST", -8),
+    ("PDT", -7),
+];
 const MAX_OPTIONAL_DEPTH: usize = 8;
 
 /// A pattern such as `yyyy-MM-dd HH:mm:ss[.SSS]`.
@@ -129,8 +144,8 @@ impl Pattern {
         if self.has_any("hK") && !self.has_any("a") {
             return Some("`h` needs `a` in a date pattern; use HH for a 24-hour clock");
         }
-        self.has_any("YwQzV").then_some(
-            "Y, w, Q, z and V can only be formatted; use yyyy for the year, and X for an offset",
+        self.has_any("YwQV").then_some(
+            "Y, w, Q and V can only be formatted; use yyyy for the year, and X for an offset",
         )
     }
 
@@ -268,6 +283,11 @@ impl Fields {
             'm' => self.minute = cursor.number(2)?,
             's' => self.second = cursor.number(2)?,
             'S' => self.fraction = cursor.fraction()?,
+            'z' => {
+                let (_, hours) = ZONES[cursor.name(&ZONES.map(|(name, _)| name))? as usize];
+                let has_offset = matches!(cursor.0, [b'+' | b'-', ..]);
+                self.offset = Some(hours * HOUR + if has_offset { cursor.offset()? } else { 0 });
+            }
             'X' | 'x' | 'Z' => self.offset = Some(cursor.offset()?),
             _ => return None,
         }
