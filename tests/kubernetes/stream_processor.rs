@@ -65,8 +65,8 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 fn check_revenue(cluster: &Cluster) -> Result<()> {
     let cluster = cluster.create_namespace("revenue")?;
     check_revenue_example(&|arguments| quorate(&cluster, "revenue", arguments))?;
-    quorate(&cluster, "revenue", "delete streamprocessor revenue")?;
-    quorate(&cluster, "revenue", "delete commitlog events")?;
+    delete_with_data(&cluster, "streamprocessor", "revenue")?;
+    delete_with_data(&cluster, "commitlog", "events")?;
     brokers(&cluster).wait_gone()
 }
 

@@ -141,6 +141,11 @@ impl Expr {
         ) || self.args().iter().any(Self::is_volatile)
     }
 
+    pub(crate) fn is_random(&self) -> bool {
+        matches!(self.as_call(), Some((Function::Uuid | Function::Rand, _)))
+            || self.args().iter().any(Self::is_random)
+    }
+
     /// The columns that are read, once per reference.
     pub(crate) fn columns(&self) -> Vec<usize> {
         match self.kind {

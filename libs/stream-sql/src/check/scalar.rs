@@ -282,6 +282,14 @@ fn compare(function: F, args: &[Expr]) -> Checked {
         }
     }
     let ordered = matches!(function, F::Lt | F::LtEq | F::Gt | F::GtEq);
+    if let (F::In, [needle, candidates @ ..]) = (function, &mut args[..]) {
+        for candidate in candidates {
+            let types = [&needle.data_type, &candidate.data_type];
+            if types.contains(&&Text) && types.iter().any(|it| it.is_numeric()) {
+                *candidate = cast(candidate, &needle.data_type);
+            }
+        }
+    }
     // Flink converts a string to order it against a number, but not to test their equality.
     if ordered
         && let Some(text) = args.iter().position(|arg| arg.data_type == Text)

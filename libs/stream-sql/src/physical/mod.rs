@@ -223,7 +223,11 @@ impl Builder {
         {
             let filters_by_clock = matches!(&node.operation, Operation::Calc(calc) if calc.filter.iter().any(Expr::is_volatile));
             if node.is_stateful() || filters_by_clock {
-                return self.position.fail("the query uses the current time, a random value or the metadata of a table without a PRIMARY KEY on updating rows, so they could not be retracted; compute it before the first GROUP BY or join");
+                return self.position.fail(
+                    "the query uses the current time, a random value or the \
+                     metadata of a table without a PRIMARY KEY on updating rows, so they could \
+                     not be retracted; compute it before the first GROUP BY or join",
+                );
             }
             self.volatile.insert(self.nodes.len());
         }

@@ -131,7 +131,7 @@ impl Builder {
         Ok(self.built(node, selection.columns.into_iter().map(Some)))
     }
 
-    /// Without a primary key, a retraction is the `before` of an event, and must equal an earlier row.
+    /// Without a primary key, a retraction is an event's `before`, and must equal an earlier row.
     fn check_retractions(
         &mut self,
         table: &Table,
@@ -229,7 +229,11 @@ impl Builder {
         for output @ Output { query, .. } in outputs {
             (self.position, self.settings) = (output.position, output.settings);
             if output.table.sink != table.sink {
-                return self.position.fail(format!("the writers of `{}` have different hints; make them equal, or declare a second table with LIKE", table.name));
+                return self.position.fail(format!(
+                    "the writers of `{}` have different hints; \
+                     make them equal, or declare a second table with LIKE",
+                    table.name
+                ));
             }
             let node = self.fulfil(&Request::new(query, 0..query.columns.len()))?;
             output.check_changes()?;
@@ -269,7 +273,11 @@ impl Builder {
                 && primary_key.is_empty()
                 && self.volatile.contains(&node)
             {
-                return self.position.fail(format!("`{}` needs a PRIMARY KEY, because the query's retractions differ from its earlier rows", table.name));
+                return self.position.fail(format!(
+                    "`{}` needs a PRIMARY KEY, because the query's \
+                     retractions differ from its earlier rows",
+                    table.name
+                ));
             }
             kafka.table.retain(&selection.columns);
             key = kafka.table.key.as_ref().map(|key| key.columns.clone());

@@ -11,6 +11,14 @@ const MAX_INLINED_SIZE: usize = 500;
 
 /// Replaces the columns of an expression by their definitions, unless it would grow too large.
 pub(crate) fn inline(expr: &Expr, definitions: &[Expr]) -> Option<Expr> {
+    // Each copy would draw another value.
+    if expr
+        .columns()
+        .iter()
+        .any(|column| definitions[*column].is_random())
+    {
+        return None;
+    }
     let growth: usize = expr
         .columns()
         .iter()

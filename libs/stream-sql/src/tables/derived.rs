@@ -21,7 +21,10 @@ impl Like {
     /// Whether an element of the original table is copied, given whether the new one has it too.
     fn copies(&self, part: &str, is_redeclared: bool) -> Result<bool> {
         match self.rule(part) {
-            Merge::Including if is_redeclared => Position::of(&self.table).fail(format!("both tables declare the same {part}; add (OVERWRITING {part}) or (EXCLUDING {part})")),
+            Merge::Including if is_redeclared => Position::of(&self.table).fail(format!(
+                "both tables declare the same {part}; \
+                 add (OVERWRITING {part}) or (EXCLUDING {part})"
+            )),
             merge => Ok(merge != Merge::Excluding && !is_redeclared),
         }
     }

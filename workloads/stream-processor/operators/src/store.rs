@@ -99,7 +99,7 @@ pub(crate) struct StoreConfig {
     pub has_details: bool,
     pub processing_time: bool,
     /// If present, the operator sees local times. Its timers are stored under the instants at
-    /// which they are due. Several local times can share one, so their IDs start with the local time.
+    /// which they are due. Several local times can share one, so IDs start with the local time.
     pub zone: Option<Zone>,
 }
 

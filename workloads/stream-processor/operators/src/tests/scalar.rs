@@ -5,8 +5,10 @@ use quorate_stream_sql::Value;
 use super::job::Job;
 use crate::ChangeKind;
 
-fn evaluate(expression: &str) -> String {
-    let mut job = Job::new(&format!("SELECT {expression} FROM a"));
+fn evaluate(zone: &str, expression: &str) -> String {
+    let mut job = Job::new(&format!(
+        "SET 'table.local-time-zone' = '{zone}'; SELECT CAST({expression} AS STRING) FROM a"
+    ));
     let time = Value::from_millis(1_706_708_730_678);
     job.send(
         "a",
@@ -29,20 +31,21 @@ fn evaluate(expression: &str) -> String {
 /// Each line holds an expression and what Flink 2.3.0 returns for it, cast to a string.
 #[test]
 fn expressions_have_flinks_results() {
-    check(include_str!("scalar.txt"));
+    check("UTC", include_str!("scalar.txt"));
+    check("Europe/Berlin", include_str!("berlin.txt"));
 }
 
 /// These results follow Flink's and Java's rules, but were not recorded from a run of Flink.
 #[test]
 fn urls_json_and_encodings_are_converted() {
-    check(include_str!("conversions.txt"));
+    check("UTC", include_str!("conversions.txt"));
 }
 
-fn check(cases: &str) {
+fn check(zone: &str, cases: &str) {
     let mut differences = Vec::new();
     for line in cases.lines() {
         let (expression, expected) = line.split_once(" => ").unwrap();
-        let actual = std::panic::catch_unwind(|| evaluate(expression)).ok();
+        let actual = std::panic::catch_unwind(|| evaluate(zone, expression)).ok();
         if actual.as_deref() != Some(expected) {
             differences.push(format!("{line}, not {actual:?}"));
         }
@@ -66,6 +69,13 @@ fn oversized_results_fail_the_row() {
         "REGEXP_REPLACE(REPEAT(s, 1000), 'l', REPEAT(s, 1000))",
         "CAST('1e' || REPEAT('9', 9) AS DECIMAL(5, 1))",
     ] {
-        assert_eq!(evaluate(expression), "error", "{expression}");
+        assert_eq!(evaluate("UTC", expression), "error", "{expression}");
     }
+}
+
+#[test]
+fn a_random_column_has_one_value_per_row() {
+    let mut job = Job::new("SELECT x = x, x = y FROM (SELECT UUID() AS x, UUID() AS y FROM a)");
+    job.send("a", ChangeKind::Insert, &Default::default());
+    assert_eq!(job.result(), ["TRUE,FALSE"]);
 }

@@ -68,7 +68,10 @@ fn the_revenue_example_follows_its_tables_through_faults_and_its_edit() {
         }
         let side = usize::from(random.u8(..4) > 0);
         let id = random.i64(0..[5, 40][side]);
-        let row = json!({ "id": id, "country": random.choice(["AT", "DE"]), "customer_id": random.i64(0..5), "amount": random.i64(1..100), "ordered_at": DAYS[random.usize(..DAYS.len())].0 });
+        let row = json!({
+            "id": id, "country": random.choice(["AT", "DE"]), "customer_id": random.i64(0..5),
+            "amount": random.i64(1..100), "ordered_at": DAYS[random.usize(..DAYS.len())].0,
+        });
         // By default, PostgreSQL logs no old row for an update, and only the key for a delete.
         let event = match database[side].insert(id, row.clone()) {
             None => json!({ "op": "c", "after": row }),
@@ -103,7 +106,9 @@ fn the_revenue_example_follows_its_tables_through_faults_and_its_edit() {
         }
     }
     assert!(totals.len() > 3);
-    let expected = totals.iter().map(|((country, day), (count, total))| json!({ "country": country, "order_day": day, "order_count": count, "total": total }));
+    let expected = totals.iter().map(|((country, day), (count, total))| {
+        json!({ "country": country, "order_day": day, "order_count": count, "total": total })
+    });
     assert_eq!(table(&mut test, "daily-revenue"), Vec::from_iter(expected));
 }
 
