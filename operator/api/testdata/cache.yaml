@@ -35,6 +35,15 @@
 - case: fewer shards of a cluster
   old: { mode: Cluster, shards: 3 }
   spec: { mode: Cluster, shards: 2 }
+- case: persistence added to a cache without a volume
+  old: {}
+  spec: { persistence: { appendFsync: Always } }
+- case: persistence and backups added to a cluster
+  old: { mode: Cluster, shards: 3 }
+  spec: { mode: Cluster, shards: 3, persistence: {}, backup: { volume: { claimName: backups } } }
+- case: a standalone cache that gets replicas
+  old: { persistence: {} }
+  spec: { mode: Replicated, replicas: 2, persistence: { appendFsync: Always }, replication: { acknowledge: Replica } }
 
 # --- bad, by the shape of the schema
 - case: an unknown mode
@@ -128,17 +137,33 @@
 - case: a tier without eviction
   spec: { tier: { size: 64Mi }, eviction: NoEviction }
   error: tier holds evicted values
-- case: a tier added to a standalone cache
-  old: {}
-  spec: { tier: { size: 64Mi } }
-  error: tier cannot be added
-- case: persistence added to a cache without a volume
-  old: {}
-  spec: { persistence: {} }
-  error: tier cannot be added
-- case: persistence in a cluster
-  spec: { mode: Cluster, shards: 3, persistence: {} }
-  error: persistence is for mode Standalone
+- case: the volume of a standalone cache removed
+  old: { tier: { size: 64Mi } }
+  spec: {}
+  error: tier or persistence must stay
+- case: a change of mode that leaves the saved keys behind
+  old: { persistence: {} }
+  spec: { mode: Replicated, replicas: 2 }
+  error: persistence cannot be removed
+- case: several standalone members that become one keyspace
+  old: { shards: 2 }
+  spec: { mode: Replicated, replicas: 2 }
+  error: mode cannot change
+- case: a primary with one replica
+  spec: { mode: Replicated }
+  error: replicas must be at least 2 in mode Replicated
+- case: one keyspace in two shards
+  spec: { mode: Replicated, replicas: 2, shards: 2 }
+  error: shards must be 1 in mode Replicated
+- case: a master name without Sentinel
+  spec: { sentinelMasterName: jobs }
+  error: sentinelMasterName is for mode Replicated
+- case: a master name with a space
+  spec: { mode: Replicated, replicas: 2, sentinelMasterName: my jobs }
+  error: sentinelMasterName must consist of
+- case: synced writes that a failover would lose
+  spec: { mode: Replicated, replicas: 2, persistence: { appendFsync: Always } }
+  error: persistence.appendFsync Always needs replication.acknowledge Replica
 - case: snapshots without a pause
   spec: { persistence: { intervalSeconds: 0 } }
   error: persistence.intervalSeconds must be
@@ -179,6 +204,10 @@
 - case: a volume that is too small for two snapshots
   spec: { memory: 1Gi, persistence: {} }
   error: "spec.storage.size: must be at least 2048Mi"
+  by: Guard
+- case: a volume that is too small for the log
+  spec: { memory: 512Mi, persistence: { appendFsync: EverySecond } }
+  error: "spec.storage.size: must be at least 1792Mi"
   by: Guard
 - case: two origins for one prefix
   spec: { origins: [{ prefix: a, url: "http://one/" }, { prefix: a, url: "http://two/" }] }

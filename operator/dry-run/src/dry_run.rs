@@ -143,6 +143,7 @@ fn final_state(cluster: &FakeCluster) -> FinalState {
 
 #[cfg(test)]
 mod tests {
+    mod cache;
     mod commit_log;
     mod geo_store;
     mod job_queue;

@@ -286,7 +286,7 @@ fn names_of(service: &Service, pods: &[Pod]) -> Vec<(String, std::net::Ipv4Addr)
             && (all || quorate_statefulset_model::is_ready(pod))
     });
     if !is_headless {
-        // There is no Service proxy, so the name leads to one pod: a Ready one if possible.
+        // Few Services have a proxy, so the name leads to one pod: a Ready one if possible.
         let ranked = behind
             .filter_map(|pod| Some((!quorate_statefulset_model::is_ready(pod), address(pod)?)));
         return Vec::from_iter(ranked.min().map(|(_, address)| (domain, address)));

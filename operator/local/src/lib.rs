@@ -39,6 +39,7 @@ mod remove_tree;
 mod resources;
 mod rows;
 mod schema;
+mod service_proxy;
 mod start_time;
 mod state_dir;
 mod store;

@@ -150,14 +150,13 @@ impl Node {
             .is_ok_and(|address| self.subnet.contains(address))
     }
 
-    /// An address for a new pod.
+    /// An address for a new pod or Service proxy.
     pub(crate) fn assign_address(&self, namespace: &str, name: &str) -> anyhow::Result<Ipv4Addr> {
         let address = |pod: &Value| pod["status"]["podIP"].as_str()?.parse().ok();
-        let taken = self
-            .store
-            .select("pods", None, address)
-            .into_iter()
-            .collect();
+        let proxy = |service: &Value| quorate_plan::proxy_address(service)?.parse().ok();
+        let mut taken: BTreeSet<Ipv4Addr> =
+            BTreeSet::from_iter(self.store.select("pods", None, address));
+        taken.extend(self.store.select::<Ipv4Addr>("services", None, proxy));
         Ok(self.subnet.assign(&format!("{namespace}/{name}"), &taken)?)
     }
 

@@ -17,6 +17,7 @@ use crate::host::LocalHost;
 use crate::launch::PodFiles;
 use crate::node::{Node, RunMode};
 use crate::process::Process;
+use crate::service_proxy::ServiceProxies;
 use crate::store::{ObjectKey, entries};
 use crate::supervisor::Supervisor;
 
@@ -42,12 +43,14 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) 
     let mut supervisors: JoinSet<ObjectKey> = JoinSet::new();
     let mut supervised = BTreeSet::new();
     let mut resources = Reconcilers::default();
+    let mut proxies = ServiceProxies::default();
     loop {
         changes.mark_unchanged();
         run.mark_unchanged();
         let supervising = *run.borrow() == RunMode::Supervise;
         if supervising && node.store.check_not_moved().is_ok() {
             run_controllers(&node);
+            proxies.sync(&node);
             resources.sync(&node);
             let unsupervised = node.store.select("pods", None, |pod| {
                 let key = ObjectKey::of("pods", pod).ok()?;

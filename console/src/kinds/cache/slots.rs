@@ -38,7 +38,9 @@ struct ShardMember {
 }
 
 pub(super) async fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
-    if page.resource()["spec"]["mode"] != "Cluster" {
+    if page.resource()["spec"]["mode"] != "Cluster"
+        && page.resource()["spec"]["mode"] != "Replicated"
+    {
         let text =
             "A standalone Cache has no slots. With mode: Cluster, shards divide 16,384 slots.";
         return Ok(empty(text));

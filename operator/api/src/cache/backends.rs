@@ -3,6 +3,7 @@
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::KubeSchema;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::Rule;
@@ -34,14 +35,29 @@ const SNAPSHOT_INTERVAL: Rule = (
     "persistence.intervalSeconds must be at least 1: it is the time between two snapshots",
 );
 
-/// Snapshots of a member's keys, on shutdown and at an interval. `storage.size` must hold twice `memory`, besides the tier.
+/// Snapshots of a member's keys, and an append-only log. Besides the tier, `storage.size` must hold
+/// twice `memory`, or with a log three times `memory` plus 256Mi.
 #[derive(KubeSchema, Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CachePersistence {
-    /// The time from the end of one snapshot to the start of the next. A crash loses the writes since the last complete one.
+    /// The time from the end of one snapshot to the start of the next. Without a log, a crash loses
+    /// the writes since the last complete one.
     #[serde(default = "default_interval_seconds")]
     #[x_kube(validation = SNAPSHOT_INTERVAL)]
     pub interval_seconds: i32,
+    /// When the append-only log is synced. If it is omitted, mode `Standalone` has no log, and the
+    /// other modes use `EverySecond`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub append_fsync: Option<AppendFsync>,
+}
+
+/// When the append-only log is synced, as in Redis's `appendfsync`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum AppendFsync {
+    /// A power loss costs the writes of about the last second.
+    EverySecond,
+    /// Before each reply, so no acknowledged write is lost.
+    Always,
 }
 
 /// A second tier for strings that are evicted from memory.

@@ -36,31 +36,56 @@ pub const REPLICA_ACK_NEEDS_REPLICAS: Rule = (
 
 /// Rejects replication settings that mode `Standalone` would silently ignore.
 pub const REPLICAS_NEED_CLUSTER_MODE: Rule = (
-    "self.mode == 'Cluster' || self.replicas <= 1 && self.replication.acknowledge == 'Primary'",
-    "replicas and replication are for mode Cluster: set mode to Cluster, or omit them",
+    "self.mode != 'Standalone' || self.replicas <= 1 && self.replication.acknowledge == 'Primary'",
+    "replicas and replication are for mode Cluster or Replicated: set mode, or omit them",
+);
+/// One keyspace is one shard.
+const REPLICATED_HAS_ONE_SHARD: Rule = (
+    "self.mode != 'Replicated' || self.shards == 1",
+    "shards must be 1 in mode Replicated: change spec.replicas for more members, or use mode Cluster",
+);
+/// See [`CLUSTER_NEEDS_QUORUM`].
+const REPLICATED_NEEDS_QUORUM: Rule = (
+    "self.mode != 'Replicated' || self.replicas >= 2",
+    "replicas must be at least 2 in mode Replicated: failover needs a majority of three members",
+);
+/// Only that mode answers `SENTINEL`.
+const SENTINEL_NEEDS_REPLICATED: Rule = (
+    "self.mode == 'Replicated' || !has(self.sentinelMasterName)",
+    "sentinelMasterName is for mode Replicated: set mode, or omit it",
+);
+/// Sentinel's messages separate their fields by spaces.
+const SENTINEL_MASTER_NAME: Rule = (
+    "self.matches('^[A-Za-z0-9._-]+$')",
+    "sentinelMasterName must consist of letters, digits, dots, hyphens and underscores",
+);
+/// A write that only the failed primary has synced is lost when a replica is promoted.
+const ALWAYS_NEEDS_REPLICA_ACK: Rule = (
+    "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' \
+     || self.mode == 'Standalone' || self.replicas == 0 || self.replication.acknowledge == 'Replica'",
+    "persistence.appendFsync Always needs replication.acknowledge Replica, or a failover would lose synced writes",
 );
 
-/// Standalone members do not know each other, so they cannot become a cluster.
+/// Only a single standalone member has the keyspace of another mode.
 pub const MODE_IMMUTABLE: Rule = (
-    "self.mode == oldSelf.mode",
-    "mode cannot change on an existing cache: create a new cache and fill it",
+    "self.mode == oldSelf.mode || self.mode == 'Replicated' && oldSelf.mode == 'Standalone' && oldSelf.shards == 1",
+    "mode cannot change, except from Standalone with one shard to Replicated: create a new cache and fill it",
 );
 
-/// A standalone member has a volume only for its tier and its snapshots, and a StatefulSet's volumes cannot change.
-pub const TIER_IMMUTABLE: Rule = (
-    "self.mode == 'Cluster' || (has(self.tier) || has(self.persistence)) == (has(oldSelf.tier) || has(oldSelf.persistence))",
-    "tier cannot be added to or removed from an existing cache in mode Standalone, nor can persistence, unless the other one \
-     keeps the volume: create a new cache (their fields may change)",
+/// A standalone member has a volume only for its tier and its persistence.
+const VOLUME_STAYS: Rule = (
+    "self.mode != 'Standalone' || has(self.tier) || has(self.persistence) || !has(oldSelf.tier) && !has(oldSelf.persistence)",
+    "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache",
 );
-/// A restarted member of a cluster copies its keys from its shard.
-const PERSISTENCE_NEEDS_STANDALONE: Rule = (
-    "!has(self.persistence) || self.mode == 'Standalone'",
-    "persistence is for mode Standalone: in a cluster, replicas keep the keys during a restart",
+/// The files would stay on the volumes, and bring old keys back if persistence returned.
+const PERSISTENCE_STAYS: Rule = (
+    "self.mode == 'Standalone' || has(self.persistence) || !has(oldSelf.persistence)",
+    "persistence cannot be removed in mode Replicated or Cluster: keep it, or create a new cache",
 );
-/// A restored member must keep its keys, and only the clients know which shard has which key.
+/// A restored member must keep its keys. Only the clients know which standalone member has a key.
 const BACKUP_NEEDS_PERSISTENCE: Rule = (
-    "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && self.shards == 1",
-    "backup and restoreFrom need persistence and one shard: add persistence: {} and set shards to 1",
+    "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
+    "backup and restoreFrom need persistence, and one shard unless mode is Cluster: add persistence: {}",
 );
 /// Only evicted values reach the tier.
 pub const TIER_NEEDS_EVICTION: Rule = (
@@ -139,14 +164,18 @@ custom_resource! {
         validation = REPLICA_ACK_NEEDS_REPLICAS,
         validation = REPLICAS_NEED_CLUSTER_MODE,
         validation = MODE_IMMUTABLE,
-        validation = TIER_IMMUTABLE,
+        validation = VOLUME_STAYS,
         validation = TIER_NEEDS_EVICTION,
-        validation = PERSISTENCE_NEEDS_STANDALONE,
+        validation = PERSISTENCE_STAYS,
+        validation = REPLICATED_HAS_ONE_SHARD,
+        validation = REPLICATED_NEEDS_QUORUM,
+        validation = SENTINEL_NEEDS_REPLICATED,
+        validation = ALWAYS_NEEDS_REPLICA_ACK,
         validation = BACKUP_NEEDS_PERSISTENCE,
         validation = crate::RESTORE_ONLY_AT_CREATION
     )]
     pub struct CacheSpec {
-        /// Whether members run independently or as a Redis Cluster.
+        /// Whether members run independently, as a primary with replicas, or as a Redis Cluster.
         #[serde(default)]
         pub mode: CacheMode,
         /// Number of shards. In mode `Standalone` each shard is an independent cache: with more than one, clients that shard keys
@@ -155,15 +184,22 @@ custom_resource! {
         #[serde(default = "default_shards")]
         #[x_kube(validation = SHARDS)]
         pub shards: i32,
-        /// Number of replicas per shard, in addition to the primary, in mode `Cluster`. One is promoted when the primary fails.
+        /// Number of replicas per shard, in addition to the primary, in the modes `Replicated` (at
+        /// least 2) and `Cluster`. One is promoted when the primary fails.
         #[serde(default = "default_replicas")]
         #[x_kube(validation = REPLICAS)]
         pub replicas: i32,
-        /// When a write is acknowledged, in mode `Cluster`.
+        /// When a write is acknowledged, in the modes `Replicated` and `Cluster`.
         #[serde(default)]
         pub replication: Replication,
-        /// The volume of each member in mode `Cluster` or with `tier` or `persistence`. It holds the slot map, the tier and the
-        /// snapshots.
+        /// The name by which Sentinel clients ask for the primary, in mode `Replicated`. If it is
+        /// omitted, the name is `mymaster`.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        #[schemars(length(max = 128))]
+        #[x_kube(validation = SENTINEL_MASTER_NAME)]
+        pub sentinel_master_name: Option<String>,
+        /// The volume of each member, for the cluster map, the tier, the snapshots and the log. A
+        /// standalone member has one only with `tier` or `persistence`.
         /// The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
         #[serde(default = "Storage::disposable")]
         pub storage: Storage,
@@ -203,10 +239,10 @@ custom_resource! {
         /// A second tier on each member's volume. Evicted strings move there, and return to memory when they are read.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub tier: Option<CacheTier>,
-        /// Snapshots on each member's volume, in mode `Standalone`. A planned restart then keeps the keys and the tier.
+        /// Keeps the keys on each member's volume, so that they survive restarts.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub persistence: Option<CachePersistence>,
-        /// Scheduled and on-demand backups. They need `persistence` and one shard.
+        /// Scheduled and on-demand backups. They need `persistence`, and in mode `Standalone` one shard.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         pub backup: Option<crate::Backup>,
         /// The backup to start from. It can be set only at creation, and removed once the resource is Ready.
@@ -231,8 +267,18 @@ pub enum CacheMode {
     /// Independent members.
     #[default]
     Standalone,
+    /// A primary with replicas. Clients see one server at one address, or use Sentinel discovery.
+    Replicated,
     /// Redis Cluster: slots are distributed over shards, and a replica is promoted when its primary fails.
     Cluster,
+}
+
+impl CacheMode {
+    /// Whether the members form a Raft group, whose controller chooses the primaries.
+    #[must_use]
+    pub fn has_controller(self) -> bool {
+        self != Self::Standalone
+    }
 }
 
 /// The source of the ACL users.

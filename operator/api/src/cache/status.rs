@@ -22,7 +22,10 @@ pub struct CacheStatus {
     /// A label selector for one pod per shard, the primary in mode `Cluster`. The scale subresource reports it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard_selector: Option<String>,
-    /// The metadata Raft group, in mode `Cluster`. Recorded before bootstrap and never removed.
+    /// The pod that serves as the primary, in mode `Replicated`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub primary: Option<String>,
+    /// The metadata Raft group, except in mode `Standalone`. Recorded before bootstrap and never removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,
     /// The status that each member reports.
@@ -38,7 +41,7 @@ pub struct CacheMember {
     /// Fields common to all kinds.
     #[serde(flatten)]
     pub common: MemberSummary,
-    /// `Primary` or `Replica` and its shard, in mode `Cluster`.
+    /// `Primary` or `Replica` and its shard, except in mode `Standalone`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub role: Option<String>,
     /// How many keys it holds.

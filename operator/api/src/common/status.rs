@@ -231,7 +231,8 @@ pub struct Endpoints {
     /// The client URL of each member, by IP address. On Kubernetes, certificates do not cover these: use `service`.
     #[serde(default)]
     pub client: Vec<String>,
-    /// The stable URL of each client Service, which the certificate covers. Under `quorate up` it is that of the first member.
+    /// The stable URL of each client Service, which the certificate covers. Under `quorate up` it is
+    /// that of the first member, or of a proxy.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub service: Vec<String>,
     /// The URLs of further client ports, by port name. A kind declares them in its own schema.

@@ -18,7 +18,7 @@ pub(crate) use protocol::Protocol;
 use crate::common::auth::PASSWORD_VOLUME;
 use crate::common::names::CLIENT;
 use crate::overlap::state::State as OverlapState;
-use crate::{DependencyReader, Env, Owner, Platform, Pool};
+use crate::{DependencyReader, Env, Owner, Platform, Pool, proxy_address};
 
 /// The entry with the CA. Its variables hold the file's path, not its content.
 pub(crate) const CA_ENTRY: &str = "ca.crt";
@@ -244,7 +244,7 @@ fn authority(
         .ok_or_else(|| "cert-manager has not issued its certificate".into())
 }
 
-/// The client Service. `quorate up` has neither DNS nor a Service proxy, so there it is the first pod.
+/// The client Service. `quorate up` has no DNS, so there it is its proxy or the first pod.
 fn host(pool: &Pool, env: &Env, reader: &mut DependencyReader<'_>) -> Result<String, String> {
     if env.platform != Platform::Local {
         return Ok(format!(
@@ -252,6 +252,13 @@ fn host(pool: &Pool, env: &Env, reader: &mut DependencyReader<'_>) -> Result<Str
             pool.set,
             pool.owner.namespace()
         ));
+    }
+    if pool.needs_service_proxy {
+        let name = format!("{}{CLIENT}", pool.set);
+        let address = reader.get("services", &name).and_then(proxy_address);
+        return address
+            .map(Into::into)
+            .ok_or_else(|| format!("the Service {name} has no address yet"));
     }
     let name = format!("{}-0", pool.set);
     let address = reader

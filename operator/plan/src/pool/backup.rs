@@ -277,7 +277,8 @@ impl<'a> Backups<'a> {
         }
     }
 
-    /// The pods to back up: a follower of a group if there is one, or the best pool whose members are all ready.
+    /// The pods to back up: those that the kind names, a follower of a group if there is one, or the
+    /// best pool whose members are all ready.
     fn best_source(&self) -> Option<(Vec<String>, &SourceState)> {
         let is_ready = |member: &Member<'_>| {
             member
@@ -293,6 +294,11 @@ impl<'a> Backups<'a> {
             let (size, pool) = &self.pools[source.pool];
             let ready = pool.members.values().filter(|member| is_ready(member));
             let name = |member: &Member<'_>| pool.pod_name(member.ordinal);
+            if let Some(writers) = &source.writers {
+                let writers = writers.iter().map(|ordinal| pool.member(*ordinal));
+                let names = writers.map(|member| is_ready(&member).then(|| name(&member)));
+                return Some((names.collect::<Option<_>>()?, &source.state));
+            }
             if self.is_group {
                 return Some((vec![name(ready.min_by_key(leads)?)], &source.state));
             }

@@ -5,6 +5,8 @@
 pub struct BackupSource {
     /// Its index among the pools that hold data.
     pub pool: usize,
+    /// The ordinals of the members that each write one part, if the kind chooses them.
+    pub writers: Option<Vec<i32>>,
     /// Whether it has the data.
     pub state: SourceState,
 }
@@ -14,6 +16,7 @@ impl BackupSource {
     pub fn first_pool() -> Vec<Self> {
         vec![Self {
             pool: 0,
+            writers: None,
             state: SourceState::Current,
         }]
     }

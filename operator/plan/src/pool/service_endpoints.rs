@@ -2,6 +2,7 @@
 
 use quorate_api::Endpoints;
 
+use super::build::proxy_address;
 use super::spec::Pool;
 use crate::binding::Protocol;
 use crate::common::names::CLIENT;
@@ -57,7 +58,7 @@ fn scheme(protocol: Protocol, is_tls: bool) -> &'static str {
     if is_tls { secure } else { plain }
 }
 
-/// `quorate up` has neither DNS nor a Service proxy, but its pods keep their addresses.
+/// `quorate up` has no DNS and proxies few Services, but its pods keep their addresses.
 fn host(pool: &Pool, env: &Env, observed: &Observed) -> Option<String> {
     if env.platform != Platform::Local {
         return Some(format!(
@@ -65,6 +66,12 @@ fn host(pool: &Pool, env: &Env, observed: &Observed) -> Option<String> {
             pool.set,
             pool.owner.namespace()
         ));
+    }
+    if pool.needs_service_proxy {
+        let name = format!("{}{CLIENT}", pool.set);
+        let mut objects = observed.objects.iter();
+        let service = objects.find(|it| it.kind() == "Service" && it.name() == name)?;
+        return proxy_address(&serde_json::json!(service)).map(Into::into);
     }
     observed
         .pods

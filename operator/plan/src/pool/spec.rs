@@ -262,6 +262,8 @@ pub struct Pool {
     /// The clients that the kind itself starts, in addition to `spec.networkPolicy.clients`.
     pub(crate) own_clients: Vec<NetworkPolicyPeer>,
     pub(crate) upstream: Option<Upstream>,
+    /// Whether clients rely on one address, so that `quorate up` must proxy the client Service.
+    pub(crate) needs_service_proxy: bool,
     /// What they can authenticate with.
     pub credentials: Credentials,
     /// The port for other resources or outside clients, if any.
@@ -300,6 +302,7 @@ impl Pool {
             egress_urls: Vec::new(),
             own_clients: Vec::new(),
             upstream: None,
+            needs_service_proxy: false,
             credentials: Credentials::default(),
             external_port: None,
             remote_endpoints: Vec::new(),

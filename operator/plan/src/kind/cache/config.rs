@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-use quorate_api::CacheMode;
 use quorate_wire::cache::LIMITS;
 use serde_json::json;
 
@@ -10,16 +9,19 @@ use super::ValidCache;
 use crate::common::auth::ACL_VOLUME;
 use crate::pool::{LiveFile, Program, Secret};
 
+/// The key that turns persistence on.
+pub(super) const SNAPSHOT_INTERVAL: &str = "snapshotIntervalSeconds";
+
 /// The kind-specific lines.
 pub(super) fn lines(valid: &ValidCache) -> String {
     let mut file = format!(
         "memoryBytes: {}\neviction: {:?}\n",
         valid.memory, valid.eviction
     );
-    if valid.mode == CacheMode::Cluster {
+    if valid.mode.has_controller() {
         // The shard count is sent at run time, so changing it restarts no member.
         let acknowledge = valid.acknowledge;
-        let _ = writeln!(file, "mode: Cluster\nacknowledge: {acknowledge:?}");
+        let _ = writeln!(file, "mode: {:?}\nacknowledge: {acknowledge:?}", valid.mode);
     }
     // Earlier releases reject these keys.
     if valid.ttl_jitter_percent > 0 {
@@ -31,9 +33,15 @@ pub(super) fn lines(valid: &ValidCache) -> String {
     if let Some(persistence) = &valid.persistence {
         let _ = writeln!(
             file,
-            "snapshotIntervalSeconds: {}",
+            "{SNAPSHOT_INTERVAL}: {}",
             persistence.interval_seconds
         );
+    }
+    if let Some(policy) = valid.append_fsync {
+        let _ = writeln!(file, "appendFsync: {policy:?}");
+    }
+    if let Some(name) = &valid.sentinel_master_name {
+        let _ = writeln!(file, "sentinelMasterName: {}", json!(name));
     }
     if let Some(bytes) = valid.tier_bytes {
         let _ = writeln!(file, "tierBytes: {bytes}");

@@ -27,15 +27,17 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     other_data: None,
 };
 
-/// The standalone ports first, then those that only a cluster needs.
-pub(super) const PORTS: [Port; 6] = [
+/// The standalone ports first, then those of a cluster, then that of mode `Replicated`.
+pub(super) const PORTS: [Port; 7] = [
     Port::new("client", 6379, Audience::Clients),
     Port::new("http", 7070, Audience::Clients),
     Port::HEALTH,
     Port::PEER,
     Port::ADMIN,
     Port::BUS,
+    Port::new("sentinel", 26379, Audience::Clients),
 ];
 pub(super) const STANDALONE_PORT_COUNT: usize = 3;
 /// Backups need the admin port. It accepts the host name that the peer port gives a member.
 pub(super) const BACKUP_PORT_COUNT: usize = 5;
+pub(super) const CLUSTER_PORT_COUNT: usize = 6;

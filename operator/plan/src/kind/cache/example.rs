@@ -20,6 +20,7 @@ pub const EXAMPLE: Example = Example {
     cases: CASES,
     golden: &[
         ("secured", include_str!("testdata/secured.yaml")),
+        ("replicated", include_str!("testdata/replicated.yaml")),
         ("cluster", include_str!("testdata/cluster.yaml")),
     ],
 };

@@ -1,11 +1,14 @@
-//! The operator's support for Cache resources: Redis-compatible servers that run standalone or as one Redis Cluster.
+//! The operator's support for Cache resources: Redis-compatible servers that run standalone, as a
+//! primary with replicas, or as one Redis Cluster.
 
 mod binding;
 mod config;
 mod constants;
+mod conversion;
 mod dashboard;
 #[cfg(feature = "testing")]
 mod example;
+mod primaries;
 mod resharding;
 mod restarts;
 mod scale;
@@ -20,7 +23,8 @@ use serde_json::Value;
 use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
 use crate::pool::{
-    self, BackupSource, Durability, KindNames, Member, Pool, PoolName, Problem, Program, saturating,
+    self, BackupSource, Durability, Independent, KindNames, Member, MemberSet, Pool, PoolName,
+    Problem, Program, View, saturating,
 };
 use crate::reason::Reason;
 use crate::slo::{
@@ -31,7 +35,9 @@ use crate::{
 };
 
 pub use binding::parse_acl_user;
-use constants::{BACKUP_PORT_COUNT, GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
+use constants::{
+    BACKUP_PORT_COUNT, CLUSTER_PORT_COUNT, GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT,
+};
 pub use constants::{Caches, POOL};
 pub use validate::{ValidCache, validate};
 
@@ -72,7 +78,8 @@ impl StatefulKind for Caches {
                 &PORTS[..BACKUP_PORT_COUNT]
             }
             CacheMode::Standalone => &PORTS[..STANDALONE_PORT_COUNT],
-            CacheMode::Cluster => &PORTS,
+            CacheMode::Cluster => &PORTS[..CLUSTER_PORT_COUNT],
+            CacheMode::Replicated => &PORTS,
         };
         let program = Program {
             binary: Self::BINARY,
@@ -83,34 +90,47 @@ impl StatefulKind for Caches {
             config: config::lines(valid),
             live_file: Some(config::hot_keys(valid)),
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
-            problems: &[Problem {
-                code: Reason::SNAPSHOT_FAILED,
-                affects_readiness: false,
-            }],
+            problems: &[
+                Problem {
+                    code: Reason::SNAPSHOT_FAILED,
+                    affects_readiness: false,
+                },
+                Problem {
+                    code: Reason::LOG_FAILED,
+                    affects_readiness: false,
+                },
+            ],
         };
         let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
         vec![Pool {
+            needs_service_proxy: valid.mode == CacheMode::Replicated,
             egress_urls: valid.origins.iter().map(|it| it.url.clone()).collect(),
             ..Pool::new(&valid.common, POOL, valid.members(), program)
         }]
     }
 
     fn voters(valid: &ValidCache) -> Option<Voters> {
-        (valid.mode == CacheMode::Cluster).then_some(GROUP.voters)
+        valid.mode.has_controller().then_some(GROUP.voters)
     }
 
     fn durability(valid: &ValidCache) -> Durability {
-        match valid.mode {
-            CacheMode::Cluster => Durability::Group,
-            CacheMode::Standalone if valid.persistence.is_none() => Durability::NotOnVolumes,
-            CacheMode::Standalone => Durability::Copies {
-                per_pool: vec![1],
-                id: |member| member.kind_status::<CacheMemberStatus>()?.data_id,
-            },
+        let copies = match (valid.mode, &valid.persistence) {
+            (CacheMode::Standalone, None) => return Durability::NotOnVolumes,
+            (CacheMode::Standalone, Some(_)) => 1,
+            // A shard can lose all its volumes while the group keeps its own.
+            (CacheMode::Cluster, Some(_)) if valid.shards > 1 => 1 + valid.replicas as usize,
+            (CacheMode::Replicated | CacheMode::Cluster, _) => return Durability::Group,
+        };
+        Durability::Copies {
+            per_pool: vec![copies],
+            id: |member| member.kind_status::<CacheMemberStatus>()?.data_id,
         }
     }
 
-    fn backup_sources(_: &Cache, _: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+    fn backup_sources(resource: &Cache, pools: &[&ObservedMembers<'_>]) -> Vec<BackupSource> {
+        if resource.spec.mode.has_controller() {
+            return Vec::from_iter(primaries::backup_source(pools[0], resource.spec.shards));
+        }
         BackupSource::first_pool()
     }
 
@@ -135,7 +155,7 @@ impl StatefulKind for Caches {
     }
 
     fn disk_reserve(valid: &ValidCache) -> Option<DiskReserve> {
-        (valid.mode == CacheMode::Cluster).then_some(DiskReserve::GROUP)
+        (valid.mode.has_controller() || valid.append_fsync.is_some()).then_some(DiskReserve::GROUP)
     }
 
     fn alerts(valid: &ValidCache) -> Vec<AlertSpec> {
@@ -152,10 +172,9 @@ impl StatefulKind for Caches {
             ),
         };
         let no_leader = || group::no_leader("Primaries lose their leases and stop serving keys");
-        let is_cluster = valid.mode == CacheMode::Cluster;
         [refused]
             .into_iter()
-            .chain(is_cluster.then(no_leader))
+            .chain(valid.mode.has_controller().then(no_leader))
             .collect()
     }
 
@@ -164,10 +183,11 @@ impl StatefulKind for Caches {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<CacheStatus> {
-        let group = match desired.resource.spec.mode {
-            CacheMode::Standalone => None,
-            CacheMode::Cluster => Some(GROUP),
-        };
+        let is_deleting = desired.resource.metadata.deletion_timestamp.is_some();
+        if !is_deleting && conversion::is_needed(&desired.pools[0], observed) {
+            return decide_conversion(desired, observed, now);
+        }
+        let group = desired.resource.spec.mode.has_controller().then_some(GROUP);
         let own = group::GroupHooks::<Self> {
             pool: |it, pool, view| resharding::pool(&it.resource, pool, view),
             after_phases: |it, group, before| resharding::reshard(&it.resource, group, before),
@@ -183,6 +203,10 @@ impl StatefulKind for Caches {
         let scheme = if is_tls { "rediss" } else { "redis" };
         pool::report_status(pools, scheme, &mut status.common);
         status.members = pool::member_entries(pools, member_status);
+        status.primary = None;
+        if let (CacheMode::Replicated, [members]) = (resource.spec.mode, pools) {
+            status.primary = primaries::primary(members, 0).map(|it| members.pod_name(it.ordinal));
+        }
         scale::report(resource.spec.mode, status);
     }
 
@@ -199,7 +223,7 @@ impl StatefulKind for Caches {
         };
         // Follow cluster redirects.
         let follow = match spec.mode {
-            CacheMode::Standalone => "",
+            CacheMode::Standalone | CacheMode::Replicated => "",
             CacheMode::Cluster => " -c",
         };
         let client = format!("redis-cli{follow} -u {endpoint}{trust}");
@@ -207,6 +231,25 @@ impl StatefulKind for Caches {
         lines.push(format!("{client} get greeting"));
         lines
     }
+}
+
+/// The decision while the old pods of a [`conversion`] exist. They are standalone members.
+fn decide_conversion(
+    desired: &Desired<Caches>,
+    observed: &Observed,
+    now: Timestamp,
+) -> Decision<CacheStatus> {
+    let resource = &desired.resource;
+    let old = resource.status.as_ref().map(|status| &status.common);
+    let view = View::of(&desired.pools[0], &desired.env, old, observed, now);
+    let result = conversion::advance(&view, observed);
+    let members = Independent::new(view, None);
+    let member_sets: &[&dyn MemberSet<'_>] = &[&members];
+    let mut status = resource.status.clone().unwrap_or_default();
+    Caches::report_status(resource, &[members.observed_members()], &mut status);
+    let generation = resource.metadata.generation;
+    let degraded = pool::update_status(member_sets, &result.step, generation, &mut status.common);
+    pool::build_decision(member_sets, result, status, degraded)
 }
 
 impl KindStatus for CacheStatus {

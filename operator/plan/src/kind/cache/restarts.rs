@@ -1,4 +1,4 @@
-//! When the operator may restart a member of a Cache cluster. Keys exist only in memory, so a member restarts only while another
+//! When the operator may restart a member of a Cache cluster. Keys may exist only in memory, so a member restarts only while another
 //! copy of its shard responds.
 //!
 //! The operator checks this itself because members of earlier releases count a silent replica as a copy.
@@ -14,6 +14,9 @@ use crate::pool::{Member, View};
 pub(super) fn rules(resource: &Cache, view: &View<'_>) -> RestartRules {
     let spec = &resource.spec;
     let impact = match (spec.replicas, spec.replication.acknowledge) {
+        (0, _) if spec.persistence.is_some() => {
+            Some("its shard has no replica and is unavailable until the pod is back")
+        }
         (0, _) => Some("its shard has no replica and loses its keys"),
         (1, Acknowledge::Replica) => Some(
             "its shard refuses writes (NOREPLICAS) until the pod is back and has resynced; replicas: 2 avoids this",

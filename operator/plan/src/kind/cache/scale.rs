@@ -17,7 +17,7 @@ pub(super) fn report(mode: CacheMode, status: &mut CacheStatus) {
             .iter()
             .map(|it| it.common.name.as_str())
             .collect(),
-        CacheMode::Cluster => one_per_shard(&status.members),
+        CacheMode::Replicated | CacheMode::Cluster => one_per_shard(&status.members),
     };
     status.shards = i32::try_from(pods.len()).unwrap_or(i32::MAX);
     status.shard_selector =

@@ -1,6 +1,6 @@
 //! The operator's validation of a Cache spec: the CRD's CEL rules, and the checks that they cannot express.
 
-use quorate_api::cache::CachePersistence;
+use quorate_api::cache::{AppendFsync, CachePersistence};
 use quorate_api::spec::{CommonFields, KindSpec};
 use quorate_api::{
     Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
@@ -36,6 +36,9 @@ pub struct ValidCache {
     pub(super) notify_keyspace_events: Option<String>,
     pub(super) tier_bytes: Option<u128>,
     pub(super) persistence: Option<CachePersistence>,
+    /// `None` without a log.
+    pub(super) append_fsync: Option<AppendFsync>,
+    pub(super) sentinel_master_name: Option<String>,
     pub(super) origins: Vec<CacheOrigin>,
     /// Accepted HTTP `Host` names, besides the member's own address.
     pub(super) allowed_hosts: Vec<String>,
@@ -46,7 +49,7 @@ impl ValidCache {
     pub(super) fn members(&self) -> i32 {
         match self.mode {
             CacheMode::Standalone => self.shards,
-            CacheMode::Cluster => self.shards * (1 + self.replicas),
+            CacheMode::Replicated | CacheMode::Cluster => self.shards * (1 + self.replicas),
         }
     }
 }
@@ -84,14 +87,25 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             "must be at most 80% of storage.size: raise storage.size",
         );
     }
-    let disk_bytes = 2 * memory + tier_bytes.unwrap_or(0);
+    let append_fsync = spec.persistence.as_ref().and_then(|persistence| {
+        let default = spec
+            .mode
+            .has_controller()
+            .then_some(AppendFsync::EverySecond);
+        persistence.append_fsync.or(default)
+    });
+    let (saved_bytes, breakdown) = match append_fsync {
+        Some(_) => (3 * memory + 256 * MIB, "three times memory, plus 256Mi"),
+        None => (2 * memory, "twice memory"),
+    };
+    let disk_bytes = saved_bytes + tier_bytes.unwrap_or(0);
     if spec.persistence.is_some()
         && quantity::whole(&spec.storage.size).is_some_and(|size| size < disk_bytes)
     {
         let size = disk_bytes.div_ceil(MIB);
         errors.add(
             "spec.storage.size",
-            format!("must be at least {size}Mi with persistence: twice memory, plus tier.size"),
+            format!("must be at least {size}Mi with persistence: {breakdown}, plus tier.size"),
         );
     }
     for (at, origin) in spec.origins.iter().enumerate() {
@@ -105,9 +119,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
             );
         }
     }
-    let storage =
-        (spec.mode == CacheMode::Cluster || spec.tier.is_some() || spec.persistence.is_some())
-            .then_some(&spec.storage);
+    let storage = (spec.mode.has_controller() || spec.tier.is_some() || spec.persistence.is_some())
+        .then_some(&spec.storage);
     let mut common = CommonSpec::checked(NAMES, resource, raw, storage, env, &mut errors);
     let status = resource.status.as_ref().and_then(|it| it.backup.as_ref());
     common.backup = BackupPlan::checked(
@@ -118,6 +131,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         status,
         &mut errors,
     );
+    // A backup holds keys, and nothing of the Raft group.
+    common.backup.restores_at_startup = true;
     // The host check is always on, so an empty list must restart no pod.
     common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
@@ -138,6 +153,8 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         notify_keyspace_events: spec.notify_keyspace_events.clone(),
         tier_bytes,
         persistence: spec.persistence.clone(),
+        append_fsync,
+        sentinel_master_name: spec.sentinel_master_name.clone(),
         origins: spec.origins.clone(),
         allowed_hosts,
     };

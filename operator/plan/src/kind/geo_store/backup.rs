@@ -70,10 +70,11 @@ pub(super) fn sources(resource: &GeoStore, pools: &[&ObservedMembers<'_>]) -> Ve
     let mut sources: Vec<_> = sources
         .map(|(pool, region)| BackupSource {
             pool,
+            writers: None,
             state: ranking.state(region),
         })
         .collect();
-    sources.sort_by_cached_key(|BackupSource { pool, state }| {
+    sources.sort_by_cached_key(|BackupSource { pool, state, .. }| {
         let region = &ranking.regions[*pool];
         let reached = region
             .members

@@ -22,7 +22,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use certificate::ManagedCertificate;
 pub(crate) use config::with_current_backup_file;
 pub(crate) use mounts::projection;
-pub use services::is_member_service;
+pub use services::{LOCAL_PROXY, is_member_service, proxy_address};
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;
 pub(crate) use tokens::mounted_tokens;
@@ -32,7 +32,7 @@ use crate::{Env, Object, PoolStage};
 
 /// The objects of a stage, in the order of application. `pools` are all pools of the resource.
 pub(crate) fn build(pool: &Pool, pools: &[Pool], stage: &PoolStage, env: &Env) -> Vec<Object> {
-    let services = [Some(services::peers(pool)), services::client(pool)];
+    let services = [Some(services::peers(pool)), services::client(pool, env)];
     let mut config = config::config_map(pool);
     // While TLS is turned off, pods of the previous revision still read the file.
     if allowed_peers::is_needed(pool) || pool.tls_state.is_changing() {

@@ -5,10 +5,14 @@ use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
 
 use crate::common::names::{CLIENT, PEERS};
 use crate::pool::{Audience, Pool};
-use crate::{Object, PoolStage};
+use crate::{Env, Object, Platform, PoolStage};
 
 /// The label that the StatefulSet controller gives each pod.
 const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
+
+/// Annotation of a Service: `quorate up` serves it on a loopback address of its own, which it
+/// reports in `status.loadBalancer`.
+pub const LOCAL_PROXY: &str = "quorate.dev/local-proxy";
 
 /// Gives each member a DNS name, even if it is not Ready: members must find each other to elect their first leader.
 pub(super) fn peers(pool: &Pool) -> Service {
@@ -29,11 +33,15 @@ pub(super) fn peers(pool: &Pool) -> Service {
 }
 
 /// The client Service. Any Ready member serves any request. `None` if the pool has no client port.
-pub(super) fn client(pool: &Pool) -> Option<Service> {
+pub(super) fn client(pool: &Pool, env: &Env) -> Option<Service> {
     let ports = ports(pool, |audience| audience == Audience::Clients);
     let mut metadata = pool.meta(CLIENT);
     metadata.annotations =
         (!pool.service.annotations.is_empty()).then(|| pool.service.annotations.clone());
+    if pool.needs_service_proxy && env.platform == Platform::Local {
+        let annotations = metadata.annotations.get_or_insert_default();
+        annotations.insert(LOCAL_PROXY.into(), "true".into());
+    }
     let spec = ServiceSpec {
         type_: Some(pool.service.type_.to_string()),
         selector: Some(pool.selector()),
@@ -73,6 +81,11 @@ pub(super) fn members(pool: &Pool, stage: &PoolStage) -> impl Iterator<Item = Se
             status: None,
         })
     })
+}
+
+/// The address of a Service with [`LOCAL_PROXY`], once it has one.
+pub fn proxy_address(service: &serde_json::Value) -> Option<&str> {
+    service["status"]["loadBalancer"]["ingress"][0]["ip"].as_str()
 }
 
 /// Whether the object is the Service of a single member.
