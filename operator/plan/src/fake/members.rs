@@ -22,6 +22,8 @@ struct Disk {
 
 #[derive(Clone, Debug)]
 struct Process {
+    /// The key count of the real process that it stands for. A restart may wait until that is 0.
+    keys: Option<Value>,
     disk: String,
     version: String,
 }
@@ -158,6 +160,7 @@ impl FakeMembers {
         let process = Process {
             disk: disk.to_owned(),
             version: version.to_owned(),
+            keys: None,
         };
         self.running.insert(pod.to_owned(), process);
     }
@@ -170,6 +173,10 @@ impl FakeMembers {
         let process = Process {
             disk: disk.to_owned(),
             version: status.version.clone(),
+            keys: status
+                .kind_status
+                .as_ref()
+                .and_then(|own| own.get("keys").cloned()),
         };
         self.running.insert(pod.to_owned(), process);
         if let Some(role) = status.kind_status.as_ref().and_then(|own| own.get("role")) {
@@ -264,6 +271,7 @@ impl FakeMembers {
         let group = runs.then(|| self.group.status(disk.id, &self.alive()));
         let mut own = self.status_template.kind_status.clone();
         if let Some(Value::Object(own)) = &mut own {
+            own.extend(process.keys.clone().map(|keys| ("keys".to_owned(), keys)));
             match self.roles.get(pod) {
                 Some(role) => own.insert("role".to_owned(), role.clone()),
                 None => own.remove("role"),
