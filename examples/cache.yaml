@@ -15,6 +15,7 @@ spec:
 
   # Standalone members are independent, for clients that shard keys themselves (`quorate scale cache demo --replicas 3`).
   # With mode Cluster they form one Redis Cluster: 3 shards with one replica each are 6 members.
+  # With mode Replicated and `replicas: 2`, a primary and its replicas look like one server: see docs/kinds/cache-replicated.md.
   #mode: Standalone
   #shards: 1
   #replicas: 1

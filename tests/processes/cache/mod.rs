@@ -10,6 +10,7 @@ mod health;
 mod memory;
 mod persistence;
 mod primary;
+mod replicated;
 mod scale;
 mod suites;
 

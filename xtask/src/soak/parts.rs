@@ -649,6 +649,7 @@ pub const PARTS: &[Part] = &[
                     "--ignored",
                     "--nocapture",
                     "--test-threads=1",
+                    "cache_replicated::",
                     "clusters_claims::",
                     "clusters_namespaces::",
                     "clusters_operator::",

@@ -79,6 +79,9 @@ impl Store for Redis {
 
     async fn leader(&self, endpoints: &Endpoints) -> Result<Option<String>> {
         let survey = Survey::take(endpoints).await;
+        if let Some(primary) = survey.named_primary() {
+            return Ok(Some(primary));
+        }
         let mut leaders = survey.leaders();
         if self
             .topology

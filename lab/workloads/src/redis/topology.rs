@@ -111,6 +111,12 @@ impl<'a> Survey<'a> {
         best.map(|(node, _)| node.name.clone()).collect()
     }
 
+    /// The primary of a Cache in mode Replicated, where every node's address leads to it.
+    pub fn named_primary(&self) -> Option<String> {
+        self.answers()
+            .find_map(|(_, info)| info.0.get("quorate_primary"))
+    }
+
     /// The topology, once every node answers and no failover is under way.
     pub fn settled(&self) -> Result<Topology> {
         for (node, reply) in self.endpoints.nodes.iter().zip(&self.replies) {

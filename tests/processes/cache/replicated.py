@@ -1,0 +1,217 @@
+"""The clients of replicated.rs. The first argument is a scenario."""
+
+# mypy: disable-error-code="import-not-found,import-untyped"
+import itertools
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+import time
+from collections.abc import Iterable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from typing import Any
+from urllib.parse import urlparse
+from urllib.request import urlopen
+
+import redis
+from waiting import eventually
+
+SENTINEL_PORT = 26379
+OPTIONS: dict[str, Any] = {"decode_responses": True, "retry": None, "socket_timeout": 5}
+threads = ThreadPoolExecutor(8)
+stop = threading.Event()
+cleanup = ExitStack()
+
+
+def quorate(*arguments: str, stdin: str = "") -> str:
+    return subprocess.check_output(["quorate", *arguments], input=stdin, text=True)
+
+
+def resource(name: str = "demo") -> Any:
+    return json.loads(quorate("get", "cache", name, "-o", "json"))
+
+
+def apply(spec: Any, name: str = "demo") -> None:
+    header = {"apiVersion": "quorate.dev/v1alpha1", "kind": "Cache"}
+    manifest = header | {"metadata": {"name": name}, "spec": spec}
+    quorate("apply", "-f", "-", stdin=json.dumps(manifest))
+
+
+def wait_ready(name: str = "demo") -> None:
+    quorate("wait", f"cache/{name}", "--for", "condition=Ready", "--timeout", "240s")
+
+
+def change(**fields: Any) -> None:
+    apply(resource()["spec"] | fields)
+
+
+def hosts(entry: str = "client", name: str = "demo") -> list[Any]:
+    return [urlparse(url).hostname for url in resource(name)["status"]["endpoints"][entry]]
+
+
+def service(db: int = 2, name: str = "demo") -> Any:
+    return redis.Redis(hosts("service", name)[0], db=db, **OPTIONS)
+
+
+def member(host: str) -> Any:
+    return redis.Redis(host, SENTINEL_PORT, db=2, **OPTIONS)
+
+
+def sentinels(protocol: int = 2) -> Any:
+    addresses = [(host, SENTINEL_PORT) for host in hosts()]
+    options = OPTIONS | {"protocol": protocol}
+    return redis.Sentinel(addresses, 2, sentinel_kwargs=options, db=2, **options)
+
+
+def error_of(client: Any, *command: str) -> Any:
+    try:
+        client.execute_command(*command)
+    except redis.ResponseError as error:
+        return error
+    raise AssertionError(f"{command} succeeded")
+
+
+def add_numbers(client: Any, key: str) -> Iterator[str]:
+    """Yields the acknowledged ones. It reconnects, but like Celery it survives no error reply."""
+    for number in itertools.count():
+        if stop.wait(0.02):
+            return
+        try:
+            client.sadd(key, number)
+            yield str(number)
+        except (redis.ConnectionError, redis.TimeoutError):
+            pass
+
+
+class Writer:
+    """Records the members of a set that a client has had acknowledged."""
+
+    def __init__(self, key: str, numbers: Iterable[str]) -> None:
+        self.key = key
+        self.acknowledged: list[tuple[str, float]] = []
+        self.checked = 0
+        self.task = threads.submit(self.record, numbers)
+
+    def record(self, numbers: Iterable[str]) -> None:
+        for number in numbers:
+            self.acknowledged.append((number.strip(), time.monotonic()))
+
+    def check(self, event: str) -> None:
+        wanted = len(self.acknowledged) + 5
+        eventually(lambda: self.task.done() or len(self.acknowledged) >= wanted)
+        assert not self.task.done(), self.task.result()
+        numbers, times = zip(*self.acknowledged[:wanted])
+        lost = set(numbers) - eventually(lambda: service().smembers(self.key))
+        assert not lost, f"{event}: {self.key} lost {lost}"
+        pause = max(b - a for a, b in itertools.pairwise(times[self.checked :]))
+        self.checked = wanted - 1
+        print(f"{event}: {self.key} has all {wanted} writes; longest pause {pause:.1f} s")
+
+
+def wait_replicated() -> None:
+    discovery = sentinels()
+    eventually(lambda: len(discovery.discover_slaves("mymaster")) == 2)
+    wait_ready()
+
+
+def fail_over(writers: list[Writer]) -> None:
+    for writer in writers:
+        writer.check("start")
+    for fault in signal.SIGKILL, signal.SIGSTOP, signal.SIGTERM:
+        client = service()
+        old = eventually(client.info)["process_id"]
+        os.kill(old, fault)
+        try:
+            eventually(lambda: client.info()["process_id"] != old)
+            for writer in writers:
+                writer.check(fault.name)
+        finally:
+            if fault == signal.SIGSTOP:
+                os.kill(old, signal.SIGCONT)
+        wait_replicated()
+
+
+def keyspace() -> None:
+    primary = resource()["status"]["primary"]
+    large = "x" * 1_000_000
+    for host in hosts("service") + hosts():
+        client = redis.Redis(host, db=2, **OPTIONS)
+        assert client.mset({"a": host, "b": large}) and client.mget("a", "b") == [host, large]
+        assert client.pipeline().rpush("c", 1).lmove("c", "d").execute() == [1, "1"]
+        assert client.eval("return redis.call('exists', 'a', 'b')", 0) == 2
+        info = client.info()
+        assert (info["redis_mode"], info["quorate_primary"]) == ("standalone", primary)
+        assert service(0).set("web", host)
+        assert urlopen(f"http://{host}:7070/cache/web").read().decode() == host
+    assert service(0).keys() == ["web"]
+    for protocol in 2, 3:
+        discovery = sentinels(protocol)
+        assert discovery.master_for("mymaster").set("a", protocol)
+        replica = discovery.slave_for("mymaster")
+        assert replica.info()["role"] == "slave" and replica.get("a") == str(protocol)
+        assert isinstance(error_of(replica, "DEL", "a"), redis.ReadOnlyError)
+    assert "No such master" in str(error_of(client, "SENTINEL", "MASTER", "other"))
+    assert "cluster support disabled" in str(error_of(client, "CLUSTER", "SLOTS"))
+
+
+def faults() -> None:
+    writer = Writer("plain", add_numbers(service(), "plain"))
+    # A failover needs no operator.
+    change(paused=True)
+    fail_over([writer])
+    change(paused=False, logging={"filter": "warn"})
+    wait_ready()
+    writer.check("upgrade")
+    for pid in [member(host).info()["process_id"] for host in hosts()]:
+        os.kill(pid, signal.SIGKILL)
+    writer.check("all killed")
+
+
+def sentinel() -> None:
+    writers = [Writer("redis-py", add_numbers(sentinels().master_for("mymaster"), "redis-py"))]
+    for key, command in ("ioredis", ["node", "writer.js"]), ("go-redis", ["./writer"]):
+        process = subprocess.Popen(command + hosts(), stdout=subprocess.PIPE, text=True)
+        cleanup.callback(process.kill)
+        assert process.stdout
+        writers.append(Writer(key, process.stdout))
+    fail_over(writers)
+
+
+def conversion() -> None:
+    service().set("unsaved", 1)
+    eventually(lambda: resource()["status"]["members"][0]["keys"])
+    change(persistence={})
+    eventually(lambda: "only in its memory" in str(resource()["status"]["conditions"]))
+    assert service().getdel("unsaved") == "1"
+    wait_ready()
+
+    service(0).set("session", 1, ex=9999)
+    service().xadd("events", {"a": 1})
+    writer = Writer("plain", add_numbers(service(), "plain"))
+    writer.check("standalone")
+    change(mode="Replicated", replicas=2, replication={"acknowledge": "Replica"})
+    wait_ready()
+    writer.check("conversion")
+    assert service(0).ttl("session") > 9000
+    assert [member(host).xlen("events") for host in hosts()] == [1, 1, 1]
+
+
+def sharded() -> None:
+    keys = {f"key{number}": str(number) for number in range(500)}
+    redis.RedisCluster(hosts()[0], 6379).mset_nonatomic(keys)
+    store = {"volume": {"claimName": "backups"}}
+    change(persistence={}, backup=store)
+    wait_ready()
+    source = store | {"name": quorate("backup", "create", "cache/demo").strip()}
+    apply({"mode": "Replicated", "replicas": 2, "persistence": {}, "restoreFrom": source}, "copy")
+    wait_ready("copy")
+    assert service(0, "copy").mget(keys) == list(keys.values())
+
+
+with cleanup:
+    cleanup.callback(stop.set)
+    scenarios = keyspace, faults, sentinel, conversion, sharded
+    {scenario.__name__: scenario for scenario in scenarios}[sys.argv[1]]()

@@ -1,0 +1,55 @@
+//! Tests mode Replicated on real processes, and changes of a running Cache's mode and persistence.
+
+use anyhow::Result;
+use serde_json::{Value, json};
+
+use super::{Cache, FOLDER};
+use crate::test_lock::lock_machine;
+
+fn start(spec: &Value) -> Result<Cache> {
+    Cache::of(spec, tempfile::tempdir()?)
+}
+
+fn durable() -> Value {
+    json!({
+        "mode": "Replicated", "replicas": 2, "replication": { "acknowledge": "Replica" },
+        "persistence": { "appendFsync": "Always" }, "eviction": "NoEviction",
+    })
+}
+
+#[test]
+fn every_member_leads_to_one_keyspace_and_answers_sentinel() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let _lock = lock_machine();
+    start(&durable())?.run_python("replicated.py keyspace")
+}
+
+#[test]
+#[ignore = "it restarts every member several times: make soak PART=processes"]
+fn a_client_with_one_address_loses_no_write() -> Result<()> {
+    let _lock = lock_machine();
+    start(&durable())?.run_python("replicated.py faults")
+}
+
+#[test]
+#[ignore = "ioredis and go-redis must be fetched: make soak PART=processes"]
+fn sentinel_clients_follow_a_failover() -> Result<()> {
+    let _lock = lock_machine();
+    let cache = start(&durable())?;
+    cache.run_shell(&[&format!("sh {FOLDER}/sentinel/install.sh")])?;
+    cache.run_python("replicated.py sentinel")
+}
+
+#[test]
+#[ignore = "it replaces the StatefulSet twice: make soak PART=processes"]
+fn a_standalone_cache_gets_persistence_and_then_replicas() -> Result<()> {
+    let _lock = lock_machine();
+    start(&json!({}))?.run_python("replicated.py conversion")
+}
+
+#[test]
+#[ignore = "it upgrades a cluster and starts another: make soak PART=processes"]
+fn a_running_cluster_gets_persistence_and_is_restored_from_its_backup() -> Result<()> {
+    let _lock = lock_machine();
+    start(&json!({ "mode": "Cluster", "shards": 2 }))?.run_python("replicated.py sharded")
+}
