@@ -56,7 +56,8 @@ spec:
   # A hash, list, set, sorted set or stream may fill the memory, unless `limits.maxCollectionBytes` is set.
   # With `auth: {secretName: NAME}` clients need that Secret's password. With `tls: {issuer: Operator}` they use TLS.
   # docs/kinds/cache.md describes `notifyKeyspaceEvents` and `origins` (read-through).
-  # docs/kinds/cache-operations.md describes `acl` (users), `tier` (a disk tier) and `persistence` (snapshots and backups).
+  # docs/kinds/cache-operations.md describes `acl` (users) and `tier` (a disk tier).
+  # docs/kinds/cache-persistence.md describes `persistence` (snapshots, a log and backups).
 
   #service:
   #  type: ClusterIP

@@ -23,7 +23,7 @@ pub const POOL: PoolName = PoolName::new("member", "");
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
-    salvage_hint: "it holds no keys; create a new cache and fill it",
+    salvage_hint: "create a new cache, and fill it or restore a backup",
     other_data: None,
 };
 
