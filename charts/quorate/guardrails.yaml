@@ -23,7 +23,7 @@ members:
     object.kind == 'RaftCluster' ? object.spec.?members.orValue(3) >= 3 :
     object.kind == 'CommitLog' ? object.spec.?brokers.orValue(1) >= 3 :
     object.kind == 'RateLimiter' ? object.spec.?replicas.orValue(1) >= 3 :
-    object.kind == 'Cache' ? object.spec.?mode.orValue('') == 'Cluster' && object.spec.?replicas.orValue(1) >= 1 &&
+    object.kind == 'Cache' ? object.spec.?mode.orValue('') in ['Cluster', 'Replicated'] && object.spec.?replicas.orValue(1) >= 1 &&
     object.spec.?shards.orValue(1) * (object.spec.?replicas.orValue(1) + 1) >= 3 :
     object.kind == 'GeoStore' ? !has(object.spec.regions) ||
     object.spec.regions.map(it, int(it.?members.orValue(object.spec.?replicas.orValue(1)))).sum() >= 3 :
