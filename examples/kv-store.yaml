@@ -13,6 +13,11 @@ spec:
   # The number of members. Ranges move to new members, and off those that leave.
   replicas: 3
 
+  # Refuses what AWS refuses, such as reserved words, so that an application tested here also runs there.
+  # With `encryptedVolumes: true` tables may turn on encryption: see docs/kinds/kv-store-dynamodb.md.
+  dynamodb:
+    strictValidation: true
+
   # The table `default` always exists, and accepts strong and eventual writes.
   # `tables: [{name: locks, writes: Strong}]` adds a table that refuses eventual ones.
   #tables: []

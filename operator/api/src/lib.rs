@@ -38,8 +38,8 @@ pub use job_queue::{
     JobQueueWorkerPool,
 };
 pub use kv_store::{
-    KvStore, KvStoreLimits, KvStoreMember, KvStoreRanges, KvStoreSpec, KvStoreStatus, KvStoreTable,
-    KvStoreWrites,
+    KvStore, KvStoreDynamoDb, KvStoreLimits, KvStoreMember, KvStoreRanges, KvStoreSpec,
+    KvStoreStatus, KvStoreTable, KvStoreWrites,
 };
 pub use raft_cluster::*;
 pub use rate_limiter::{

@@ -16,6 +16,12 @@
 - case: more tables, in another order
   old: { tables: [{ name: locks, writes: Strong }] }
   spec: { tables: [{ name: default, writes: Mixed }, { name: locks, writes: Strong }] }
+- case: scheduled backups as point-in-time recovery
+  spec:
+    dynamodb: { backupsAsPointInTimeRecovery: true }
+    backup: { schedule: "@daily", volume: { claimName: backups } }
+- case: encrypted volumes
+  spec: { dynamodb: { encryptedVolumes: true } }
 - case: an objective for DynamoDB requests
   spec: { slo: { classes: { dynamodb: { withinMs: 20 } } } }
 
@@ -42,6 +48,11 @@
 - case: halves that would merge again
   spec: { ranges: { splitBytes: 65536, mergeBytes: 32768 } }
   error: must be at least 4 times mergeBytes
+- case: point-in-time recovery without a schedule
+  spec:
+    dynamodb: { backupsAsPointInTimeRecovery: true }
+    backup: { volume: { claimName: backups } }
+  error: needs scheduled backups
 - case: an unknown request class
   spec: { slo: { classes: { scan: { withinMs: 20 } } } }
   error: slo.classes must be read or write

@@ -356,8 +356,8 @@ fn the_example_says_what_the_defaults_are() {
         if example["spec"].get("allowedHosts").is_some() {
             defaults["allowedHosts"] = json!([]);
         }
-        // A job has no default. An example enables its optional listener, and strict isolation.
-        for field in ["sql", "commitLog", "etcd", "strictIsolation"] {
+        // A job has no default. An example enables its optional listener, and strict modes.
+        for field in ["sql", "commitLog", "etcd", "strictIsolation", "dynamodb"] {
             if let Some(value) = example["spec"].get(field) {
                 defaults[field] = value.clone();
             }

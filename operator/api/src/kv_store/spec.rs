@@ -62,6 +62,12 @@ pub const SLO_CLASSES: Rule = (
     "slo.classes must be read or write for the HTTP API, or dynamodb",
 );
 
+/// Tables would otherwise report a protection that nothing provides.
+pub const RECOVERY_NEEDS_SCHEDULE: Rule = (
+    "!has(self.dynamodb) || !self.dynamodb.backupsAsPointInTimeRecovery || has(self.backup) && has(self.backup.schedule)",
+    "dynamodb.backupsAsPointInTimeRecovery needs scheduled backups: set backup.schedule",
+);
+
 custom_resource! {
     /// A sharded key-value store.
     #[kube(
@@ -79,6 +85,7 @@ custom_resource! {
         printcolumn(name = "Ranges", type_ = "integer", json_path = ".status.ranges")
     )]
     #[x_kube(validation = ENOUGH_MEMBERS)]
+    #[x_kube(validation = RECOVERY_NEEDS_SCHEDULE)]
     #[x_kube(validation = crate::RESTORE_ONLY_AT_CREATION)]
     pub struct KvStoreSpec {
         /// Number of members. Scaling out moves ranges to the new members. Scaling in removes the
@@ -97,6 +104,9 @@ custom_resource! {
         #[schemars(length(max = 64))]
         #[x_kube(validation = TABLES_UNIQUE, validation = TABLES_ONLY_GROW, validation = DEFAULT_TABLE_IMMUTABLE)]
         pub tables: Vec<KvStoreTable>,
+        /// The settings of the DynamoDB API. A change restarts the members one at a time.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub dynamodb: Option<KvStoreDynamoDb>,
         /// When ranges split, merge and move.
         #[serde(default)]
         pub ranges: KvStoreRanges,
@@ -121,6 +131,21 @@ custom_resource! {
     }
     slo_classes = SLO_CLASSES;
     wide_column(name = "Backup", type_ = "date", json_path = ".status.backup.lastSuccessTime");
+}
+
+/// The settings of the DynamoDB API.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields, default)]
+pub struct KvStoreDynamoDb {
+    /// Also refuses requests that KvStore could serve but AWS refuses, such as an expression with
+    /// a reserved word. Set it if the application must also run on AWS.
+    pub strict_validation: bool,
+    /// Declares that the platform encrypts the members' volumes. Tables may then turn on
+    /// `SSESpecification`. KvStore neither checks this nor encrypts anything itself.
+    pub encrypted_volumes: bool,
+    /// Declares that the backups of `backup.schedule` stand in for point-in-time recovery. Tables
+    /// may then turn that on. A restore still returns to the time of a backup.
+    pub backups_as_point_in_time_recovery: bool,
 }
 
 /// A table of the HTTP API.

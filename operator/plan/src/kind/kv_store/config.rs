@@ -21,6 +21,20 @@ pub(super) fn lines(valid: &ValidKvStore) -> String {
         let key = limit.key();
         let _ = writeln!(file, "{key}: {}", numbers[limit.block()][key]);
     }
+    let dynamodb = valid.dynamodb;
+    for (key, is_set) in [
+        ("dynamodbStrictValidation", dynamodb.strict_validation),
+        ("dynamodbEncryptedVolumes", dynamodb.encrypted_volumes),
+        (
+            "dynamodbScheduledBackups",
+            dynamodb.backups_as_point_in_time_recovery,
+        ),
+    ] {
+        // Members of release 0.4 refuse these keys.
+        if is_set {
+            let _ = writeln!(file, "{key}: true");
+        }
+    }
     file
 }
 

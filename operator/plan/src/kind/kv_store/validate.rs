@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use quorate_api::spec::KindSpec;
-use quorate_api::{Auth, KvStore, KvStoreLimits, KvStoreRanges, KvStoreWrites};
+use quorate_api::{Auth, KvStore, KvStoreDynamoDb, KvStoreLimits, KvStoreRanges, KvStoreWrites};
 use quorate_wire::DataSettings;
 
 use super::constants::NAMES;
@@ -23,6 +23,7 @@ pub struct ValidKvStore {
     pub(super) replication_factor: i32,
     /// Sorted, so that reordering the list restarts no member.
     pub(super) tables: BTreeMap<String, KvStoreWrites>,
+    pub(super) dynamodb: KvStoreDynamoDb,
     pub(super) ranges: Checked<KvStoreRanges>,
     pub(super) limits: Checked<KvStoreLimits>,
     pub(super) auth: Option<Auth>,
@@ -53,6 +54,7 @@ pub fn validate(resource: &KvStore, env: &Env) -> Result<ValidKvStore, Vec<Inval
         replicas: spec.replicas,
         replication_factor: spec.replication_factor,
         tables: tables.map(|it| (it.name.clone(), it.writes)).collect(),
+        dynamodb: spec.dynamodb.unwrap_or_default(),
         ranges: Checked::new(spec.ranges.clone()),
         limits: Checked::new(spec.limits.clone()),
         auth: spec.auth.clone(),
