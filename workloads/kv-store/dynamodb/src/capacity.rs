@@ -29,7 +29,10 @@ enum Detail {
 
 impl Capacity {
     pub fn parse(params: &mut Params) -> Result<Self> {
-        let detail = match params.choice("ReturnConsumedCapacity", &["INDEXES", "TOTAL", "NONE"])? {
+        let detail = match params
+            .optional::<String>("ReturnConsumedCapacity")?
+            .as_deref()
+        {
             Some("INDEXES") => Detail::Indexes,
             Some("TOTAL") => Detail::Total,
             _ => Detail::None,

@@ -12,6 +12,7 @@ use quorate_kv_store_core::api::{ABSENT, Operation, ReadLevel, Version};
 use quorate_kv_store_core::keys::successor;
 use quorate_kv_store_core::level;
 
+use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::layout;
 use crate::store::{Store, now_ms};
@@ -38,6 +39,7 @@ struct Cached {
 pub struct Catalog {
     pub store: Arc<dyn Store>,
     pub timing: Timing,
+    pub config: Config,
     cache: Mutex<HashMap<String, Cached>>,
 }
 
@@ -52,10 +54,11 @@ pub fn too_many_conflicts() -> Error {
 }
 
 impl Catalog {
-    pub fn new(store: Arc<dyn Store>, timing: Timing) -> Self {
+    pub fn new(store: Arc<dyn Store>, timing: Timing, config: Config) -> Self {
         Self {
             store,
             timing,
+            config,
             cache: Mutex::default(),
         }
     }
@@ -87,7 +90,9 @@ impl Catalog {
         {
             return Ok(Arc::clone(&cached.table));
         }
-        self.refresh(name, level).await
+        self.refresh(name, level)
+            .await
+            .map_err(Error::without_resource)
     }
 
     pub async fn refresh(&self, name: &str, level: ReadLevel) -> Result<Arc<Table>> {
@@ -121,7 +126,17 @@ impl Catalog {
         })
     }
 
+    async fn check_level(&self, table: &Table) -> Result<()> {
+        if table.has_extended_definition() {
+            self.store
+                .require_level(level::STREAMS, "This table definition")
+                .await?;
+        }
+        Ok(())
+    }
+
     pub async fn create(&self, table: &Table) -> Result<()> {
+        self.check_level(table).await?;
         if table.stream.is_some() {
             self.store.require_level(level::STREAMS, "Streams").await?;
         }
@@ -181,6 +196,7 @@ impl Catalog {
             };
             let stream = table.open_stream().cloned();
             let mut operations = change(&mut table)?;
+            self.check_level(&table).await?;
             let has_new_stream = stream.is_none() && table.open_stream().is_some();
             if has_new_stream {
                 self.store.require_level(level::STREAMS, "Streams").await?;

@@ -10,6 +10,8 @@ pub(crate) type Result<T, E = Error> = std::result::Result<T, E>;
 
 pub(crate) const VALIDATION: &str = "ValidationException";
 pub(crate) const CONDITION_FAILED: &str = "ConditionalCheckFailedException";
+pub(crate) const DUPLICATE_ITEM: &str = "DuplicateItemException";
+pub(crate) const NOT_FOUND: &str = "ResourceNotFoundException";
 const THROTTLING: &str = "ThrottlingException";
 const OVER_BOUND: &str = "RequestLimitExceeded";
 const INTERNAL: &str = "InternalServerError";
@@ -50,15 +52,67 @@ impl Error {
         Self::new(INTERNAL, message)
     }
 
+    /// The HTTP layer has refused the request with this status.
+    pub fn refused(status: StatusCode, message: impl Display) -> Self {
+        let code = match status {
+            StatusCode::FORBIDDEN => "AccessDeniedException",
+            StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED => "UnknownOperationException",
+            StatusCode::SERVICE_UNAVAILABLE => UNAVAILABLE,
+            _ => VALIDATION,
+        };
+        Self::new(code, message)
+    }
+
     pub(crate) fn serialization(message: impl Display) -> Self {
         Self::new("SerializationException", message)
     }
 
     pub(crate) fn not_found(what: impl Display) -> Self {
         Self::new(
-            "ResourceNotFoundException",
+            NOT_FOUND,
             format!("Requested resource not found: {what} not found"),
         )
+    }
+
+    /// DynamoDB's operations on items do not say which table is missing.
+    pub(crate) fn without_resource(self) -> Self {
+        if self.code == NOT_FOUND {
+            return Self::new(NOT_FOUND, "Requested resource not found");
+        }
+        self
+    }
+
+    /// The error of one part of a transaction, or of a batch of statements.
+    pub(crate) fn into_reason(self) -> Json {
+        let code = match self.code {
+            CONDITION_FAILED => "ConditionalCheckFailed",
+            DUPLICATE_ITEM => "DuplicateItem",
+            NOT_FOUND => "ResourceNotFound",
+            THROTTLING | UNAVAILABLE => "ThrottlingError",
+            INTERNAL => INTERNAL,
+            _ => "ValidationError",
+        };
+        let members = [("Code", Json::from(code)), ("Message", self.message.into())];
+        members.into_iter().chain(self.detail).collect()
+    }
+
+    /// A transaction wrote nothing. `errors` has an element for each of its parts.
+    pub(crate) fn canceled(errors: impl IntoIterator<Item = Option<Self>>) -> Self {
+        let reason =
+            |error: Option<Self>| error.map_or(json!({ "Code": "None" }), Self::into_reason);
+        let reasons: Vec<_> = errors.into_iter().map(reason).collect();
+        let codes: Vec<_> = reasons
+            .iter()
+            .filter_map(|it| it["Code"].as_str())
+            .collect();
+        Self {
+            code: "TransactionCanceledException",
+            message: format!(
+                "Transaction cancelled, please refer cancellation reasons for specific reasons [{}]",
+                codes.join(", ")
+            ),
+            detail: Some(("CancellationReasons", reasons.into())),
+        }
     }
 
     /// Adds the prefix that DynamoDB puts before some validation errors.
@@ -88,8 +142,14 @@ impl Error {
     }
 
     pub(crate) fn into_json(self) -> Json {
-        let mut body =
-            json!({ "__type": format!("com.amazonaws.dynamodb.v20120810#{}", self.code) });
+        let namespace = match self.code {
+            VALIDATION => "com.amazon.coral.validate",
+            "SerializationException" | "UnknownOperationException" | "AccessDeniedException" => {
+                "com.amazon.coral.service"
+            }
+            _ => "com.amazonaws.dynamodb.v20120810",
+        };
+        let mut body = json!({ "__type": format!("{namespace}#{}", self.code) });
         // The service model capitalizes this member only for the errors of transactions.
         let member = match self.code {
             "TransactionCanceledException" | "IdempotentParameterMismatchException" => "Message",

@@ -8,13 +8,16 @@
 mod body;
 mod capacity;
 mod catalog;
+mod config;
 mod error;
 mod expression;
 mod jobs;
 mod layout;
 mod operation;
 mod params;
+mod partiql;
 mod service;
+mod shape;
 pub mod sigv4;
 mod store;
 mod stream;
@@ -25,6 +28,7 @@ mod timers;
 mod value;
 mod write;
 
+pub use config::Config;
 pub use error::Error;
 pub use service::{Access, Call, DynamoDb, MAX_REQUEST_BYTES, http_response};
 pub use store::Store;

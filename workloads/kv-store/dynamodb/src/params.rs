@@ -1,12 +1,10 @@
-//! Typed access to the members of a JSON request.
-
-use std::fmt::Display;
-use std::ops::RangeInclusive;
+//! Typed access to the members of a JSON request, whose shape has been checked.
 
 use serde::de::DeserializeOwned;
 use serde_json::{Map, Value as Json};
 
 use crate::error::{Error, Result, reject};
+use crate::shape::name_in_arn;
 use crate::value::{Item, item_from_json};
 
 /// A JSON object of a request. Reading a member removes it, and [`Self::finish`] refuses the rest.
@@ -59,56 +57,28 @@ impl Params {
         name: &str,
         read: impl FnOnce(&mut Self, &str) -> Result<Option<T>>,
     ) -> Result<T> {
-        read(self, name)?.ok_or_else(|| self.violation(name, "null", "not be null"))
+        read(self, name)?.ok_or_else(|| {
+            Error::validation(format!(
+                "The parameter '{name}' is required but was not present in the request"
+            ))
+        })
     }
 
-    pub fn string(&mut self, name: &str, length: RangeInclusive<usize>) -> Result<Option<String>> {
-        let text: Option<String> = self.optional(name)?;
-        if let Some(text) = &text {
-            self.check_length(name, text.chars().count(), length)?;
-        }
-        Ok(text)
+    /// Reads a string that must be present.
+    pub fn text(&mut self, name: &str) -> Result<String> {
+        self.required(name, Self::optional)
     }
 
-    pub fn attribute_name(&mut self) -> Result<String> {
-        self.required("AttributeName", |params, name| params.string(name, 1..=255))
+    /// Reads an enumeration, and returns whether it has this value.
+    pub fn equals(&mut self, name: &str, value: &str) -> Result<bool> {
+        Ok(self
+            .optional::<String>(name)?
+            .is_some_and(|given| given == value))
     }
 
-    pub fn integer(&mut self, name: &str, range: RangeInclusive<u32>) -> Result<Option<u32>> {
-        let Some(given) = self.optional::<i64>(name)? else {
-            return Ok(None);
-        };
-        let rule = match u32::try_from(given) {
-            Ok(value) if range.contains(&value) => return Ok(Some(value)),
-            _ if given < i64::from(*range.start()) => {
-                format!("have value greater than or equal to {}", range.start())
-            }
-            _ => format!("have value less than or equal to {}", range.end()),
-        };
-        Err(self.violation(name, format!("'{given}'"), rule))
-    }
-
-    /// Reads an enumeration.
-    pub fn choice(&mut self, name: &str, choices: &[&'static str]) -> Result<Option<&'static str>> {
-        let Some(given) = self.optional::<String>(name)? else {
-            return Ok(None);
-        };
-        match choices.iter().find(|choice| **choice == given) {
-            Some(choice) => Ok(Some(choice)),
-            None => Err(self.violation(
-                name,
-                format!("'{given}'"),
-                format!("satisfy enum value set: [{}]", choices.join(", ")),
-            )),
-        }
-    }
-
-    pub fn required_choice(
-        &mut self,
-        name: &str,
-        choices: &[&'static str],
-    ) -> Result<&'static str> {
-        self.required(name, |params, name| params.choice(name, choices))
+    /// Reads `TableName`, which may be an ARN.
+    pub fn table_name(&mut self) -> Result<String> {
+        Ok(name_in_arn(&self.text("TableName")?).into())
     }
 
     pub fn item(&mut self, name: &str) -> Result<Option<Item>> {
@@ -127,13 +97,12 @@ impl Params {
     }
 
     /// Reads a list of objects. A missing list counts as empty.
-    pub fn objects(&mut self, name: &str, length: RangeInclusive<usize>) -> Result<Vec<Self>> {
+    pub fn objects(&mut self, name: &str) -> Result<Vec<Self>> {
         let list = match self.members.remove(name) {
             None => Vec::new(),
             Some(Json::Array(list)) => list,
             Some(_) => return Err(Error::serialization(format!("{name}: expected a list"))),
         };
-        self.check_length(name, list.len(), length)?;
         let path = self.path_of(name);
         list.into_iter()
             .zip(1..)
@@ -174,25 +143,6 @@ impl Params {
             ),
             None => Ok(()),
         }
-    }
-
-    fn check_length(&self, name: &str, length: usize, range: RangeInclusive<usize>) -> Result<()> {
-        let rule = if length < *range.start() {
-            format!("have length greater than or equal to {}", range.start())
-        } else if length > *range.end() {
-            format!("have length less than or equal to {}", range.end())
-        } else {
-            return Ok(());
-        };
-        Err(self.violation(name, format!("of length {length}"), rule))
-    }
-
-    fn violation(&self, name: &str, value: impl Display, rule: impl Display) -> Error {
-        let path = self.path_of(name);
-        Error::validation(format!(
-            "Value {value} at '{path}' failed to satisfy constraint: Member must {rule}"
-        ))
-        .counted()
     }
 
     fn path_of(&self, name: &str) -> String {

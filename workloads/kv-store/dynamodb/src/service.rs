@@ -9,33 +9,20 @@ use serde_json::Value as Json;
 
 use crate::body::{self, print};
 use crate::catalog::{Catalog, Timing};
-use crate::error::{Error, Result};
+use crate::config::Config;
+use crate::error::Result;
 use crate::jobs;
 use crate::layout::PAGE_BYTES;
+use crate::operation::disabled::{self, unknown_operation};
 use crate::operation::write::Kind;
-use crate::operation::{get, query, streams, tables, write};
+use crate::operation::{get, query, statements, streams, tables, tags, write};
 use crate::params::Params;
+use crate::shape;
 use crate::store::Store;
 
 /// The largest request body.
 pub const MAX_REQUEST_BYTES: usize = 16 << 20;
 const DEFINITION_LEASE: Duration = Duration::from_secs(1);
-
-/// Unsupported features, by a part of their operations' names. The first match counts.
-const REFUSED: [(&str, &str); 12] = [
-    ("Kinesis", "Kinesis streaming"),
-    ("Execute", "PartiQL"),
-    ("ResourcePolicy", "resource policies"),
-    ("Export", "exports to S3"),
-    ("Import", "imports from S3"),
-    ("Backup", "AWS backups; use spec.backup"),
-    ("Restore", "AWS backups; use spec.restoreFrom"),
-    ("GlobalTable", "global tables"),
-    ("AutoScaling", "auto scaling"),
-    ("ContributorInsights", "Contributor Insights"),
-    ("DescribeLimits", "account quotas"),
-    ("DescribeEndpoints", "endpoint discovery"),
-];
 
 /// The DynamoDB API of one member.
 #[derive(Clone)]
@@ -75,14 +62,17 @@ impl Access {
 }
 
 impl Call {
-    /// Parses the `X-Amz-Target` header and the body.
-    pub fn parse(target: &str, body: &[u8]) -> Result<Self> {
+    /// Parses the `X-Amz-Target` header and the body, and checks the request's shape.
+    pub fn parse(target: &str, body: &[u8], config: Config) -> Result<Self> {
         let operation = match target.split_once("_20120810.") {
             Some(("DynamoDB", name)) if !streams::OPERATIONS.contains(&name) => name,
             Some(("DynamoDBStreams", name)) if streams::OPERATIONS.contains(&name) => name,
             _ => return Err(unknown_operation(target)),
         };
         let json = body::parse(body)?;
+        if json.is_object() {
+            shape::check(operation, &json, config.is_strict)?;
+        }
         Ok(Self {
             operation: operation.into(),
             params: Params::new(json)?,
@@ -101,11 +91,16 @@ impl Call {
             // The last item ends beyond the page's limit.
             "Query" | "Scan" => PAGE_BYTES as usize + api::MAX_VALUE_BYTES,
             "GetRecords" => PAGE_BYTES as usize + api::MAX_LOG_ENTRY_BYTES,
+            _ if self.is_select() => get::MAX_BATCH_BYTES,
             _ => return None,
         })
     }
 
-    /// Makes a read fail with [`Error::is_over_bound`] if its items exceed `bound` bytes.
+    fn is_select(&self) -> bool {
+        self.operation.contains("Execute") && statements::is_read(&self.params)
+    }
+
+    /// Makes a read fail with [`crate::Error::is_over_bound`] if its items exceed `bound` bytes.
     pub fn within(self, bound: Option<usize>) -> Self {
         Self { bound, ..self }
     }
@@ -123,6 +118,15 @@ impl Call {
                     .flatten()
                     .any(|(_, table)| table["ConsistentRead"] == Json::Bool(true))
             }
+            name if self.is_select() => {
+                let batch = self.params.peek("Statements").and_then(Json::as_array);
+                let levels = batch.into_iter().flatten().map(|it| &it["ConsistentRead"]);
+                name == "ExecuteTransaction"
+                    || levels
+                        .chain(self.params.peek("ConsistentRead"))
+                        .any(|it| *it == Json::Bool(true))
+            }
+            "GetResourcePolicy" => true,
             name => return Access::of_target(name),
         };
         if is_consistent {
@@ -135,14 +139,14 @@ impl Call {
 
 impl DynamoDb {
     /// `request_timeout` is how long the store tries to complete a request.
-    pub fn new(store: Arc<dyn Store>, request_timeout: Duration) -> Self {
+    pub fn new(store: Arc<dyn Store>, request_timeout: Duration, config: Config) -> Self {
         // A write is a read and a batch.
         let timing = Timing {
             lease: DEFINITION_LEASE,
             job_delay: DEFINITION_LEASE + 2 * request_timeout,
         };
         Self {
-            catalog: Arc::new(Catalog::new(store, timing)),
+            catalog: Arc::new(Catalog::new(store, timing, config)),
         }
     }
 
@@ -172,6 +176,15 @@ impl DynamoDb {
             "TransactWriteItems" => write::transact_write_items(catalog, params).await,
             "Query" => return query::query(catalog, params, bound).await,
             "Scan" => return query::scan(catalog, params, bound).await,
+            "ExecuteStatement" => {
+                return statements::execute_statement(catalog, params, bound).await;
+            }
+            "BatchExecuteStatement" => {
+                return statements::batch_execute_statement(catalog, params, bound).await;
+            }
+            "ExecuteTransaction" => {
+                return statements::execute_transaction(catalog, params, bound).await;
+            }
             "CreateTable" => tables::create_table(catalog, params).await,
             "DescribeTable" => tables::describe_table(catalog, params).await,
             "UpdateTable" => tables::update_table(catalog, params).await,
@@ -179,25 +192,21 @@ impl DynamoDb {
             "ListTables" => tables::list_tables(catalog, params).await,
             "UpdateTimeToLive" => tables::update_time_to_live(catalog, params).await,
             "DescribeTimeToLive" => tables::describe_time_to_live(catalog, params).await,
-            "TagResource" => tables::tag_resource(catalog, params).await,
-            "UntagResource" => tables::untag_resource(catalog, params).await,
-            "ListTagsOfResource" => tables::list_tags_of_resource(catalog, params).await,
             "ListStreams" => streams::list_streams(&*catalog.store, params).await,
             "DescribeStream" => streams::describe_stream(&*catalog.store, params).await,
             "GetShardIterator" => streams::get_shard_iterator(&*catalog.store, params).await,
             "GetRecords" => return streams::get_records(&*catalog.store, params, bound).await,
-            other => Err(unknown_operation(other)),
+            "UpdateContinuousBackups" => tables::update_continuous_backups(catalog, params).await,
+            "DescribeContinuousBackups" => {
+                tables::describe_continuous_backups(catalog, params).await
+            }
+            "TagResource" => tags::tag_resource(catalog, params).await,
+            "UntagResource" => tags::untag_resource(catalog, params).await,
+            "ListTagsOfResource" => tags::list_tags_of_resource(catalog, params).await,
+            other => disabled::execute(catalog, other, params).await,
         };
         response.map(print)
     }
-}
-
-fn unknown_operation(name: &str) -> Error {
-    let message = match REFUSED.iter().find(|(part, _)| name.contains(part)) {
-        Some((_, feature)) => format!("{name}: KvStore does not support {feature}"),
-        None => format!("X-Amz-Target names no known DynamoDB operation: '{name}'"),
-    };
-    Error::new("UnknownOperationException", message)
 }
 
 /// The HTTP response for a result, with the checksum that SDKs verify.

@@ -117,6 +117,7 @@ impl Write {
         }
         let new = match &self.change {
             Change::Put(item) => Some(item.clone()),
+            Change::Update(_, update) if old.is_none() && update.skips_missing_item => None,
             Change::Update(key, update) => {
                 let new = update.apply(old.as_ref().unwrap_or(key))?;
                 self.table.check(&new, old.as_ref())?;

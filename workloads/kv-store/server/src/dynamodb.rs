@@ -15,7 +15,7 @@ use http::Uri;
 use quorate_kv_store_core::api;
 use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
-    Access, Call, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
+    Access, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
 };
 use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
@@ -33,6 +33,7 @@ const LIMIT_NAME: &str = "the DynamoDB request size limit";
 
 struct Listener {
     dynamodb: DynamoDb,
+    config: Config,
     node: Handle,
     access_keys: Option<Authenticator>,
     admission: Admission,
@@ -75,15 +76,22 @@ pub fn routes(
     reads: ReadBudget,
     settings: &MemberSettings,
 ) -> (Router, impl Future<Output = ()> + use<>) {
-    let dynamodb = DynamoDb::new(Arc::new(node.clone()), settings.request_timeout());
+    let config = Config {
+        is_strict: settings.dynamodb_strict_validation,
+        has_encrypted_volumes: settings.dynamodb_encrypted_volumes,
+        has_scheduled_backups: settings.dynamodb_scheduled_backups,
+    };
+    let dynamodb = DynamoDb::new(Arc::new(node.clone()), settings.request_timeout(), config);
     let jobs = dynamodb.clone().run_jobs();
     let admission = Admission::new(settings.max_pending_requests, MAX_PENDING_BYTES);
     let router = Router::new()
-        .route("/", post(serve))
+        // DynamoDB answers `GET /`, and health checks rely on that.
+        .route("/", post(serve).get(async || "healthy: KvStore"))
         .fallback(path_fallback)
         .method_not_allowed_fallback(method_not_allowed)
         .with_state(Arc::new(Listener {
             dynamodb,
+            config,
             node,
             access_keys,
             admission,
@@ -165,7 +173,7 @@ impl Listener {
             signature.verify(&body)?;
         }
         Ok(Received {
-            call: Call::parse(target, &body)?,
+            call: Call::parse(target, &body, self.config)?,
             body,
             admitted,
         })
@@ -185,7 +193,9 @@ impl Listener {
         let result = if let Some(max_bytes) = call.max_read_bytes() {
             let mut parsed = Some(call);
             let read = |bound| {
-                let call = parsed.take().map_or_else(|| Call::parse(target, &body), Ok);
+                let call = parsed
+                    .take()
+                    .map_or_else(|| Call::parse(target, &body, self.config), Ok);
                 async move { self.dynamodb.execute(call?.within(bound)).await }
             };
             self.reads.run(max_bytes, read).await

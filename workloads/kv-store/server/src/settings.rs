@@ -43,6 +43,15 @@ pub struct MemberSettings {
     /// Port for DynamoDB clients
     #[arg(long, default_value_t = 8000)]
     pub dynamodb_port: u16,
+    /// Whether DynamoDB requests that only AWS needs to refuse, such as with reserved words, are refused
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub dynamodb_strict_validation: bool,
+    /// Whether the volumes are encrypted, so that DynamoDB tables may turn on encryption
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub dynamodb_encrypted_volumes: bool,
+    /// Whether backups are scheduled, so that DynamoDB tables may turn on point-in-time recovery
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub dynamodb_scheduled_backups: bool,
     /// Port for routed requests and eventual writes; the same on all members
     #[arg(long, default_value_t = 7074)]
     pub bus_port: u16,

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use super::path::Path;
-use crate::error::{Result, require};
+use crate::error::{Result, reject, require};
 use crate::value::{Item, Value};
 
 const MAX_IN_OPERANDS: usize = 100;
@@ -56,11 +56,26 @@ pub fn check_type(name: &str, value: &Value, types: &[&str]) -> Result<()> {
     Ok(())
 }
 
+/// A scalar as DynamoDB's messages show it.
+fn quoted(value: &Value) -> String {
+    let json = serde_json::json!(value).to_string().replace('"', "");
+    format!("AttributeValue: {json:.1024}")
+}
+
 impl Condition {
+    /// Combines one or more parts with `And` or `Or`.
+    pub fn join(mut parts: Vec<Self>, many: fn(Vec<Self>) -> Self) -> Self {
+        if parts.len() == 1 {
+            parts.remove(0)
+        } else {
+            many(parts)
+        }
+    }
+
     /// Checks the operands of an operator, which the request calls `name`.
     pub fn test(operator: Operator, name: &str, operands: Vec<Operand>) -> Result<Self> {
         let (counts, types): (_, &[&str]) = match operator {
-            Operator::Exists | Operator::NotExists => (1..=1, &[]),
+            Operator::Exists | Operator::NotExists => (1..=1, &Value::TYPE_NAMES),
             Operator::Eq | Operator::Ne | Operator::Contains => (2..=2, &Value::TYPE_NAMES),
             Operator::Lt | Operator::Le | Operator::Gt | Operator::Ge => (2..=2, &["S", "N", "B"]),
             Operator::Between => (3..=3, &["S", "N", "B"]),
@@ -68,6 +83,11 @@ impl Condition {
             Operator::HasType => (2..=2, &["S"]),
             Operator::BeginsWith => (2..=2, &["S", "B"]),
         };
+        require!(
+            operator != Operator::In || operands.len() <= *counts.end(),
+            "The IN operator is provided with too many operands; number of operands: {}",
+            operands.len() - 1
+        );
         require!(
             counts.contains(&operands.len()),
             "Incorrect number of operands for operator or function; \
@@ -81,24 +101,32 @@ impl Condition {
         }
         match (operator, operands.as_slice()) {
             (Operator::Between, [_, Operand::Value(low), Operand::Value(high)]) => {
+                let order = low.compare(high);
+                let rule = match order {
+                    Some(_) => "upper bound to be greater than or equal to lower bound",
+                    None => "same data type for lower and upper bounds",
+                };
                 require!(
-                    low.compare(high).is_some_and(Ordering::is_le),
-                    "The BETWEEN operator requires upper bound to be \
-                    greater than or equal to lower bound, and of the same type"
+                    order.is_some_and(Ordering::is_le),
+                    "The BETWEEN operator requires {rule}; \
+                     lower bound operand: {}, upper bound operand: {}",
+                    quoted(low),
+                    quoted(high)
                 );
             }
             (Operator::HasType, [_, Operand::Value(value)]) => {
-                let is_type = matches!(&**value, Value::String(name) if Value::TYPE_NAMES.contains(&name.as_str()));
-                require!(
-                    is_type,
-                    "Invalid attribute type name found; valid types: {}",
-                    Value::TYPE_NAMES.join(", ")
-                );
+                if let Value::String(name) = &**value {
+                    require!(
+                        Value::TYPE_NAMES.contains(&name.as_str()),
+                        "Invalid attribute type name found; type: {name:.255}, \
+                         valid types: {{B,NULL,SS,BOOL,L,BS,N,NS,S,M}}"
+                    );
+                }
             }
             (Operator::Exists | Operator::NotExists, [operand]) => {
                 require!(
                     matches!(operand, Operand::Path(_)),
-                    "{name} requires a document path"
+                    "Operator or function requires a document path; operator or function: {name}"
                 );
             }
             _ => {}
@@ -135,6 +163,31 @@ impl Condition {
 }
 
 impl Operator {
+    pub fn function(name: &str) -> Result<Self> {
+        Ok(match name {
+            "attribute_exists" => Self::Exists,
+            "attribute_not_exists" => Self::NotExists,
+            "attribute_type" => Self::HasType,
+            "begins_with" => Self::BeginsWith,
+            "contains" => Self::Contains,
+            _ => reject!("Invalid function name; function: {name}"),
+        })
+    }
+
+    pub fn infix(token: &str) -> Option<Self> {
+        Some(match token.to_ascii_uppercase().as_str() {
+            "=" => Self::Eq,
+            "<>" | "!=" => Self::Ne,
+            "<" => Self::Lt,
+            "<=" => Self::Le,
+            ">" => Self::Gt,
+            ">=" => Self::Ge,
+            "BETWEEN" => Self::Between,
+            "IN" => Self::In,
+            _ => return None,
+        })
+    }
+
     fn holds(self, operands: &[Operand], item: &Item) -> bool {
         let Some(subject) = operands[0].evaluate(item) else {
             return matches!(self, Self::NotExists | Self::Ne);

@@ -4,22 +4,45 @@ use std::sync::Arc;
 
 use serde_json::Value as Json;
 
-use super::condition::{Condition, Operand, Operator, check_type};
+use super::condition::{Condition, Operand, Operator};
 use super::path::{Path, Projection};
 use super::update::{Action, Term, Update};
-use crate::error::{INVALID, Result, reject};
+use crate::error::{INVALID, Result, reject, require};
 use crate::params::Params;
 use crate::value::Value;
 
 /// The parameters that exclude expressions. `KeyConditions` may accompany a `FilterExpression`.
-pub const PARAMETERS: [&str; 6] = [
+const PARAMETERS: [&str; 6] = [
     "AttributesToGet",
     "AttributeUpdates",
-    "ConditionalOperator",
     "Expected",
     "QueryFilter",
     "ScanFilter",
+    "ConditionalOperator",
 ];
+const EXPRESSIONS: [&str; 5] = [
+    "ProjectionExpression",
+    "UpdateExpression",
+    "ConditionExpression",
+    "FilterExpression",
+    "KeyConditionExpression",
+];
+
+pub fn check_not_mixed(params: &Params) -> Result<()> {
+    let mut legacy = Vec::from_iter(PARAMETERS.into_iter().filter(|name| params.has(name)));
+    if params.has("KeyConditions") && params.has("KeyConditionExpression") {
+        legacy.push("KeyConditions");
+    }
+    let expressions = || EXPRESSIONS.into_iter().filter(|name| params.has(name));
+    require!(
+        legacy.is_empty() || expressions().next().is_none(),
+        "Can not use both expression and non-expression parameters in the same request: \
+         Non-expression parameters: {{{}}} Expression parameters: {{{}}}",
+        legacy.join(", "),
+        Vec::from_iter(expressions()).join(", ")
+    );
+    Ok(())
+}
 
 pub fn projection(params: &mut Params) -> Result<Option<Projection>> {
     let names: Option<Vec<String>> = params.optional("AttributesToGet")?;
@@ -38,8 +61,7 @@ pub fn condition(params: &mut Params, name: &str) -> Result<Option<Condition>> {
     if tests.is_empty() {
         return Ok(None);
     }
-    let is_or = name != "KeyConditions"
-        && params.choice("ConditionalOperator", &["AND", "OR"])? == Some("OR");
+    let is_or = name != "KeyConditions" && params.equals("ConditionalOperator", "OR")?;
     Ok(Some(if is_or {
         Condition::Or(tests)
     } else {
@@ -47,7 +69,24 @@ pub fn condition(params: &mut Params, name: &str) -> Result<Option<Condition>> {
     }))
 }
 
+/// Checks which members a condition combines.
+fn check_members(attribute: &str, entry: &Params) -> Result<()> {
+    let [has_operator, has_value, has_list] =
+        ["ComparisonOperator", "Value", "AttributeValueList"].map(|name| entry.has(name));
+    let is_bare = !(has_operator || has_value || has_list);
+    let problem = match entry.peek("Exists").and_then(Json::as_bool) {
+        _ if has_value && has_list => "Value and AttributeValueList cannot be used together",
+        Some(_) if has_operator => "Exists and ComparisonOperator cannot be used together",
+        Some(false) if has_value => "Value cannot be used when Exists is false",
+        Some(true) if is_bare => "Value must be provided when Exists is true",
+        None if is_bare => "Value must be provided when Exists is null",
+        _ => return Ok(()),
+    };
+    reject!("{INVALID} {problem} for Attribute: {attribute}")
+}
+
 fn test(attribute: String, mut entry: Params) -> Result<Condition> {
+    check_members(&attribute, &entry)?;
     let name = match entry.optional::<String>("ComparisonOperator")? {
         Some(name) => name,
         None if entry.optional("Exists")? == Some(false) => "NULL".into(),
@@ -73,6 +112,16 @@ fn test(attribute: String, mut entry: Params) -> Result<Condition> {
         "CONTAINS" | "NOT_CONTAINS" => Operator::Contains,
         _ => reject!("{INVALID} Unknown ComparisonOperator: {name}"),
     };
+    let counts = match operator {
+        Operator::Exists | Operator::NotExists => 0..=0,
+        Operator::Between => 2..=2,
+        Operator::In => 1..=usize::MAX,
+        _ => 1..=1,
+    };
+    require!(
+        counts.contains(&values.len()),
+        "{INVALID} Invalid number of argument(s) for the {name} ComparisonOperator"
+    );
     let subject = Operand::Path(Path::new(attribute));
     let mut operands = vec![subject.clone()];
     for value in values {
@@ -89,26 +138,36 @@ fn test(attribute: String, mut entry: Params) -> Result<Condition> {
 pub fn update(params: &mut Params) -> Result<Update> {
     let mut actions = Vec::new();
     for (attribute, mut entry) in params.entries("AttributeUpdates")? {
-        let name = entry
-            .choice("Action", &["ADD", "PUT", "DELETE"])?
-            .unwrap_or("PUT");
+        let name: Option<String> = entry.optional("Action")?;
         let value = entry.optional("Value")?.map(Value::from_json).transpose()?;
         entry.finish()?;
-        let action = match (name, value.map(Arc::new)) {
+        let action = match (name.as_deref().unwrap_or("PUT"), value.map(Arc::new)) {
             ("DELETE", None) => Action::Remove,
-            (_, None) => reject!("{INVALID} The action {name} needs a Value"),
-            ("DELETE", Some(value)) => {
-                check_type(name, &value, &["SS", "NS", "BS"]).map(|()| Action::Delete(value))?
-            }
-            ("ADD", Some(value)) => check_type(name, &value, &["N", "SS", "NS", "BS", "L"])
-                .map(|()| Action::Add(value))?,
-            (_, Some(value)) => Action::Set(Term::Value(value)),
+            (_, None) => reject!(
+                "{INVALID} Only DELETE action is allowed when no attribute value is specified"
+            ),
+            ("DELETE", Some(value)) => match value.type_name() {
+                "SS" | "NS" | "BS" => Action::Delete(value),
+                other => reject!(
+                    "{INVALID} DELETE action with value is not supported for the type {other}"
+                ),
+            },
+            ("ADD", Some(value)) => match value.type_name() {
+                "N" | "SS" | "NS" | "BS" | "L" => Action::Add(value),
+                other => reject!("{INVALID} ADD action is not supported for the type {other}"),
+            },
+            ("PUT", Some(value)) => Action::Set(Term::Value(value)),
+            (other, _) => reject!("{INVALID} Unknown Action: {other:.255}"),
         };
         actions.push((Path::new(attribute), action));
     }
     if actions.is_empty() {
-        Ok(Update::default())
-    } else {
-        Update::new(actions)
+        return Ok(Update::default());
     }
+    let only_deletes = actions
+        .iter()
+        .all(|(_, action)| matches!(action, Action::Remove | Action::Delete(_)));
+    let mut update = Update::new(actions)?;
+    update.skips_missing_item = only_deletes;
+    Ok(update)
 }

@@ -5,19 +5,20 @@ mod legacy;
 mod parser;
 mod path;
 mod placeholders;
+mod reserved;
 mod update;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::error::{Error, Result, reject, require};
+use crate::error::{Error, Result, require};
 use crate::params::Params;
 use crate::value::{Value, item_size};
-pub use condition::{Condition, Operand, Operator};
+pub use condition::{Condition, Operand, Operator, check_type};
 use parser::Parser;
-pub use path::Projection;
+pub use path::{MAX_PATH_STEPS, Path, Projection, Step};
 use placeholders::Placeholders;
-pub use update::Update;
+pub use update::{Action, Term, Update};
 
 const NAMES: &str = "ExpressionAttributeNames";
 const VALUES: &str = "ExpressionAttributeValues";
@@ -29,12 +30,15 @@ pub struct Expressions<'a> {
     params: &'a mut Params,
     names: Placeholders<String>,
     values: Placeholders<Arc<Value>>,
-    legacy_parameter: Option<&'static str>,
+    is_strict: bool,
+    /// The missing expressions that could have used values.
+    absent: Vec<&'static str>,
     has_expressions: bool,
 }
 
 impl<'a> Expressions<'a> {
-    pub fn new(params: &'a mut Params) -> Result<Self> {
+    pub fn new(params: &'a mut Params, is_strict: bool) -> Result<Self> {
+        legacy::check_not_mixed(params)?;
         let names: Option<BTreeMap<String, String>> = params.optional(NAMES)?;
         for (key, name) in names.iter().flatten() {
             require!(
@@ -56,13 +60,18 @@ impl<'a> Expressions<'a> {
         Ok(Self {
             names: Placeholders::new(NAMES, '#', names)?,
             values: Placeholders::new(VALUES, ':', values)?,
-            legacy_parameter: legacy::PARAMETERS.into_iter().find(|name| params.has(name)),
+            is_strict,
+            absent: Vec::new(),
             has_expressions: false,
             params,
         })
     }
 
-    pub fn condition(&mut self, name: &str, legacy_name: &str) -> Result<Option<Condition>> {
+    pub fn condition(
+        &mut self,
+        name: &'static str,
+        legacy_name: &str,
+    ) -> Result<Option<Condition>> {
         match self.parse(name, |parser| parser.condition(0))? {
             None => legacy::condition(self.params, legacy_name),
             parsed => Ok(parsed),
@@ -85,26 +94,41 @@ impl<'a> Expressions<'a> {
 
     /// Refuses unused placeholders.
     pub fn finish(self) -> Result<()> {
-        self.names.finish(self.has_expressions)?;
-        self.values.finish(self.has_expressions)
+        if !self.has_expressions {
+            require!(
+                self.names.is_empty(),
+                "{NAMES} can only be specified when using expressions"
+            );
+            require!(
+                self.values.is_empty(),
+                "{VALUES} can only be specified when using expressions: {} {} null",
+                self.absent.join(" and "),
+                if self.absent.len() == 1 { "is" } else { "are" }
+            );
+        }
+        self.names.finish()?;
+        self.values.finish()
     }
 
     fn parse<T>(
         &mut self,
-        name: &str,
+        name: &'static str,
         rule: fn(&mut Parser<'_>) -> Result<T>,
     ) -> Result<Option<T>> {
         let Some(text) = self.params.optional::<String>(name)? else {
+            if name != "ProjectionExpression" {
+                self.absent.push(name);
+            }
             return Ok(None);
         };
-        if let Some(legacy) = self.legacy_parameter {
-            reject!(
-                "Can not use both expression and non-expression parameters in the same request: \
-                     Non-expression parameters: {{{legacy}}} Expression parameters: {{{name}}}"
-            );
-        }
         self.has_expressions = true;
-        let parsed = Parser::parse(&text, &mut self.names, &mut self.values, rule);
+        let parsed = Parser::parse(
+            &text,
+            &mut self.names,
+            &mut self.values,
+            self.is_strict,
+            rule,
+        );
         parsed
             .map(Some)
             .map_err(|error| Error::validation(format!("Invalid {name}: {}", error.message)))

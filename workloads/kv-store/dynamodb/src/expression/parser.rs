@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
-use super::condition::{Condition, Operand, Operator, check_type};
-use super::path::{Path, Projection, Step};
+use super::condition::{Condition, Operand, Operator};
+use super::path::{MAX_PATH_STEPS, Path, Projection, Step};
 use super::placeholders::{Placeholders, is_word_character};
+use super::reserved::is_reserved;
 use super::update::{Action, Term, Update};
 use crate::error::{Error, Result, reject, require};
 use crate::value::Value;
@@ -13,11 +14,16 @@ const MAX_EXPRESSION_BYTES: usize = 4096;
 /// Bounds the stack. Expression builders put each operator of a chain in its own parentheses.
 const MAX_CONDITION_DEPTH: usize = 300;
 const MAX_FUNCTION_DEPTH: usize = 16;
-const MAX_PATH_STEPS: usize = 32;
 const KEYWORDS: [&str; 8] = ["AND", "OR", "NOT", "BETWEEN", "IN", "SET", "ADD", "DELETE"];
 
 pub struct Parser<'a> {
+    text: &'a str,
     rest: &'a str,
+    is_strict: bool,
+    /// The first breach of a strict rule. A syntax error takes precedence.
+    breach: Option<String>,
+    /// How much text remained before and after the last condition in parentheses.
+    last_group: Option<[usize; 2]>,
     names: &'a mut Placeholders<String>,
     values: &'a mut Placeholders<Arc<Value>>,
 }
@@ -36,32 +42,50 @@ fn split_token(text: &str) -> (&str, &str) {
     text.split_at(length)
 }
 
-fn syntax_error(token: &str) -> Error {
-    let token = if token.is_empty() { "<EOF>" } else { token };
-    Error::validation(format!("Syntax error; token: \"{token}\""))
-}
-
 impl<'a> Parser<'a> {
     /// Parses all of `text` with one rule of the grammar.
     pub fn parse<T>(
         text: &'a str,
         names: &'a mut Placeholders<String>,
         values: &'a mut Placeholders<Arc<Value>>,
+        is_strict: bool,
         rule: impl FnOnce(&mut Self) -> Result<T>,
     ) -> Result<T> {
         require!(!text.is_empty(), "The expression can not be empty;");
         require!(
             text.len() <= MAX_EXPRESSION_BYTES,
-            "Expression size has exceeded the maximum allowed size;"
+            "Expression size has exceeded the maximum allowed size; expression size: {}",
+            text.len()
         );
         let mut parser = Self {
+            text,
             rest: text,
+            is_strict,
+            breach: None,
+            last_group: None,
             names,
             values,
         };
         let parsed = rule(&mut parser)?;
         parser.consume("")?;
-        Ok(parsed)
+        parser
+            .breach
+            .map_or(Ok(parsed), |breach| Err(Error::validation(breach)))
+    }
+
+    /// Quotes `token`, which is a slice of the text, with the tokens beside it.
+    fn syntax_error(&self, token: &str) -> Error {
+        let start = token.as_ptr().addr() - self.text.as_ptr().addr();
+        let mut before = &self.text[..start];
+        while !split_token(before).1.trim().is_empty() {
+            before = split_token(before).1;
+        }
+        let after = split_token(&self.text[start + token.len()..]).1;
+        let near = self.text[start - before.len()..self.text.len() - after.len()].trim();
+        let token = if token.is_empty() { "<EOF>" } else { token };
+        Error::validation(format!(
+            "Syntax error; token: \"{token}\", near: \"{near}\""
+        ))
     }
 
     fn peek(&self) -> &'a str {
@@ -86,7 +110,7 @@ impl<'a> Parser<'a> {
         if self.accept(token) {
             Ok(())
         } else {
-            Err(syntax_error(self.peek()))
+            Err(self.syntax_error(self.peek()))
         }
     }
 
@@ -120,7 +144,12 @@ impl<'a> Parser<'a> {
             .iter()
             .any(|keyword| keyword.eq_ignore_ascii_case(token));
         if is_keyword || !token.starts_with(|first: char| first.is_ascii_alphabetic()) {
-            return Err(syntax_error(token));
+            return Err(self.syntax_error(token));
+        }
+        if self.is_strict && is_reserved(token) {
+            self.breach.get_or_insert(format!(
+                "Attribute name is a reserved keyword; reserved keyword: {token}"
+            ));
         }
         Ok(token.into())
     }
@@ -132,8 +161,9 @@ impl<'a> Parser<'a> {
                 path.steps.push(Step::Member(self.name()?));
             } else if self.accept("[") {
                 let index = self.advance();
-                path.steps
-                    .push(Step::Index(index.parse().map_err(|_| syntax_error(index))?));
+                path.steps.push(Step::Index(
+                    index.parse().map_err(|_| self.syntax_error(index))?,
+                ));
                 self.consume("]")?;
             } else {
                 return Ok(path);
@@ -145,7 +175,7 @@ impl<'a> Parser<'a> {
     fn value(&mut self) -> Result<Arc<Value>> {
         match self.advance() {
             token if token.starts_with(':') => self.values.resolve(token),
-            token => Err(syntax_error(token)),
+            token => Err(self.syntax_error(token)),
         }
     }
 
@@ -155,20 +185,16 @@ impl<'a> Parser<'a> {
 
     /// `NOT` binds tighter than `AND`, and `AND` tighter than `OR`.
     pub fn condition(&mut self, depth: usize) -> Result<Condition> {
-        let join = |mut parts: Vec<Condition>, many: fn(Vec<Condition>) -> Condition| {
-            if parts.len() == 1 {
-                parts.remove(0)
-            } else {
-                many(parts)
-            }
-        };
         let (mut alternatives, mut factors) = (Vec::new(), Vec::new());
         loop {
             factors.push(self.factor(depth)?);
             if !self.accept("AND") {
-                alternatives.push(join(std::mem::take(&mut factors), Condition::And));
+                alternatives.push(Condition::join(
+                    std::mem::take(&mut factors),
+                    Condition::And,
+                ));
                 if !self.accept("OR") {
-                    return Ok(join(alternatives, Condition::Or));
+                    return Ok(Condition::join(alternatives, Condition::Or));
                 }
             }
         }
@@ -182,12 +208,43 @@ impl<'a> Parser<'a> {
         if self.accept("NOT") {
             Ok(Condition::Not(Box::new(self.factor(depth + 1)?)))
         } else if self.peek() == "(" && !self.is_at_parenthesized_operand() {
-            self.parenthesized(|parser| parser.condition(depth + 1))
+            self.group(depth)
         } else if self.peek_function().is_some_and(|name| name != "size") {
             self.function()
         } else {
             self.comparison()
         }
+    }
+
+    fn group(&mut self, depth: usize) -> Result<Condition> {
+        let start = self.rest.len();
+        self.consume("(")?;
+        let inner_start = self.rest.len();
+        let condition = self.condition(depth + 1)?;
+        if self.is_strict && self.last_group == Some([inner_start, self.rest.len()]) {
+            self.breach = Some("The expression has redundant parentheses;".into());
+        }
+        self.consume(")")?;
+        self.last_group = Some([start, self.rest.len()]);
+        Ok(condition)
+    }
+
+    fn test(
+        &mut self,
+        operator: Operator,
+        name: &str,
+        operands: Vec<Operand>,
+    ) -> Result<Condition> {
+        if let [Operand::Path(first), Operand::Path(second)] = operands.as_slice()
+            && self.is_strict
+            && first == second
+        {
+            self.breach.get_or_insert(format!(
+                "The first operand must be distinct from the remaining operands for this operator \
+                 or function; operator: {name}, first operand: {first}"
+            ));
+        }
+        Condition::test(operator, name, operands)
     }
 
     /// Tells `(a) = :v` from `(a = :v)`.
@@ -200,35 +257,15 @@ impl<'a> Parser<'a> {
 
     fn function(&mut self) -> Result<Condition> {
         let name = self.advance();
-        let operator = match name {
-            "attribute_exists" => Operator::Exists,
-            "attribute_not_exists" => Operator::NotExists,
-            "attribute_type" => Operator::HasType,
-            "begins_with" => Operator::BeginsWith,
-            "contains" => Operator::Contains,
-            _ => reject!("Invalid function name; function: {name}"),
-        };
-        Condition::test(
-            operator,
-            name,
-            self.parenthesized(|parser| parser.list(Self::operand))?,
-        )
+        let operator = Operator::function(name)?;
+        let operands = self.parenthesized(|parser| parser.list(Self::operand))?;
+        self.test(operator, name, operands)
     }
 
     fn comparison(&mut self) -> Result<Condition> {
         let mut operands = vec![self.operand()?];
         let name = self.advance();
-        let operator = match name.to_ascii_uppercase().as_str() {
-            "=" => Operator::Eq,
-            "<>" => Operator::Ne,
-            "<" => Operator::Lt,
-            "<=" => Operator::Le,
-            ">" => Operator::Gt,
-            ">=" => Operator::Ge,
-            "BETWEEN" => Operator::Between,
-            "IN" => Operator::In,
-            _ => return Err(syntax_error(name)),
-        };
+        let operator = Operator::infix(name).ok_or_else(|| self.syntax_error(name))?;
         if operator == Operator::In {
             operands.extend(self.parenthesized(|parser| parser.list(Self::operand))?);
         } else {
@@ -238,7 +275,7 @@ impl<'a> Parser<'a> {
             self.consume("AND")?;
             operands.push(self.operand()?);
         }
-        Condition::test(operator, name, operands)
+        self.test(operator, name, operands)
     }
 
     fn operand(&mut self) -> Result<Operand> {
@@ -255,7 +292,9 @@ impl<'a> Parser<'a> {
                 self.advance();
                 self.parenthesized(Self::path).map(Operand::Size)
             }
-            Some(name) => reject!("The function is not allowed as an operand; function: {name}"),
+            Some(name) => reject!(
+                "The function is not allowed to be used this way in an expression; function: {name}"
+            ),
             None if self.peek().starts_with(':') => self.value().map(Operand::Value),
             None => self.path().map(Operand::Path),
         }
@@ -288,7 +327,7 @@ impl<'a> Parser<'a> {
                         .typed_value("DELETE", &["SS", "NS", "BS"])
                         .map(Action::Delete)
                 },
-                _ => return Err(syntax_error(token)),
+                _ => return Err(self.syntax_error(token)),
             };
             actions.extend(self.list(|parser| Ok((parser.path()?, action(parser)?)))?);
             sections.push(section);
@@ -298,16 +337,28 @@ impl<'a> Parser<'a> {
 
     fn typed_value(&mut self, name: &str, types: &[&str]) -> Result<Arc<Value>> {
         let value = self.value()?;
-        check_type(name, &value, types)?;
+        let actual = match value.type_name() {
+            "S" => "STRING",
+            "N" => "NUMBER",
+            "B" => "BINARY",
+            "BOOL" => "BOOLEAN",
+            "L" => "LIST",
+            "M" => "MAP",
+            other => other,
+        };
+        require!(
+            types.contains(&value.type_name()),
+            "Incorrect operand type for operator or function; operator: {name}, operand type: {actual}"
+        );
         Ok(value)
     }
 
     fn sum(&mut self, depth: usize) -> Result<Term> {
         let left = self.term(depth)?;
         if self.accept("+") {
-            typed_terms("+", "N", [left, self.term(depth)?]).map(Term::Plus)
+            Term::call("+", vec![left, self.term(depth)?])
         } else if self.accept("-") {
-            typed_terms("-", "N", [left, self.term(depth)?]).map(Term::Minus)
+            Term::call("-", vec![left, self.term(depth)?])
         } else {
             Ok(left)
         }
@@ -327,23 +378,6 @@ impl<'a> Parser<'a> {
         };
         self.advance();
         let operands = self.parenthesized(|parser| parser.list(|parser| parser.term(depth + 1)))?;
-        match (name, <[Term; 2]>::try_from(operands)) {
-            ("if_not_exists", Ok([Term::Path(path), default])) => {
-                Ok(Term::IfNotExists(path, Box::new(default)))
-            }
-            ("if_not_exists", _) => reject!("if_not_exists requires a document path and a default"),
-            ("list_append", Ok(lists)) => typed_terms(name, "L", lists).map(Term::ListAppend),
-            ("list_append", _) => reject!("list_append requires two operands"),
-            _ => reject!("Invalid function name; function: {name}"),
-        }
+        Term::call(name, operands)
     }
-}
-
-fn typed_terms(name: &str, type_name: &str, terms: [Term; 2]) -> Result<Box<[Term; 2]>> {
-    for term in &terms {
-        if let Term::Value(value) = term {
-            check_type(name, value, &[type_name])?;
-        }
-    }
-    Ok(Box::new(terms))
 }

@@ -6,6 +6,8 @@ use std::fmt;
 use crate::error::{Result, reject, require};
 use crate::value::{Item, Value};
 
+pub const MAX_PATH_STEPS: usize = 32;
+
 /// A step into a map or a list.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Step {

@@ -52,19 +52,26 @@ impl<T: Clone> Placeholders<T> {
         self.unused.remove(key);
         match self.defined.get(key) {
             Some(value) => Ok(value.clone()),
-            None => reject!("{key} is not defined in {}", self.parameter),
+            None if key.starts_with('#') => reject!(
+                "An expression attribute name used in the document path is not defined; \
+                 attribute name: {key}"
+            ),
+            None => reject!(
+                "An expression attribute value used in expression is not defined; \
+                 attribute value: {key}"
+            ),
         }
     }
 
-    pub fn finish(self, has_expressions: bool) -> Result<()> {
+    pub fn is_empty(&self) -> bool {
+        self.defined.is_empty()
+    }
+
+    pub fn finish(self) -> Result<()> {
         if self.unused.is_empty() {
             return Ok(());
         }
         let (parameter, keys) = (self.parameter, Vec::from_iter(self.unused).join(", "));
-        require!(
-            has_expressions,
-            "{parameter} can only be specified when using expressions"
-        );
         reject!("Value provided in {parameter} unused in expressions: keys: {{{keys}}}")
     }
 }

@@ -2,9 +2,10 @@
 
 use std::sync::Arc;
 
+use super::condition::check_type;
 use super::path::{Path, Projection, Slot};
 use crate::error::{Result, reject};
-use crate::value::{Item, Value, check_item_size};
+use crate::value::{Item, Value, check_updated_size, item_size};
 
 const WRONG_TYPE: &str = "An operand in the update expression has an incorrect data type";
 
@@ -32,13 +33,19 @@ pub enum Action {
 pub struct Update {
     actions: Vec<(Path, Action)>,
     pub targets: Projection,
+    /// Whether a missing item stays missing.
+    pub skips_missing_item: bool,
 }
 
 impl Update {
     pub fn new(mut actions: Vec<(Path, Action)>) -> Result<Self> {
         let targets = Projection::new(actions.iter().map(|(path, _)| path.clone()).collect())?;
         actions.sort_by(|one, two| one.0.cmp(&two.0));
-        Ok(Self { actions, targets })
+        Ok(Self {
+            actions,
+            targets,
+            skips_missing_item: false,
+        })
     }
 
     pub fn apply(&self, old: &Item) -> Result<Item> {
@@ -51,7 +58,7 @@ impl Update {
             };
             // Checked at each step, because a short expression can copy a large value many times.
             written_bytes += value.size();
-            check_item_size(written_bytes)?;
+            check_updated_size(written_bytes)?;
             match slot {
                 Slot::Member(members, name) => drop(members.insert(name.into(), value)),
                 Slot::Index(elements, index) if current.is_some() => elements[index] = value,
@@ -65,6 +72,7 @@ impl Update {
                 Slot::Index(elements, index) => drop(elements.remove(index)),
             }
         }
+        check_updated_size(item_size(&new))?;
         Ok(new)
     }
 }
@@ -98,6 +106,38 @@ impl Action {
 }
 
 impl Term {
+    /// Checks the operands of a function, `+` or `-`.
+    pub fn call(name: &str, operands: Vec<Self>) -> Result<Self> {
+        let count = operands.len();
+        let pair = || match <[Self; 2]>::try_from(operands) {
+            Ok(pair) => Ok(pair),
+            Err(_) => reject!(
+                "Incorrect number of operands for operator or function; \
+                 operator or function: {name}, number of operands: {count}"
+            ),
+        };
+        let typed = |pair: [Self; 2], type_name| -> Result<_> {
+            for term in &pair {
+                if let Self::Value(value) = term {
+                    check_type(name, value, &[type_name])?;
+                }
+            }
+            Ok(Box::new(pair))
+        };
+        match name {
+            "+" => typed(pair()?, "N").map(Self::Plus),
+            "-" => typed(pair()?, "N").map(Self::Minus),
+            "list_append" => typed(pair()?, "L").map(Self::ListAppend),
+            "if_not_exists" => match pair()? {
+                [Self::Path(path), default] => Ok(Self::IfNotExists(path, Box::new(default))),
+                _ => reject!(
+                    "Operator or function requires a document path; operator or function: {name}"
+                ),
+            },
+            _ => reject!("Invalid function name; function: {name}"),
+        }
+    }
+
     fn evaluate(&self, item: &Item) -> Result<Value> {
         let operands = match self {
             Self::Value(value) => return Ok(Value::clone(value)),
@@ -129,7 +169,7 @@ impl Term {
             (Self::ListAppend(_), Value::List(mut left), Value::List(right)) => {
                 left.extend(right);
                 let list = Value::List(left);
-                check_item_size(list.size())?;
+                check_updated_size(list.size())?;
                 Ok(list)
             }
             _ => reject!("{WRONG_TYPE}"),

@@ -9,7 +9,7 @@ use quorate_kv_store_core::api::{self, ReadLevel};
 use serde_json::{Value as Json, json};
 
 use super::{
-    DUPLICATE_IN_BATCH, DUPLICATE_IN_TRANSACTION, MAX_TRANSACTION_ITEMS, check_distinct, read_level,
+    DUPLICATE_IN_BATCH, DUPLICATE_IN_TRANSACTION, all_or_cancel, check_distinct, read_level,
 };
 use crate::body::print_with;
 use crate::capacity::Capacity;
@@ -17,8 +17,8 @@ use crate::catalog::Catalog;
 use crate::error::{Result, require};
 use crate::expression::{Expressions, Projection};
 use crate::params::Params;
+use crate::shape::name_in_arn;
 use crate::table::Table;
-use crate::table::definition::{resolve_name, table_name};
 use crate::value::{Item, codec, item_size};
 use crate::write::MAX_TRANSACTION_BYTES;
 
@@ -40,7 +40,7 @@ impl Reader {
         level: ReadLevel,
         mut params: Params,
     ) -> Result<Self> {
-        let mut expressions = Expressions::new(&mut params)?;
+        let mut expressions = Expressions::new(&mut params, catalog.config.is_strict)?;
         let projection = expressions.projection()?;
         expressions.finish()?;
         params.finish()?;
@@ -55,11 +55,10 @@ impl Reader {
         catalog: &Catalog,
         level: ReadLevel,
         mut params: Params,
-    ) -> Result<(Self, Bytes)> {
-        let name = table_name(&mut params, "TableName")?;
+    ) -> Result<(Self, Item)> {
+        let name = params.table_name()?;
         let key = params.required("Key", Params::item)?;
         let reader = Self::new(catalog, &name, level, params).await?;
-        let key = reader.table.exact_key(None, &key)?;
         Ok((reader, key))
     }
 
@@ -89,6 +88,7 @@ pub async fn get_item(
     let mut capacity = Capacity::parse(&mut params)?;
     let level = read_level(&mut params)?;
     let (reader, key) = Reader::with_key(catalog, level, params).await?;
+    let key = reader.table.exact_key(None, &key)?;
     let stored = catalog.store.get_within(key, level, bound).await?;
     let (item, _) = reader.decode(stored, &mut capacity)?;
     Ok(print_with("Item", item, capacity.report(json!({}))))
@@ -100,13 +100,18 @@ pub async fn transact_get_items(
     bound: Option<usize>,
 ) -> Result<Vec<u8>> {
     let mut capacity = Capacity::parse(&mut params)?.for_transaction();
-    let requests = params.objects("TransactItems", 1..=MAX_TRANSACTION_ITEMS)?;
+    let requests = params.objects("TransactItems")?;
     let gets = join_all(requests.into_iter().map(|request| async move {
         Reader::with_key(catalog, ReadLevel::Strong, request.variant(&["Get"])?.1).await
     }));
-    let (readers, keys): (Vec<Reader>, Vec<Bytes>) =
+    let (readers, keys): (Vec<Reader>, Vec<Item>) =
         gets.await.into_iter().collect::<Result<_>>()?;
     params.finish()?;
+    let keys = readers
+        .iter()
+        .zip(&keys)
+        .map(|(reader, key)| reader.table.exact_key(None, key));
+    let keys = all_or_cancel(keys.collect())?;
     check_distinct(keys.iter(), DUPLICATE_IN_TRANSACTION)?;
     let (mut responses, mut bytes) = (Vec::new(), 0);
     for (reader, stored) in readers
@@ -200,13 +205,13 @@ pub async fn batch_get_item(
     let original = params.peek("RequestItems").cloned().unwrap_or(Json::Null);
     let mut keys = Vec::new();
     for (name, mut request) in params.entries("RequestItems")? {
-        let given = request.objects("Keys", 1..=MAX_BATCH_KEYS)?;
+        let given = request.objects("Keys")?;
         require!(
             keys.len() + given.len() <= MAX_BATCH_KEYS,
             "Too many items requested for the BatchGetItem call"
         );
         let level = read_level(&mut request)?;
-        let reader = Arc::new(Reader::new(catalog, resolve_name(&name)?, level, request).await?);
+        let reader = Arc::new(Reader::new(catalog, name_in_arn(&name), level, request).await?);
         for (position, key) in given.into_iter().enumerate() {
             let key = reader.table.exact_key(None, &key.into_item()?)?;
             keys.push(BatchKey {

@@ -1,9 +1,15 @@
 //! The API's operations. Each validates its whole request before it writes.
 
+pub mod disabled;
 pub mod get;
+mod item_collections;
+mod page;
 pub mod query;
+mod select;
+pub mod statements;
 pub mod streams;
 pub mod tables;
+pub mod tags;
 pub mod write;
 
 use std::collections::BTreeSet;
@@ -11,10 +17,9 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use quorate_kv_store_core::api::ReadLevel;
 
-use crate::error::{Result, require};
+use crate::error::{Error, Result, require};
 use crate::params::Params;
 
-const MAX_TRANSACTION_ITEMS: usize = 100;
 const DUPLICATE_IN_BATCH: &str = "Provided list of item keys contains duplicates";
 const DUPLICATE_IN_TRANSACTION: &str =
     "Transaction request cannot include multiple operations on one item";
@@ -32,4 +37,12 @@ fn check_distinct<'a>(mut keys: impl Iterator<Item = &'a Bytes>, message: &str) 
     let mut seen = BTreeSet::new();
     require!(keys.all(|key| seen.insert(key)), "{message}");
     Ok(())
+}
+
+/// The parts of a transaction, if all of them are valid.
+fn all_or_cancel<T>(parts: Vec<Result<T>>) -> Result<Vec<T>> {
+    if parts.iter().any(Result::is_err) {
+        return Err(Error::canceled(parts.into_iter().map(Result::err)));
+    }
+    parts.into_iter().collect()
 }

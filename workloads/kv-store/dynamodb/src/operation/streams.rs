@@ -1,7 +1,5 @@
 //! `ListStreams`, `DescribeStream`, `GetShardIterator` and `GetRecords`.
 
-use std::ops::RangeInclusive;
-
 use futures::future::try_join_all;
 use quorate_kv_store_core::api::ReadLevel;
 use quorate_kv_store_core::changelog::{Changelog, LogPage, Position, Trimmed};
@@ -15,7 +13,6 @@ use crate::store::{Store, now_ms};
 use crate::stream::iterator::{self, ShardIterator, sequence_number};
 use crate::stream::record::Record;
 use crate::stream::registry;
-use crate::table::definition::table_name;
 use crate::table::description::key_schema;
 use crate::table::stream::{Shard, Stream, StreamStatus};
 
@@ -26,24 +23,16 @@ pub const OPERATIONS: [&str; 4] = [
     "GetShardIterator",
     "GetRecords",
 ];
-const ITERATOR_TYPES: [&str; 4] = [
-    "TRIM_HORIZON",
-    "LATEST",
-    "AT_SEQUENCE_NUMBER",
-    "AFTER_SEQUENCE_NUMBER",
-];
 const MAX_LISTED: u32 = 100;
 const MAX_RECORDS: u32 = 1000;
-const ARN_LENGTH: RangeInclusive<usize> = 37..=1024;
-const SHARD_ID_LENGTH: RangeInclusive<usize> = 28..=65;
 
 pub async fn list_streams(store: &dyn Store, mut params: Params) -> Result<Json> {
     let table = params
         .has("TableName")
-        .then(|| table_name(&mut params, "TableName"))
+        .then(|| params.table_name())
         .transpose()?;
     let limit = list_limit(&mut params)?;
-    let after = params.string("ExclusiveStartStreamArn", ARN_LENGTH)?;
+    let after = params.optional::<String>("ExclusiveStartStreamArn")?;
     params.finish()?;
     let streams =
         registry::list(store, table.as_deref(), after.as_deref(), limit as u32 + 1).await?;
@@ -58,9 +47,9 @@ pub async fn list_streams(store: &dyn Store, mut params: Params) -> Result<Json>
 }
 
 pub async fn describe_stream(store: &dyn Store, mut params: Params) -> Result<Json> {
-    let arn = stream_arn(&mut params)?;
+    let arn = params.text("StreamArn")?;
     let limit = list_limit(&mut params)?;
-    let after = params.string("ExclusiveStartShardId", SHARD_ID_LENGTH)?;
+    let after = params.optional::<String>("ExclusiveStartShardId")?;
     let parent = params
         .object("ShardFilter")?
         .map(filtered_parent)
@@ -116,10 +105,10 @@ async fn describe_shard(store: &dyn Store, stream: &Stream, shard: Shard) -> Res
 }
 
 pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result<Json> {
-    let arn = stream_arn(&mut params)?;
-    let shard_id = shard_id(&mut params)?;
-    let kind = params.required_choice("ShardIteratorType", &ITERATOR_TYPES)?;
-    let number = params.string("SequenceNumber", 21..=40)?;
+    let arn = params.text("StreamArn")?;
+    let shard_id = params.text("ShardId")?;
+    let kind = params.text("ShardIteratorType")?;
+    let number = params.optional::<String>("SequenceNumber")?;
     params.finish()?;
 
     let registered = registry::get(store, &arn).await?;
@@ -128,7 +117,7 @@ pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result
     let position = number
         .map(|it| iterator::position(shard, &it))
         .transpose()?;
-    let after = match (kind, position) {
+    let after = match (kind.as_str(), position) {
         ("TRIM_HORIZON", None) => None,
         ("LATEST", None) => Some(last_position(store, log).await?),
         ("AT_SEQUENCE_NUMBER", Some(position)) => Some(position.saturating_sub(1)),
@@ -154,12 +143,8 @@ pub async fn get_records(
     mut params: Params,
     bound: Option<usize>,
 ) -> Result<Vec<u8>> {
-    let text = params.required("ShardIterator", |params, name| {
-        params.string(name, 1..=2048)
-    })?;
-    let limit = params
-        .integer("Limit", 1..=MAX_RECORDS)?
-        .unwrap_or(MAX_RECORDS);
+    let text = params.text("ShardIterator")?;
+    let limit = params.optional("Limit")?.unwrap_or(MAX_RECORDS);
     params.finish()?;
     let iterator = ShardIterator::decode(&text, now_ms())?;
 
@@ -222,23 +207,13 @@ async fn last_position(store: &dyn Store, log: Changelog) -> Result<Position> {
 }
 
 fn list_limit(params: &mut Params) -> Result<usize> {
-    let limit = params.integer("Limit", 1..=u32::MAX)?;
+    let limit = params.optional::<u32>("Limit")?;
     Ok(limit.map_or(MAX_LISTED, |it| it.min(MAX_LISTED)) as usize)
 }
 
-fn stream_arn(params: &mut Params) -> Result<String> {
-    params.required("StreamArn", |params, name| params.string(name, ARN_LENGTH))
-}
-
-fn shard_id(params: &mut Params) -> Result<String> {
-    params.required("ShardId", |params, name| {
-        params.string(name, SHARD_ID_LENGTH)
-    })
-}
-
 fn filtered_parent(mut filter: Params) -> Result<String> {
-    filter.required_choice("Type", &["CHILD_SHARDS"])?;
-    let parent = shard_id(&mut filter)?;
+    filter.text("Type")?;
+    let parent = filter.text("ShardId")?;
     filter.finish()?;
     Ok(parent)
 }

@@ -1,4 +1,4 @@
-//! Operations on tables, their TTL setting and their tags.
+//! Operations on tables, their TTL and their point-in-time recovery.
 
 use std::sync::Arc;
 
@@ -6,31 +6,30 @@ use quorate_kv_store_core::api::ReadLevel;
 use serde_json::{Value as Json, json};
 
 use crate::catalog::Catalog;
-use crate::error::{Result, reject, require};
+use crate::error::{Error, NOT_FOUND, Result, reject, require};
 use crate::jobs::{self, Task};
 use crate::params::Params;
 use crate::store::now_ms;
-use crate::table::definition::table_name;
 use crate::table::{Table, Ttl};
 
 const MAX_LISTED_TABLES: u32 = 100;
 const COUNT_INTERVAL_MS: u64 = 6 * 3_600_000;
 
 /// The current definition of the table that the request's only parameter names.
-async fn named_table(catalog: &Catalog, mut params: Params, parameter: &str) -> Result<Arc<Table>> {
-    let name = table_name(&mut params, parameter)?;
+pub async fn named_table(catalog: &Catalog, mut params: Params) -> Result<Arc<Table>> {
+    let name = params.table_name()?;
     params.finish()?;
     catalog.refresh(&name, ReadLevel::Strong).await
 }
 
 pub async fn create_table(catalog: &Catalog, params: Params) -> Result<Json> {
-    let table = Table::create(params, now_ms())?;
+    let table = Table::create(params, now_ms(), catalog.config)?;
     catalog.create(&table).await?;
-    Ok(json!({ "TableDescription": table.describe("ACTIVE") }))
+    Ok(json!({ "TableDescription": table.describe("ACTIVE", catalog.config) }))
 }
 
 pub async fn describe_table(catalog: &Catalog, params: Params) -> Result<Json> {
-    let table = named_table(catalog, params, "TableName").await?;
+    let table = named_table(catalog, params).await?;
     if now_ms() > table.counted_at_ms + COUNT_INTERVAL_MS {
         let start_count = |table: &mut Table| {
             table.counted_at_ms = now_ms();
@@ -43,15 +42,15 @@ pub async fn describe_table(catalog: &Catalog, params: Params) -> Result<Json> {
             tracing::warn!(%error, table = table.name, "cannot start counting a table's items");
         }
     }
-    Ok(json!({ "Table": table.describe("ACTIVE") }))
+    Ok(json!({ "Table": table.describe("ACTIVE", catalog.config) }))
 }
 
 pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let name = table_name(&mut params, "TableName")?;
+    let name = params.table_name()?;
     let change = |table: &mut Table| {
         let before: Vec<_> = table.schemas().map(|key| key.id).collect();
         let had_stream = table.open_stream().is_some();
-        table.update(params.clone())?;
+        table.update(params.clone(), catalog.config)?;
         let deleted = before
             .iter()
             .filter(|id| table.schemas().all(|key| key.id != **id));
@@ -65,16 +64,17 @@ pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json>
         Ok(started)
     };
     let table = catalog.update(&name, change).await?;
-    Ok(json!({ "TableDescription": table.describe("ACTIVE") }))
+    Ok(json!({ "TableDescription": table.describe("ACTIVE", catalog.config) }))
 }
 
 pub async fn delete_table(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let name = table_name(&mut params, "TableName")?;
+    let name = params.table_name()?;
     params.finish()?;
     let purge = |table: &mut Table| {
         require!(
             !table.is_deletion_protected,
-            "The table {name} is protected against deletion. Disable deletion protection first."
+            "Resource cannot be deleted as it is currently protected against deletion. \
+             Disable deletion protection first."
         );
         Ok(table
             .schemas()
@@ -82,14 +82,12 @@ pub async fn delete_table(catalog: &Catalog, mut params: Params) -> Result<Json>
             .collect())
     };
     let table = catalog.delete(&name, purge).await?;
-    Ok(json!({ "TableDescription": table.describe("DELETING") }))
+    Ok(json!({ "TableDescription": table.describe("DELETING", catalog.config) }))
 }
 
 pub async fn list_tables(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let limit = params
-        .integer("Limit", 1..=MAX_LISTED_TABLES)?
-        .unwrap_or(MAX_LISTED_TABLES);
-    let after = params.string("ExclusiveStartTableName", 3..=255)?;
+    let limit = params.optional("Limit")?.unwrap_or(MAX_LISTED_TABLES);
+    let after: Option<String> = params.optional("ExclusiveStartTableName")?;
     params.finish()?;
     let mut names = catalog
         .list(after.as_deref().unwrap_or(""), limit + 1)
@@ -102,9 +100,9 @@ pub async fn list_tables(catalog: &Catalog, mut params: Params) -> Result<Json> 
 }
 
 pub async fn update_time_to_live(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let name = table_name(&mut params, "TableName")?;
+    let name = params.table_name()?;
     let mut specification = params.required("TimeToLiveSpecification", Params::object)?;
-    let attribute = specification.attribute_name()?;
+    let attribute = specification.text("AttributeName")?;
     let is_enabled: bool = specification.required("Enabled", Params::optional)?;
     specification.finish()?;
     params.finish()?;
@@ -125,49 +123,49 @@ pub async fn update_time_to_live(catalog: &Catalog, mut params: Params) -> Resul
 }
 
 pub async fn describe_time_to_live(catalog: &Catalog, params: Params) -> Result<Json> {
-    let table = named_table(catalog, params, "TableName").await?;
+    let table = named_table(catalog, params).await?;
     let with_attribute =
         |status, name| json!({ "TimeToLiveStatus": status, "AttributeName": name });
     let description = match &table.ttl {
         Ttl::Disabled => json!({ "TimeToLiveStatus": "DISABLED" }),
-        Ttl::Enabling(name) => with_attribute("ENABLING", name),
-        Ttl::Enabled(name) => with_attribute("ENABLED", name),
+        // DynamoDB promises no time for a deletion, so `ENABLED` need not wait for the backfill.
+        Ttl::Enabling(name) | Ttl::Enabled(name) => with_attribute("ENABLED", name),
         Ttl::Disabling(name) => with_attribute("DISABLING", name),
     };
     Ok(json!({ "TimeToLiveDescription": description }))
 }
 
-pub async fn tag_resource(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let name = table_name(&mut params, "ResourceArn")?;
-    require!(params.has("Tags"), "TagResource needs Tags");
-    let change = |table: &mut Table| {
-        let mut params = params.clone();
-        table.add_tags(&mut params)?;
-        params.finish()?;
-        Ok(Vec::new())
-    };
-    catalog.update(&name, change).await?;
-    Ok(json!({}))
-}
-
-pub async fn untag_resource(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let name = table_name(&mut params, "ResourceArn")?;
-    let keys: Vec<String> = params.required("TagKeys", Params::optional)?;
+pub async fn update_continuous_backups(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = params.table_name()?;
+    let given = params.required("PointInTimeRecoverySpecification", Params::object)?;
     params.finish()?;
     let change = |table: &mut Table| {
-        table.tags.retain(|key, _| !keys.contains(key));
+        table
+            .settings
+            .update_recovery(given.clone(), catalog.config)?;
         Ok(Vec::new())
     };
-    catalog.update(&name, change).await?;
-    Ok(json!({}))
+    let table = catalog
+        .update(&name, change)
+        .await
+        .map_err(|error| backup_error(error, &name))?;
+    Ok(table.settings.describe_recovery(catalog.config))
 }
 
-pub async fn list_tags_of_resource(catalog: &Catalog, params: Params) -> Result<Json> {
-    let table = named_table(catalog, params, "ResourceArn").await?;
-    let tags: Json = table
-        .tags
-        .iter()
-        .map(|(key, value)| json!({ "Key": key, "Value": value }))
-        .collect();
-    Ok(json!({ "Tags": tags }))
+pub async fn describe_continuous_backups(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let name = params.table_name()?;
+    params.finish()?;
+    let table = catalog
+        .refresh(&name, ReadLevel::Strong)
+        .await
+        .map_err(|error| backup_error(error, &name))?;
+    Ok(table.settings.describe_recovery(catalog.config))
+}
+
+/// The calls on backups have their own error for a missing table.
+fn backup_error(error: Error, name: &str) -> Error {
+    if error.code == NOT_FOUND {
+        return Error::new("TableNotFoundException", format!("Table not found: {name}"));
+    }
+    error
 }

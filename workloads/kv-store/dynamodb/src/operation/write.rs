@@ -1,23 +1,26 @@
 //! `PutItem`, `UpdateItem`, `DeleteItem`, `BatchWriteItem` and `TransactWriteItems`.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use quorate_kv_store_core::api::ReadLevel;
 use ring::digest::{SHA256, digest};
 use serde_json::{Value as Json, json};
 
-use super::{DUPLICATE_IN_BATCH, DUPLICATE_IN_TRANSACTION, MAX_TRANSACTION_ITEMS, check_distinct};
+use super::item_collections::ItemCollections;
+use super::{DUPLICATE_IN_BATCH, DUPLICATE_IN_TRANSACTION, all_or_cancel, check_distinct};
 use crate::capacity::Capacity;
 use crate::catalog::Catalog;
-use crate::error::{CONDITION_FAILED, Error, INVALID, Result, reject, require};
+use crate::error::{Error, INVALID, Result, reject, require};
 use crate::expression::{Condition, Expressions, Update};
 use crate::layout;
 use crate::params::Params;
-use crate::table::definition::{resolve_name, table_name};
-use crate::value::{Item, item_to_json};
-use crate::write::{self, Change, Outcome, Token, Write};
+use crate::shape::name_in_arn;
+use crate::table::Table;
+use crate::value::{Item, check_item, item_to_json};
+use crate::write::{self, Change, Images, Outcome, Token, Write};
 
 const MAX_BATCH_WRITES: usize = 25;
 
@@ -30,14 +33,14 @@ pub enum Kind {
 }
 
 /// A write that has not been checked against its table.
-struct WriteRequest {
-    kind: Kind,
-    table: String,
+pub struct WriteRequest {
+    pub kind: Kind,
+    pub table: String,
     /// The item of a put, or else the key.
-    attributes: Item,
-    update: Update,
-    condition: Option<Condition>,
-    returns_item_on_failure: bool,
+    pub attributes: Item,
+    pub update: Update,
+    pub condition: Option<Condition>,
+    pub returns_item_on_failure: bool,
 }
 
 impl WriteRequest {
@@ -54,28 +57,27 @@ impl WriteRequest {
         })
     }
 
-    fn parse(kind: Kind, mut params: Params) -> Result<Self> {
-        let mut request =
-            Self::unconditional(kind, table_name(&mut params, "TableName")?, &mut params)?;
-        request.returns_item_on_failure = params
-            .choice("ReturnValuesOnConditionCheckFailure", &["ALL_OLD", "NONE"])?
-            == Some("ALL_OLD");
-        let mut expressions = Expressions::new(&mut params)?;
+    fn parse(kind: Kind, mut params: Params, is_strict: bool) -> Result<Self> {
+        let mut request = Self::unconditional(kind, params.table_name()?, &mut params)?;
+        request.returns_item_on_failure =
+            params.equals("ReturnValuesOnConditionCheckFailure", "ALL_OLD")?;
+        let mut expressions = Expressions::new(&mut params, is_strict)?;
         if kind == Kind::Update {
             request.update = expressions.update()?;
         }
         request.condition = expressions.condition("ConditionExpression", "Expected")?;
         expressions.finish()?;
-        require!(
-            kind != Kind::Check || request.condition.is_some(),
-            "A ConditionCheck needs a ConditionExpression"
-        );
         params.finish()?;
         Ok(request)
     }
 
-    async fn resolve(self, catalog: &Catalog) -> Result<Write> {
-        let table = catalog.get(&self.table, ReadLevel::Strong).await?;
+    async fn table(&self, catalog: &Catalog) -> Result<Arc<Table>> {
+        let table = catalog.get(&self.table, ReadLevel::Strong).await;
+        // DynamoDB reports an item's own faults before a missing table.
+        table.or_else(|error| check_item(&self.attributes).and(Err(error)))
+    }
+
+    pub fn bind(self, table: Arc<Table>) -> Result<Write> {
         let key = if self.kind == Kind::Put {
             table.check(&self.attributes, None)?;
             table.store_key(None, &self.attributes)?
@@ -106,51 +108,48 @@ impl WriteRequest {
     }
 }
 
-/// Reads the parameters that ask for statistics about a write.
-fn parse_statistics(params: &mut Params) -> Result<Capacity> {
-    // DynamoDB reports only the collections that have a size limit, and here none has one.
-    params.choice("ReturnItemCollectionMetrics", &["SIZE", "NONE"])?;
-    Capacity::parse(params)
+/// The attributes that a value of `ReturnValues` asks for, if there are any.
+pub fn returned(return_values: &str, write: &Write, images: Images) -> Option<Item> {
+    let attributes = match (return_values, &write.change) {
+        ("ALL_OLD", _) => images.old?,
+        ("ALL_NEW", _) => images.new?,
+        ("UPDATED_OLD", Change::Update(_, update)) => update.targets.apply(&images.old?),
+        ("UPDATED_NEW", Change::Update(_, update)) => update.targets.apply(&images.new?),
+        _ => return None,
+    };
+    (!attributes.is_empty()).then_some(attributes)
 }
 
 pub async fn write_item(catalog: &Catalog, kind: Kind, mut params: Params) -> Result<Json> {
-    let mut capacity = parse_statistics(&mut params)?;
-    let choices: &[&str] = match kind {
-        Kind::Update => &["ALL_NEW", "UPDATED_OLD", "ALL_OLD", "NONE", "UPDATED_NEW"],
-        _ => &["ALL_OLD", "NONE"],
-    };
-    let return_values = params.choice("ReturnValues", choices)?;
-    let write = WriteRequest::parse(kind, params)
-        .map_err(Error::counted)?
-        .resolve(catalog)
-        .await?;
+    let mut capacity = Capacity::parse(&mut params)?;
+    let mut collections = ItemCollections::parse(&mut params)?;
+    let return_values: Option<String> = params.optional("ReturnValues")?;
+    let return_values = return_values.as_deref().unwrap_or("NONE");
+    require!(
+        kind == Kind::Update || matches!(return_values, "ALL_OLD" | "NONE"),
+        "ReturnValues can only be ALL_OLD or NONE"
+    );
+    let request =
+        WriteRequest::parse(kind, params, catalog.config.is_strict).map_err(Error::counted)?;
+    let table = request.table(catalog).await?;
+    collections.add(&table, &request.attributes);
+    let write = request.bind(table)?;
     let images = write.execute(catalog).await?;
     write.charge(&images, &mut capacity);
-    let attributes = match (return_values, &write.change) {
-        (Some("ALL_OLD"), _) => images.old,
-        (Some("ALL_NEW"), _) => images.new,
-        (Some("UPDATED_OLD"), Change::Update(_, update)) => {
-            images.old.map(|old| update.targets.apply(&old))
-        }
-        (Some("UPDATED_NEW"), Change::Update(_, update)) => {
-            images.new.map(|new| update.targets.apply(&new))
-        }
-        _ => None,
-    };
-    let attributes = attributes.filter(|attributes| !attributes.is_empty());
-    Ok(capacity.report(Json::from_iter(
-        attributes.map(|attributes| ("Attributes", item_to_json(attributes))),
-    )))
+    let attributes = returned(return_values, &write, images);
+    let response = Json::from_iter(attributes.map(|it| ("Attributes", item_to_json(it))));
+    Ok(collections.report(capacity.report(response)))
 }
 
 /// The writes are independent. Those that fail are returned as unprocessed, unless all of them fail.
 pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let mut capacity = parse_statistics(&mut params)?;
+    let mut capacity = Capacity::parse(&mut params)?;
+    let mut collections = ItemCollections::parse(&mut params)?;
     let mut tables = params.required("RequestItems", Params::object)?;
     params.finish()?;
     let (mut writes, mut origins) = (Vec::new(), Vec::new());
     for name in tables.names() {
-        for request in tables.objects(&name, 1..=MAX_BATCH_WRITES)? {
+        for request in tables.objects(&name)? {
             require!(
                 writes.len() < MAX_BATCH_WRITES,
                 "Too many items requested for the BatchWriteItem call"
@@ -163,9 +162,11 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
             };
             origins.push((name.clone(), params.peek("Key").cloned()));
             let request =
-                WriteRequest::unconditional(kind, resolve_name(&name)?.into(), &mut params)?;
+                WriteRequest::unconditional(kind, name_in_arn(&name).into(), &mut params)?;
             params.finish()?;
-            writes.push(request.resolve(catalog).await?);
+            let table = request.table(catalog).await?;
+            collections.add(&table, &request.attributes);
+            writes.push(request.bind(table)?);
         }
     }
     require!(
@@ -195,21 +196,25 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
                 }),
         }
     }
-    Ok(capacity.report_all(json!({ "UnprocessedItems": unprocessed })))
+    Ok(collections.report_all(capacity.report_all(json!({ "UnprocessedItems": unprocessed }))))
+}
+
+/// Reads `ClientRequestToken`, which identifies the content of the member `list`.
+pub fn request_token(params: &mut Params, list: &str) -> Result<Option<Token>> {
+    let token: Option<String> = params.optional("ClientRequestToken")?;
+    // `Json` prints an object's members in sorted order, so the client's order does not matter.
+    Ok(token.zip(params.peek(list)).map(|(token, items)| Token {
+        key: layout::token(&token),
+        digest: Bytes::copy_from_slice(digest(&SHA256, items.to_string().as_bytes()).as_ref()),
+    }))
 }
 
 pub async fn transact_write_items(catalog: &Catalog, mut params: Params) -> Result<Json> {
-    let mut capacity = parse_statistics(&mut params)?.for_transaction();
-    let token = params.string("ClientRequestToken", 1..=36)?;
-    // `Json` prints an object's members in sorted order, so the client's order does not matter.
-    let token = token
-        .zip(params.peek("TransactItems"))
-        .map(|(token, items)| Token {
-            key: layout::token(&token),
-            digest: Bytes::copy_from_slice(digest(&SHA256, items.to_string().as_bytes()).as_ref()),
-        });
-    let requests = params.objects("TransactItems", 1..=MAX_TRANSACTION_ITEMS)?;
-    let writes = join_all(requests.into_iter().map(|request| async move {
+    let mut capacity = Capacity::parse(&mut params)?.for_transaction();
+    let mut collections = ItemCollections::parse(&mut params)?;
+    let token = request_token(&mut params, "TransactItems")?;
+    let mut requests = Vec::new();
+    for request in params.objects("TransactItems")? {
         let (variant, params) = request.variant(&["Put", "Update", "Delete", "ConditionCheck"])?;
         let kind = match variant {
             "Put" => Kind::Put,
@@ -217,50 +222,60 @@ pub async fn transact_write_items(catalog: &Catalog, mut params: Params) -> Resu
             "Delete" => Kind::Delete,
             _ => Kind::Check,
         };
-        WriteRequest::parse(kind, params)?.resolve(catalog).await
-    }));
-    let writes: Vec<Write> = writes.await.into_iter().collect::<Result<_>>()?;
+        requests.push(WriteRequest::parse(kind, params, catalog.config.is_strict)?);
+    }
     params.finish()?;
+    let tables = try_join_all(requests.iter().map(|request| request.table(catalog))).await?;
+    let mut writes = Vec::new();
+    for (request, table) in requests.into_iter().zip(tables) {
+        if request.kind != Kind::Check {
+            collections.add(&table, &request.attributes);
+        }
+        // A key of the wrong schema cancels the transaction. Other faults invalidate the request.
+        if table.key.matches(&request.attributes) {
+            writes.push(Ok(request.bind(table)?));
+        } else {
+            writes.push(request.bind(table));
+        }
+    }
+    transact(
+        catalog,
+        &all_or_cancel(writes)?,
+        token,
+        &mut capacity,
+        |_, error| error,
+    )
+    .await?;
+    Ok(collections.report_all(capacity.report_all(json!({}))))
+}
+
+/// Commits a transaction. `reason` turns the error of a write into its cancellation reason.
+pub async fn transact(
+    catalog: &Catalog,
+    writes: &[Write],
+    token: Option<Token>,
+    capacity: &mut Capacity,
+    reason: fn(&Write, Error) -> Error,
+) -> Result<()> {
     check_distinct(
         writes.iter().map(|write| &write.key),
         DUPLICATE_IN_TRANSACTION,
     )?;
-    match write::execute(catalog, &writes, token.as_ref()).await? {
+    match write::execute(catalog, writes, token.as_ref()).await? {
         Outcome::Committed(images) => writes
             .iter()
             .zip(&images)
-            .for_each(|(write, images)| write.charge(images, &mut capacity)),
+            .for_each(|(write, images)| write.charge(images, capacity)),
         Outcome::Replayed => writes
             .iter()
             .for_each(|write| capacity.read(&write.table, None, 0, true)),
-        Outcome::Canceled(errors) => return Err(cancellation(errors)),
+        Outcome::Canceled(errors) => {
+            let reasons = writes
+                .iter()
+                .zip(errors)
+                .map(|(write, error)| Some(reason(write, error?)));
+            return Err(Error::canceled(reasons));
+        }
     }
-    Ok(capacity.report_all(json!({})))
-}
-
-fn cancellation(errors: Vec<Option<Error>>) -> Error {
-    let reason = |error: Option<Error>| {
-        let Some(error) = error else {
-            return ("None", json!({ "Code": "None" }));
-        };
-        let code = if error.code == CONDITION_FAILED {
-            "ConditionalCheckFailed"
-        } else {
-            "ValidationError"
-        };
-        let members = [
-            ("Code", Json::from(code)),
-            ("Message", error.message.into()),
-        ];
-        (code, members.into_iter().chain(error.detail).collect())
-    };
-    let (codes, reasons): (Vec<_>, Vec<_>) = errors.into_iter().map(reason).unzip();
-    Error {
-        code: "TransactionCanceledException",
-        message: format!(
-            "Transaction cancelled, please refer cancellation reasons for specific reasons [{}]",
-            codes.join(", ")
-        ),
-        detail: Some(("CancellationReasons", reasons.into())),
-    }
+    Ok(())
 }

@@ -9,8 +9,6 @@ use crate::params::Params;
 use crate::store::now_ms;
 use crate::table::stream::{Stream, StreamStatus, View};
 
-const VIEWS: [&str; 4] = ["NEW_IMAGE", "OLD_IMAGE", "NEW_AND_OLD_IMAGES", "KEYS_ONLY"];
-
 /// The stream of a `CreateTable` request.
 pub fn create(params: &mut Params) -> Result<Option<Stream>> {
     let view = params
@@ -67,13 +65,11 @@ fn parse(mut specification: Params) -> Result<Option<View>> {
     if !is_enabled {
         return Ok(None);
     }
-    let Some(view) = specification.choice("StreamViewType", &VIEWS)? else {
+    let Some(view) = specification.optional("StreamViewType")? else {
         reject!("{INVALID} StreamViewType must be specified when StreamEnabled is true");
     };
     specification.finish()?;
-    Ok(Some(
-        serde_json::from_value(view.into()).expect("each choice names a view"),
-    ))
+    Ok(Some(view))
 }
 
 fn new_stream(view: View, status: StreamStatus, created_at_ms: u64) -> Stream {

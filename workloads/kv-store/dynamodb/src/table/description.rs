@@ -4,14 +4,15 @@ use std::collections::BTreeMap;
 
 use serde_json::{Value as Json, json};
 
-use super::{Index, KeySchema, Statistics, Table, Throughput};
+use super::{Index, KeySchema, Statistics, Table};
+use crate::config::Config;
 use crate::stream::specification;
 
 /// A KvStore has no region or account. Requests may name any.
 pub const ARN_PREFIX: &str = "arn:aws:dynamodb:us-east-1:000000000000:table/";
 
 impl Table {
-    pub fn describe(&self, status: &str) -> Json {
+    pub fn describe(&self, status: &str, config: Config) -> Json {
         let attributes = self.schemas().flat_map(KeySchema::attributes);
         let types: BTreeMap<_, _> = attributes
             .map(|attribute| (&attribute.name, attribute.kind))
@@ -35,7 +36,6 @@ impl Table {
             "AttributeDefinitions": definitions,
             "KeySchema": key_schema(&self.key),
             "BillingModeSummary": { "BillingMode": billing_mode },
-            "ProvisionedThroughput": throughput(self.throughput),
             "DeletionProtectionEnabled": self.is_deletion_protected,
             "ItemCount": statistics.items,
             "TableSizeBytes": statistics.bytes,
@@ -43,6 +43,10 @@ impl Table {
         if let Some(stream) = &self.stream {
             specification::describe(stream, &mut description);
         }
+        self.settings.describe(config, &mut description);
+        self.settings
+            .scaling
+            .describe(self.throughput, &mut description);
         for index in &self.indexes {
             match &mut description[index.list_name()] {
                 Json::Array(list) => list.push(self.describe_index(index)),
@@ -79,8 +83,9 @@ impl Table {
                 "ACTIVE"
             }
             .into();
-            description["ProvisionedThroughput"] =
-                throughput(self.throughput.and(index.throughput));
+            index
+                .scaling
+                .describe(self.throughput.and(index.throughput), &mut description);
         }
         if index.is_backfilling {
             description["Backfilling"] = true.into();
@@ -101,13 +106,11 @@ impl Index {
 }
 
 pub fn key_schema(key: &KeySchema) -> Json {
-    let elements = key.attributes().zip(["HASH", "RANGE"]);
-    elements
+    let partition = key
+        .partition_attributes()
+        .map(|attribute| (attribute, "HASH"));
+    partition
+        .chain(key.sort_attributes().map(|attribute| (attribute, "RANGE")))
         .map(|(attribute, role)| json!({ "AttributeName": attribute.name, "KeyType": role }))
         .collect()
-}
-
-fn throughput(throughput: Option<Throughput>) -> Json {
-    let Throughput { read, write } = throughput.unwrap_or_default();
-    json!({ "ReadCapacityUnits": read, "WriteCapacityUnits": write, "NumberOfDecreasesToday": 0 })
 }

@@ -1,13 +1,8 @@
 //! The key of a table or an index, and the keys in the store that it yields.
 
-use std::ops::Range;
-use std::sync::Arc;
-
-use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{INVALID, Result, reject, require};
-use crate::expression::{Condition, Operand, Operator};
 use crate::layout::{self, SpaceId};
 use crate::value::{Item, ScalarType, Value};
 
@@ -25,21 +20,45 @@ pub struct KeySchema {
     pub id: SpaceId,
     pub partition: KeyAttribute,
     pub sort: Option<KeyAttribute>,
+    /// The attributes after the first in a global index's partition key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_partition: Vec<KeyAttribute>,
+    /// The attributes after the first in a global index's sort key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub more_sort: Vec<KeyAttribute>,
 }
 
-/// One comparison of a key condition.
-struct KeyTest {
-    attribute: String,
-    operator: Operator,
-    values: Vec<Arc<Value>>,
-}
+impl KeyAttribute {
+    pub fn accepts(&self, value: &Value) -> bool {
+        value.scalar().is_some_and(|(kind, _)| kind == self.kind)
+    }
 
-/// A conjunction of comparisons between top-level attributes and values.
-pub struct KeyCondition(Vec<KeyTest>);
+    /// The start of DynamoDB's complaint about an empty value.
+    pub fn empty_value_message(&self) -> String {
+        let noun = if self.kind == ScalarType::B {
+            "binary"
+        } else {
+            "string"
+        };
+        format!("The AttributeValue for a key attribute cannot contain an empty {noun} value.")
+    }
+}
 
 impl KeySchema {
     pub fn attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
-        std::iter::once(&self.partition).chain(&self.sort)
+        self.partition_attributes().chain(self.sort_attributes())
+    }
+
+    pub fn partition_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+        std::iter::once(&self.partition).chain(&self.more_partition)
+    }
+
+    pub fn sort_attributes(&self) -> impl Iterator<Item = &KeyAttribute> {
+        self.sort.iter().chain(&self.more_sort)
+    }
+
+    pub fn is_multi_attribute(&self) -> bool {
+        !self.more_partition.is_empty() || !self.more_sort.is_empty()
     }
 
     pub fn contains(&self, name: &str) -> bool {
@@ -55,29 +74,15 @@ impl KeySchema {
                 value.type_name()
             );
         };
-        let noun = if *kind == ScalarType::B {
-            "binary"
-        } else {
-            "string"
-        };
         require!(
             !bytes.is_empty(),
-            "One or more parameter values are not valid. The AttributeValue for a key attribute \
-            cannot contain an empty {noun} value. Key: {name}"
+            "One or more parameter values are not valid. {} Key: {name}",
+            attribute.empty_value_message()
         );
-        if *attribute == self.partition {
-            // The missing space is DynamoDB's.
-            require!(
-                bytes.len() <= MAX_PARTITION_KEY_BYTES,
-                "{INVALID} Size of hashkey has exceeded the maximum size limit \
-                of{MAX_PARTITION_KEY_BYTES} bytes"
-            );
+        if self.partition_attributes().any(|other| other == attribute) {
+            check_partition_size(bytes.len())?;
         } else {
-            require!(
-                bytes.len() <= MAX_SORT_KEY_BYTES,
-                "{INVALID} Aggregated size of all range keys has exceeded the size limit \
-                of {MAX_SORT_KEY_BYTES} bytes"
-            );
+            check_sort_size(bytes.len())?;
         }
         Ok(bytes)
     }
@@ -89,113 +94,65 @@ impl KeySchema {
         }
     }
 
+    /// Whether the item has every key attribute, with its type.
+    pub fn matches(&self, item: &Item) -> bool {
+        self.attributes().all(|attribute| {
+            item.get(&attribute.name)
+                .is_some_and(|value| attribute.accepts(value))
+        })
+    }
+
+    /// Checks the sizes of keys that consist of several attributes.
+    pub fn check_total_sizes(&self, item: &Item) -> Result<()> {
+        if self.is_multi_attribute() {
+            let size =
+                |attribute: &KeyAttribute| Some(item.get(&attribute.name)?.scalar()?.1.len());
+            check_partition_size(self.partition_attributes().filter_map(size).sum())?;
+            check_sort_size(self.sort_attributes().filter_map(size).sum())?;
+        }
+        Ok(())
+    }
+
+    /// The prefix of a partition's keys. `bytes_of` returns the checked value of an attribute.
+    pub fn partition_prefix<'a>(
+        &self,
+        bytes_of: impl Fn(&KeyAttribute) -> Result<&'a [u8]>,
+    ) -> Result<Vec<u8>> {
+        if self.more_partition.is_empty() {
+            return Ok(layout::partition(self.id, bytes_of(&self.partition)?));
+        }
+        let mut joined = Vec::new();
+        for attribute in self.partition_attributes() {
+            layout::push_sized(&mut joined, bytes_of(attribute)?);
+        }
+        Ok(layout::partition(self.id, &joined))
+    }
+
     pub fn encode(&self, item: &Item) -> Result<Vec<u8>> {
-        let mut key = layout::partition(self.id, self.bytes_of(&self.partition, item)?);
-        if let Some(sort) = &self.sort {
+        self.check_total_sizes(item)?;
+        let mut key = self.partition_prefix(|attribute| self.bytes_of(attribute, item))?;
+        for sort in self.sort_attributes() {
             layout::push_sort_key(&mut key, self.bytes_of(sort, item)?);
         }
         Ok(key)
     }
-
-    /// The keys that satisfy a key condition.
-    pub fn range(&self, KeyCondition(tests): &KeyCondition) -> Result<Range<Bytes>> {
-        let test_of = |attribute: &KeyAttribute| match tests
-            .iter()
-            .find(|test| test.attribute == attribute.name)
-        {
-            Some(test) => Ok(test),
-            None => reject!(
-                "Query condition missed key schema element: {}",
-                attribute.name
-            ),
-        };
-        let test = test_of(&self.partition)?;
-        require!(
-            test.operator == Operator::Eq && tests.len() <= self.attributes().count(),
-            "Query key condition not supported"
-        );
-        let prefix = layout::partition(self.id, self.check(&self.partition, &test.values[0])?);
-        let all = layout::with_prefix(&prefix);
-        let Some(sort) = self.sort.as_ref().filter(|_| tests.len() == 2) else {
-            return Ok(all);
-        };
-        let test = test_of(sort)?;
-        let matching = |value: &Value| -> Result<Range<Bytes>> {
-            let (mut key, bytes) = (prefix.clone(), self.check(sort, value)?);
-            if test.operator == Operator::BeginsWith {
-                layout::push_sort_prefix(&mut key, bytes);
-            } else {
-                layout::push_sort_key(&mut key, bytes);
-            }
-            Ok(layout::with_prefix(&key))
-        };
-        let first = matching(&test.values[0])?;
-        Ok(match test.operator {
-            Operator::Eq | Operator::BeginsWith => first,
-            Operator::Lt => all.start..first.start,
-            Operator::Le => all.start..first.end,
-            Operator::Gt => first.end..all.end,
-            Operator::Ge => first.start..all.end,
-            Operator::Between => first.start..matching(&test.values[1])?.end,
-            _ => unreachable!("KeyTest::new refuses other operators"),
-        })
-    }
 }
 
-impl KeyCondition {
-    pub fn new(condition: Condition) -> Result<Self> {
-        let (mut tests, mut pending) = (Vec::<KeyTest>::new(), vec![condition]);
-        while let Some(condition) = pending.pop() {
-            match condition {
-                Condition::And(parts) => pending.extend(parts),
-                Condition::Or(_) => reject!("Invalid operator used in KeyConditionExpression: OR"),
-                Condition::Not(_) => {
-                    reject!("Invalid operator used in KeyConditionExpression: NOT")
-                }
-                Condition::Test(operator, operands) => {
-                    let test = KeyTest::new(operator, operands)?;
-                    require!(
-                        tests.iter().all(|other| other.attribute != test.attribute),
-                        "KeyConditionExpressions must only contain one condition per key"
-                    );
-                    require!(tests.len() < 2, "Conditions can be of length 1 or 2 only");
-                    tests.push(test);
-                }
-            }
-        }
-        Ok(Self(tests))
-    }
+fn check_partition_size(bytes: usize) -> Result<()> {
+    // The missing space is DynamoDB's.
+    require!(
+        bytes <= MAX_PARTITION_KEY_BYTES,
+        "{INVALID} Size of hashkey has exceeded the maximum size limit \
+         of{MAX_PARTITION_KEY_BYTES} bytes"
+    );
+    Ok(())
 }
 
-impl KeyTest {
-    fn new(mut operator: Operator, mut operands: Vec<Operand>) -> Result<Self> {
-        let mirrored = match operator {
-            Operator::Eq => Some(Operator::Eq),
-            Operator::Lt => Some(Operator::Gt),
-            Operator::Le => Some(Operator::Ge),
-            Operator::Gt => Some(Operator::Lt),
-            Operator::Ge => Some(Operator::Le),
-            Operator::Between | Operator::BeginsWith => None,
-            _ => reject!(
-                "Invalid operator used in KeyConditionExpression: use =, <, <=, >, >=, BETWEEN or begins_with"
-            ),
-        };
-        if let (Some(mirrored), Operand::Value(_)) = (mirrored, &operands[0]) {
-            operator = mirrored;
-            operands.reverse();
-        }
-        let attribute = match operands.remove(0) {
-            Operand::Path(path) if path.steps.is_empty() => path.attribute,
-            _ => reject!("Invalid condition in KeyConditionExpression: No key attribute specified"),
-        };
-        let values = operands.into_iter().map(|operand| match operand {
-            Operand::Value(value) => Ok(value),
-            _ => reject!("Invalid condition in KeyConditionExpression: Multiple attribute names used in one condition"),
-        });
-        Ok(Self {
-            attribute,
-            operator,
-            values: values.collect::<Result<_>>()?,
-        })
-    }
+fn check_sort_size(bytes: usize) -> Result<()> {
+    require!(
+        bytes <= MAX_SORT_KEY_BYTES,
+        "{INVALID} Aggregated size of all range keys has exceeded the size limit \
+         of {MAX_SORT_KEY_BYTES} bytes"
+    );
+    Ok(())
 }

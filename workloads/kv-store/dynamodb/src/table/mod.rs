@@ -1,8 +1,12 @@
 //! A table's stored definition, and what it implies for an item.
 
-pub mod definition;
+mod billing;
+mod definition;
 pub mod description;
+mod key_condition;
+mod key_definition;
 mod key_schema;
+mod settings;
 pub mod stream;
 
 use std::collections::BTreeMap;
@@ -11,10 +15,13 @@ use std::time::Instant;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::error::{Result, require};
+use crate::error::{INVALID, Result, require};
 use crate::layout::{self, SpaceId};
 use crate::value::{Item, Value, check_item};
-pub use key_schema::{KeyAttribute, KeyCondition, KeySchema};
+use billing::{Scaling, Throughput};
+pub use key_condition::{KeyCondition, KeyTest};
+pub use key_schema::{KeyAttribute, KeySchema};
+use settings::Settings;
 use stream::{Stream, StreamStatus};
 
 /// DynamoDB ignores older expiry times, so that 0 can mean "never".
@@ -28,6 +35,8 @@ pub struct Table {
     pub created_at_ms: u64,
     /// `None` for `PAY_PER_REQUEST`.
     pub throughput: Option<Throughput>,
+    #[serde(default, skip_serializing_if = "Settings::is_default")]
+    pub settings: Settings,
     pub is_deletion_protected: bool,
     pub ttl: Ttl,
     /// The latest stream, which may be disabled.
@@ -51,15 +60,10 @@ pub struct Index {
     /// The projected attributes besides the keys. `None` projects all.
     pub non_key_attributes: Option<Vec<String>>,
     pub throughput: Option<Throughput>,
+    #[serde(default, skip_serializing_if = "Scaling::is_default")]
+    pub scaling: Scaling,
     /// Whether older items may still lack their entries.
     pub is_backfilling: bool,
-}
-
-/// Provisioned capacity units. They are reported back, and limit nothing.
-#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub struct Throughput {
-    pub read: u32,
-    pub write: u32,
 }
 
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
@@ -87,7 +91,34 @@ impl Ttl {
     }
 }
 
+impl Index {
+    fn check(&self, attribute: &KeyAttribute, value: &Value) -> Result<()> {
+        let KeyAttribute { name, kind } = attribute;
+        require!(
+            attribute.accepts(value),
+            "{INVALID} Type mismatch for Index Key {name} Expected: {kind:?} Actual: {} IndexName: {}",
+            value.type_name(),
+            self.name
+        );
+        require!(
+            value.size() > 0,
+            "One or more parameter values are not valid. A value specified for a secondary index \
+             key is not supported. {} IndexName: {}, IndexKey: {name}",
+            attribute.empty_value_message(),
+            self.name
+        );
+        self.key.check(attribute, value).map(drop)
+    }
+}
+
 impl Table {
+    /// Whether the definition has fields that a member of release 0.4 would ignore and drop.
+    pub fn has_extended_definition(&self) -> bool {
+        let is_extended =
+            |index: &Index| !index.scaling.is_default() || index.key.is_multi_attribute();
+        !self.settings.is_default() || self.indexes.iter().any(is_extended)
+    }
+
     pub fn index(&self, name: &str) -> Option<&Index> {
         self.indexes.iter().find(|index| index.name == name)
     }
@@ -117,13 +148,7 @@ impl Table {
 
     /// [`Self::store_key`] for a parameter that must have the key attributes and no others.
     pub fn exact_key(&self, index: Option<&Index>, key: &Item) -> Result<Bytes> {
-        let has = |attribute: &KeyAttribute| {
-            key.get(&attribute.name)
-                .and_then(Value::scalar)
-                .is_some_and(|(kind, _)| kind == attribute.kind)
-        };
-        let is_exact =
-            self.key.attributes().all(has) && key.keys().all(|name| self.is_key(index, name));
+        let is_exact = self.key.matches(key) && key.keys().all(|name| self.is_key(index, name));
         require!(
             is_exact,
             "The provided key element does not match the schema"
@@ -164,7 +189,8 @@ impl Table {
                 if let Some(value) = item.get(&attribute.name)
                     && old.and_then(|old| old.get(&attribute.name)) != Some(value)
                 {
-                    index.key.check(attribute, value)?;
+                    index.check(attribute, value)?;
+                    index.key.check_total_sizes(item)?;
                 }
             }
         }

@@ -17,7 +17,7 @@ fn list(numbers: &[u32]) -> Json {
 }
 
 /// Evaluates an expression on a fixed item.
-pub fn evaluate(kind: &str, text: &str) -> Result<Json> {
+pub fn evaluate(kind: &'static str, text: &str) -> Result<Json> {
     let item = item_from_json(json!({
         "n": number(2), "t": { "S": "abc" }, "l": list(&[1, 2, 3]),
         "m": { "M": { "x": number(1), "y": number(2) } }, "ss": { "SS": ["a"] },
@@ -27,7 +27,7 @@ pub fn evaluate(kind: &str, text: &str) -> Result<Json> {
         ":set": { "SS": ["a", "b"] },
     });
     let mut params = Params::new(json!({ kind: text, "ExpressionAttributeValues": values }))?;
-    let mut expressions = Expressions::new(&mut params)?;
+    let mut expressions = Expressions::new(&mut params, false)?;
     Ok(match kind {
         UPDATE => item_to_json(expressions.update()?.apply(&item)?),
         PROJECTION => item_to_json(expressions.projection()?.unwrap().apply(&item)),

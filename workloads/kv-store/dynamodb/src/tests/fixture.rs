@@ -15,7 +15,7 @@ use tokio::sync::oneshot;
 use super::log_range::LogRange;
 use crate::catalog::{Catalog, Timing};
 use crate::error::Result;
-use crate::{Call, DynamoDb, Store};
+use crate::{Call, Config, DynamoDb, Store};
 
 /// Pages end early, as they do at the end of a range.
 const PAGE_ITEMS: usize = 3;
@@ -202,11 +202,24 @@ impl Fixture {
             job_delay: Duration::from_millis(20),
         };
         let api = DynamoDb {
-            catalog: Arc::new(Catalog::new(store.clone(), timing)),
+            catalog: Arc::new(Catalog::new(store.clone(), timing, Config::default())),
         };
         let fixture = Self { store, api };
         fixture.ok("CreateTable", definition(sort_type)).await;
         fixture
+    }
+
+    /// A member with other settings, on the same store.
+    pub fn with_config(&self, config: Config) -> Self {
+        let catalog = Arc::new(Catalog::new(
+            self.store.clone(),
+            self.api.catalog.timing,
+            config,
+        ));
+        Self {
+            store: self.store.clone(),
+            api: DynamoDb { catalog },
+        }
     }
 
     /// Operations on one table get its name.
@@ -220,12 +233,14 @@ impl Fixture {
         mut body: Json,
         bound: Option<usize>,
     ) -> Result<Json> {
-        if !operation.starts_with("Batch") && !operation.starts_with("Transact") {
+        let others = ["Batch", "Transact", "Execute", "Resource"];
+        if !others.iter().any(|part| operation.contains(part)) && body.get("TableName").is_none() {
             body["TableName"] = "items".into();
         }
         let call = Call::parse(
             &format!("DynamoDB_20120810.{operation}"),
             body.to_string().as_bytes(),
+            self.api.catalog.config,
         )?;
         Ok(serde_json::from_slice(&self.api.execute(call.within(bound)).await?).unwrap())
     }

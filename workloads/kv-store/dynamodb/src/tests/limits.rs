@@ -96,7 +96,6 @@ fn a_request_with_too_many_values_is_refused() {
 async fn unsupported_features_are_refused_by_name() {
     let db = Fixture::new("N").await;
     for (operation, body, name) in [
-        ("ExecuteStatement", json!({}), "PartiQL"),
         ("CreateBackup", json!({}), "spec.backup"),
         ("PutResourcePolicy", json!({}), "resource policies"),
         (

@@ -1,5 +1,6 @@
 //! Tests of the API on an in-memory store. The outside suites run in `tests/processes`.
 
+mod definitions;
 mod expressions;
 mod fixture;
 mod indexes;
@@ -8,5 +9,7 @@ mod log_range;
 mod memory;
 mod properties;
 mod signatures;
+mod statements;
 mod streams;
 mod transactions;
+mod validation;

@@ -42,7 +42,11 @@ impl<'a> Consumer<'a> {
 
     async fn call(&self, operation: &str, body: Json) -> Result<Json> {
         let target = format!("DynamoDBStreams_20120810.{operation}");
-        let call = Call::parse(&target, body.to_string().as_bytes())?;
+        let call = Call::parse(
+            &target,
+            body.to_string().as_bytes(),
+            crate::Config::default(),
+        )?;
         Ok(serde_json::from_slice(&self.table.api.execute(call).await?).unwrap())
     }
 

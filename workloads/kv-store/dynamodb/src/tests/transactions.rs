@@ -115,7 +115,11 @@ async fn a_transaction_reads_all_its_items_at_once() {
         lease: Duration::MAX,
         job_delay: Duration::MAX,
     };
-    let catalog = Arc::new(Catalog::new(db.store.clone(), timing));
+    let catalog = Arc::new(Catalog::new(
+        db.store.clone(),
+        timing,
+        db.api.catalog.config,
+    ));
     let db = Fixture {
         api: DynamoDb { catalog },
         ..db

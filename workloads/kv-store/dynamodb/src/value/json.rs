@@ -10,6 +10,8 @@ use serde_json::Value as Json;
 use super::{Item, ScalarType, Value};
 use crate::error::{Error, INVALID, Result, reject, require};
 
+const ONE_TYPE: &str = "must contain exactly one of the supported datatypes";
+
 pub fn item_from_json(json: Json) -> Result<Item> {
     let Json::Object(members) = json else {
         return Err(Error::serialization("Expected a map of AttributeValues"));
@@ -32,9 +34,13 @@ impl Value {
         let mut members = members
             .into_iter()
             .filter(|(_, content)| !content.is_null());
-        let (Some((tag, content)), None) = (members.next(), members.next()) else {
-            reject!("Supplied AttributeValue must contain exactly one of the supported datatypes");
+        let Some((tag, content)) = members.next() else {
+            reject!("Supplied AttributeValue is empty, {ONE_TYPE}");
         };
+        require!(
+            members.next().is_none(),
+            "Supplied AttributeValue has more than one datatypes set, {ONE_TYPE}"
+        );
         match (tag.as_str(), content) {
             ("NULL", Json::Bool(true)) => Ok(Self::Null),
             ("NULL", Json::Bool(false)) => {
@@ -44,9 +50,9 @@ impl Value {
             ("S", content) => scalar(ScalarType::S, content),
             ("N", content) => scalar(ScalarType::N, content),
             ("B", content) => scalar(ScalarType::B, content),
-            ("SS", Json::Array(elements)) => set(ScalarType::S, "string", elements),
-            ("NS", Json::Array(elements)) => set(ScalarType::N, "number", elements),
-            ("BS", Json::Array(elements)) => set(ScalarType::B, "binary", elements),
+            ("SS", Json::Array(elements)) => set(ScalarType::S, elements),
+            ("NS", Json::Array(elements)) => set(ScalarType::N, elements),
+            ("BS", Json::Array(elements)) => set(ScalarType::B, elements),
             ("L", Json::Array(elements)) => elements
                 .into_iter()
                 .map(Self::from_json)
@@ -100,18 +106,28 @@ fn scalar(kind: ScalarType, content: Json) -> Result<Value> {
     }
 }
 
-fn set(kind: ScalarType, noun: &str, elements: Vec<Json>) -> Result<Value> {
-    // The article and the double space are DynamoDB's.
-    require!(
-        !elements.is_empty(),
-        "{INVALID} An {noun} set  may not be empty"
-    );
-    let mut set = BTreeSet::new();
-    for element in elements {
-        require!(
-            set.insert(scalar(kind, element)?),
-            "{INVALID} Input collection contains duplicates"
-        );
+/// The articles and the spaces in the messages are DynamoDB's.
+fn set(kind: ScalarType, elements: Vec<Json>) -> Result<Value> {
+    if elements.is_empty() {
+        match kind {
+            ScalarType::S => reject!("{INVALID} An string set  may not be empty"),
+            ScalarType::N => reject!("{INVALID} An number set  may not be empty"),
+            ScalarType::B => reject!("{INVALID} Binary sets should not be empty"),
+        }
+    }
+    let values = elements.iter().map(|element| scalar(kind, element.clone()));
+    let set: BTreeSet<_> = values.collect::<Result<_>>()?;
+    if set.len() < elements.len() {
+        let all = Vec::from_iter(elements.iter().filter_map(Json::as_str)).join(", ");
+        match kind {
+            ScalarType::S => {
+                reject!("{INVALID} Input collection [{all:.1024}] contains duplicates.")
+            }
+            ScalarType::N => reject!("Input collection contains duplicates"),
+            ScalarType::B => {
+                reject!("{INVALID} Input collection [{all:.1024}]of type BS contains duplicates.")
+            }
+        }
     }
     Ok(Value::Set(kind, set))
 }

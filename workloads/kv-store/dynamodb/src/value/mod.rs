@@ -106,10 +106,11 @@ pub fn item_size(item: &Item) -> usize {
         .sum()
 }
 
-pub fn check_item_size(size: usize) -> Result<()> {
+/// Checks the size of an update's result, or of a part of it.
+pub fn check_updated_size(size: usize) -> Result<()> {
     require!(
         size <= MAX_ITEM_BYTES,
-        "Item size has exceeded the maximum allowed size"
+        "Item size to update has exceeded the maximum allowed size"
     );
     Ok(())
 }
@@ -124,5 +125,9 @@ pub fn check_item(item: &Item) -> Result<()> {
         item.values().all(|value| value.depth() <= MAX_DEPTH),
         "Nesting Levels have exceeded supported limits"
     );
-    check_item_size(item_size(item))
+    require!(
+        item_size(item) <= MAX_ITEM_BYTES,
+        "Item size has exceeded the maximum allowed size"
+    );
+    Ok(())
 }

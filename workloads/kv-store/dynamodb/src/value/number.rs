@@ -109,11 +109,11 @@ impl FromStr for Number {
         );
         require!(
             exponent <= MAX_EXPONENT,
-            "Number overflow: the magnitude must be below 1E+126"
+            "Number overflow. Attempting to store a number with magnitude larger than supported range"
         );
         require!(
             exponent >= MIN_EXPONENT,
-            "Number underflow: the magnitude must be at least 1E-130"
+            "Number underflow. Attempting to store a number with magnitude smaller than supported range"
         );
         let magnitude = Self(
             [
