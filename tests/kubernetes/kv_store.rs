@@ -1,10 +1,11 @@
 //! KvStore scenarios on Kubernetes: the example with several ranges, under continuous load.
 
+use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_testkit::kv_store::{KvWorkload, check_with_boto3};
+use quorate_testkit::kv_store::{KvWorkload, Migration, check_with_boto3};
 use serde_json::json;
 
 use crate::cluster::{Cluster, lock_machine, run, skipped, wait};
@@ -88,6 +89,36 @@ fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
     )?;
     run_own_faults(&fixture)?;
     Box::new(fixture).finish()
+}
+
+#[test]
+#[ignore = "the long tier"]
+fn a_dynamodb_application_moves_to_a_kv_store() -> Result<()> {
+    let migration = Migration::install()?;
+    let _lock = lock_machine();
+    let cluster = start_cluster()?;
+    let demo = Resource {
+        cluster: cluster.create_namespace(NAMESPACE)?,
+        kind: "kvstore",
+        name: "demo",
+    };
+    let mut spec = Migration::spec();
+    spec["resources"] = json!({ "requests": { "cpu": "10m", "memory": "128Mi" } });
+    spec["storage"] = json!({ "retention": { "whenDeleted": "Delete" } });
+    let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;
+    let url = demo.served_by(3)?.remove(0);
+    let mut processes = BTreeMap::new();
+    for pod in demo.members()?.into_keys() {
+        let pid = process(PROGRAM, &format!("QUORATE_NAME={pod}"))?.context("no process")?;
+        processes.insert(pod, pid);
+    }
+    migration.run(
+        &demo.resource()?,
+        &url,
+        &processes,
+        &demo.cluster.quorate(&[]),
+    )?;
+    delete_with_data(&demo.cluster, demo.kind, demo.name)
 }
 
 /// Checks that every member serves what [`start`] wrote.

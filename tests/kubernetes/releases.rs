@@ -173,6 +173,7 @@ fn start(
     // Some examples set these fields, which their kind's released CRD lacks.
     spec["allowedHosts"] = Value::Null;
     spec["etcd"] = Value::Null;
+    spec["dynamodb"] = Value::Null;
     let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
     let load = Load::start(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))

@@ -718,6 +718,7 @@ pub const PARTS: &[Part] = &[
                     "--nocapture",
                     "a_job_queue_survives",
                     "a_kv_store_survives",
+                    "a_dynamodb_application_moves",
                     "a_stream_processor_survives",
                     "outside_clients_follow_a_commit_log",
                     "every_kind_is_upgraded_and_scaled_under_load",

@@ -5,8 +5,10 @@ mod namespace;
 mod streams;
 mod suites;
 
+use std::process::Command;
+
 use anyhow::Result;
-use quorate_testkit::kv_store::{boto3_path, check_with_boto3};
+use quorate_testkit::kv_store::{Migration, boto3_path, check_with_boto3};
 use serde_json::json;
 
 use super::client::{small_ranges, wait_status};
@@ -64,4 +66,25 @@ fn backfills_and_the_largest_requests_complete() -> Result<()> {
     let (host, clients) = start_with_auth(json!({ "ranges": { "splitBytes": 4 << 20 } }))?;
     scenarios(&clients, "backfill largest_requests most_indexes")?;
     host.up.ensure_no_restarts()
+}
+
+#[test]
+#[ignore = "installs OpenTofu, and needs root: make soak PART=ranges"]
+fn an_application_moves_in_with_its_definition_data_and_stream() -> Result<()> {
+    quorate_requirements::require!(PIP, MICROMAMBA);
+    let migration = Migration::install()?;
+    namespace::isolated(|| {
+        let host = LocalHost::start("KvStore")?;
+        host.create(Migration::spec())?;
+        let members = host.up.members()?.into_iter();
+        let processes = members.map(|it| (it.name, it.pid)).collect();
+        let mut quorate = Command::new(crate::test_lock::quorate());
+        quorate.env("QUORATE_STATE_DIR", host.folder.path().join("state"));
+        migration.run(
+            &host.resource()?,
+            &host.endpoints()?[0],
+            &processes,
+            &quorate,
+        )
+    })
 }

@@ -13,8 +13,10 @@ use crate::shell::cached;
 /// Runs a command against a new KvStore, and checks its output.
 fn run(tools: &Path, command: &str, check: impl FnOnce(&str) -> Result<()>) -> Result<()> {
     isolated(|| {
-        let (host, clients) =
-            start_with_auth(json!({ "ranges": { "splitBytes": 65_536, "mergeBytes": 0 } }))?;
+        let (host, clients) = start_with_auth(json!({
+            "dynamodb": { "strictValidation": true },
+            "ranges": { "splitBytes": 65_536, "mergeBytes": 0 },
+        }))?;
         check(&clients.run(tools, command)?)?;
         host.up.ensure_no_restarts()
     })
@@ -81,6 +83,34 @@ fn the_javascript_sdk_works() -> Result<()> {
     run(
         &tools,
         r#"NODE_PATH=node_modules node "$SOURCES/sdk.js""#,
+        |_| Ok(()),
+    )
+}
+
+#[test]
+#[ignore = "installs the tools, and needs root: make soak PART=ranges"]
+fn electrodb_and_dynamodb_admin_work() -> Result<()> {
+    let tools = cached(
+        "dynamodb-node-tools-1",
+        "npm install --silent --ignore-scripts --prefix . electrodb@3.9.3 dynamodb-admin@5.3.3",
+    )?;
+    run(
+        &tools,
+        r#"NODE_PATH=node_modules node "$SOURCES/tools.js""#,
+        |_| Ok(()),
+    )
+}
+
+#[test]
+#[ignore = "installs the tools, and needs root: make soak PART=ranges"]
+fn awswrangler_and_dynamodump_work() -> Result<()> {
+    let tools = cached(
+        "dynamodb-python-tools-1",
+        "python3 -m pip install -q --target python dynamodump==1.11.1 awswrangler==3.19.0",
+    )?;
+    run(
+        &tools,
+        r#"PYTHONPATH=python python3 "$SOURCES/tools.py""#,
         |_| Ok(()),
     )
 }

@@ -2,8 +2,10 @@
 
 mod aws;
 pub(crate) mod fixture;
+mod migration;
 pub(crate) mod transaction_fixture;
 mod workload;
 
 pub use aws::{AWS_KEY, aws_command, boto3_path, check_with_boto3};
+pub use migration::Migration;
 pub use workload::KvWorkload;
