@@ -7,7 +7,7 @@ mod suites;
 
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use quorate_testkit::kv_store::{Migration, boto3_path, check_with_boto3};
 use serde_json::json;
 
@@ -21,7 +21,18 @@ fn boto3_uses_the_example() -> Result<()> {
     let host = LocalHost::start("KvStore")?;
     host.sh("quorate example kvstore | quorate apply -f -")?;
     host.up.wait_ready(host.kind, "demo", DEADLINE)?;
-    check_with_boto3(&endpoints(&host)?[0])
+    let url = endpoints(&host)?.remove(0);
+    for (options, expected) in [
+        ("", "healthy"),
+        ("-HHost:elsewhere", "#AccessDeniedException"),
+        ("-HContent-Encoding:gzip -d{}", "#ValidationException"),
+        ("-XPUT", "#UnknownOperationException"),
+        ("--request-target /other", "#UnknownOperationException"),
+    ] {
+        let response = host.sh(&format!("curl -sS {options} {url}"))?;
+        ensure!(response.contains(expected), "{options}: {response}");
+    }
+    check_with_boto3(&url)
 }
 
 fn scenarios(clients: &Clients, names: &str) -> Result<()> {
