@@ -1,8 +1,4 @@
 # OpenTofu merges this into the provider block of main.tf, which then contacts only the KvStore.
-variable "endpoint" {
-  type = string
-}
-
 provider "aws" {
   skip_credentials_validation = true
   skip_metadata_api_check     = true

@@ -55,7 +55,7 @@ impl Migration {
         quorate: &Command,
     ) -> Result<()> {
         let folder = tempfile::tempdir()?;
-        for file in ["main.tf", "kvstore_override.tf"] {
+        for file in ["main.tf", "kvstore.tf", "kvstore_override.tf"] {
             std::fs::copy(
                 format!("{ROOT}/../../examples/kv-store/orders/{file}"),
                 folder.path().join(file),

@@ -1,0 +1,4 @@
+# The URL of the KvStore's DynamoDB port. An override file cannot declare a variable.
+variable "endpoint" {
+  type = string
+}
