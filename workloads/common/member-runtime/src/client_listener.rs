@@ -8,6 +8,7 @@ use quorate_resp::PasswordCheck;
 use quorate_server_base::auth::{Authenticator, Challenge, authenticated};
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::http::problem::ErrorFormat;
 use quorate_server_base::http_listeners::HttpListener;
 use tokio::net::TcpListener;
 
@@ -34,6 +35,8 @@ pub struct ClientListener {
     pub is_host_check_opt_in: bool,
     /// Whether connections use small buffers, which limits request headers to 16 KiB.
     pub is_low_memory: bool,
+    /// The form of errors, if it is not problem details.
+    pub error_format: Option<ErrorFormat>,
 }
 
 impl ClientListener {
@@ -54,6 +57,7 @@ impl ClientListener {
             challenge: Challenge::PASSWORD,
             is_host_check_opt_in: false,
             is_low_memory: false,
+            error_format: None,
         }
     }
 }
@@ -87,11 +91,8 @@ impl Member {
             max_connections: clients.max_connections,
             routes,
         };
-        if clients.is_low_memory {
-            self.http.serve_low_memory(config);
-        } else {
-            self.http.serve(config);
-        }
+        self.http
+            .serve_with(config, clients.is_low_memory, clients.error_format);
     }
 }
 

@@ -11,6 +11,7 @@ use crate::accept::MAX_OVERFLOW_CONNECTIONS;
 use crate::conn::ClientAuth;
 use crate::http::metrics::HttpMetrics;
 use crate::http::origin_policy::OriginPolicy;
+use crate::http::problem::ErrorFormat;
 use crate::metrics::Registry;
 use crate::patterns::Patterns;
 use crate::serve::{ConnectionMetrics, Server};
@@ -55,14 +56,22 @@ impl HttpListeners {
 
     /// Serves a listener until shutdown.
     pub fn serve(&self, config: HttpListener) {
-        let server = self.server(config, self.tls.clone());
-        self.tasks.spawn(server.run(self.stop.clone()));
+        self.serve_with(config, false, None);
     }
 
-    /// Like `serve`, for a process with a strict memory budget: request headers are limited to 16 KiB.
-    pub fn serve_low_memory(&self, config: HttpListener) {
-        let mut server = self.server(config, self.tls.clone());
-        server.is_low_memory = true;
+    /// Like `serve`. `is_low_memory` is for a process with a strict memory budget: request headers
+    /// are then limited to 16 KiB.
+    pub fn serve_with(
+        &self,
+        config: HttpListener,
+        is_low_memory: bool,
+        error_format: Option<ErrorFormat>,
+    ) {
+        let server = Server {
+            is_low_memory,
+            error_format,
+            ..self.server(config, self.tls.clone())
+        };
         self.tasks.spawn(server.run(self.stop.clone()));
     }
 
@@ -101,6 +110,7 @@ impl HttpListeners {
             config,
             tls,
             is_low_memory: false,
+            error_format: None,
             connections: self.connections.clone(),
             requests: self.requests.clone(),
         }

@@ -33,7 +33,7 @@ use crate::http::linger::{drain_body, linger};
 use crate::http::metrics::HttpMetrics;
 use crate::http::observe::RequestObserver;
 use crate::http::origin_policy::OriginPolicy;
-use crate::http::problem::ApiError;
+use crate::http::problem::{ApiError, ErrorFormat, reformat};
 use crate::metrics::Registry;
 use crate::tls::Tls;
 use crate::write_timeout::WriteTimeout;
@@ -84,6 +84,8 @@ pub struct Server {
     pub tls: Option<Arc<Tls>>,
     /// Whether connections use small buffers, which limits request headers to 16 KiB.
     pub is_low_memory: bool,
+    /// The form of errors, if it is not problem details.
+    pub error_format: Option<ErrorFormat>,
     /// Counts connections.
     pub connections: ConnectionMetrics,
     /// Counts requests.
@@ -189,6 +191,7 @@ impl Server {
                 }
                 .clone(),
                 is_low_memory: self.is_low_memory,
+                error_format: self.error_format,
                 metrics: self.connections.clone(),
                 watcher: graceful.watcher(),
             };
@@ -217,6 +220,7 @@ struct Connection {
     has_tls: bool,
     routes: Router,
     is_low_memory: bool,
+    error_format: Option<ErrorFormat>,
     metrics: ConnectionMetrics,
     watcher: Watcher,
 }
@@ -233,6 +237,7 @@ impl Connection {
         let (has_request, has_streams) = (AtomicBool::new(false), AtomicBool::new(false));
         let routes = TowerToHyperService::new(self.routes);
         let (held, flow) = (ConnectionUsage::default(), StallDetector::default());
+        let error_format = self.error_format;
         let service = service_fn(|mut request: http::Request<hyper::body::Incoming>| {
             has_request.store(true, Ordering::Relaxed);
             request.extensions_mut().insert(held.clone());
@@ -244,6 +249,9 @@ impl Connection {
             let response = routes.call(request);
             async move {
                 let mut response = response.await?;
+                if let Some(format) = error_format {
+                    reformat(&mut response, format);
+                }
                 if is_plaintext {
                     redirect_in_plaintext(&mut response);
                 }

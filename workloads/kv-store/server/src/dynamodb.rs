@@ -11,7 +11,7 @@ use axum::extract::{Request, State};
 use axum::response::Response;
 use axum::routing::post;
 use bytes::Bytes;
-use http::Uri;
+use http::{StatusCode, Uri};
 use quorate_kv_store_core::api;
 use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
@@ -98,6 +98,11 @@ pub fn routes(
             reads,
         }));
     (router, jobs)
+}
+
+/// SDKs show the cause of a refusal only if it has the form of a DynamoDB error.
+pub fn format_error(status: StatusCode, detail: &str) -> Response {
+    http_response(Err(Error::refused(status, detail))).map(Body::from)
 }
 
 async fn path_fallback(uri: Uri) -> ApiError {

@@ -140,6 +140,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     // The routes verify SigV4 themselves.
     member.serve_clients(ClientListener {
         name: "dynamodb",
+        error_format: Some(dynamodb::format_error),
         ..ClientListener::new(dynamodb_port, fds.clients, routes, None)
     });
     tokio::spawn(member.stop.clone().run_until_cancelled_owned(background));

@@ -72,7 +72,22 @@ impl IntoResponse for ApiError {
                 HeaderValue::from(after.as_millis().div_ceil(1000).max(1) as u64),
             );
         }
+        // For a listener that has an `ErrorFormat`.
+        response.extensions_mut().insert(self);
         response
+    }
+}
+
+/// Renders an error for a protocol whose clients do not read problem details.
+pub type ErrorFormat = fn(StatusCode, &str) -> Response;
+
+/// Replaces the body of an [`ApiError`]'s response. Its status and its other headers stay.
+pub fn reformat(response: &mut Response, format: ErrorFormat) {
+    if let Some(error) = response.extensions_mut().remove::<ApiError>() {
+        let (head, body) = format(response.status(), &error.problem.detail).into_parts();
+        response.headers_mut().remove(header::CONTENT_LENGTH);
+        response.headers_mut().extend(head.headers);
+        *response.body_mut() = body;
     }
 }
 

@@ -32,6 +32,7 @@ async fn start(
         config,
         tls: None,
         is_low_memory: false,
+        error_format: None,
         connections,
         requests,
     };

@@ -9,6 +9,7 @@ use super::tags::resource_name;
 use crate::catalog::Catalog;
 use crate::error::{Error, Result, require};
 use crate::params::Params;
+use crate::table::description::ARN_PREFIX;
 
 /// Unsupported features, by a part of their operations' names. The first match counts.
 const REFUSED: [(&str, &str); 11] = [
@@ -64,7 +65,10 @@ pub async fn execute(catalog: &Catalog, operation: &str, mut params: Params) -> 
             let name = resource_name(catalog, &mut params)?;
             catalog.refresh(&name, ReadLevel::Strong).await?;
             if operation == "GetResourcePolicy" || params.has("ExpectedRevisionId") {
-                return missing("PolicyNotFoundException", "Resource-based policy");
+                let message = format!(
+                    "Resource-based policy not found for the provided ResourceArn: {ARN_PREFIX}{name}"
+                );
+                return Err(Error::new("PolicyNotFoundException", message));
             }
             Ok(json!({}))
         }
