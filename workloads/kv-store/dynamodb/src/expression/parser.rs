@@ -76,7 +76,10 @@ impl<'a> Parser<'a> {
     /// Quotes `token`, which is a slice of the text, with the tokens beside it.
     fn syntax_error(&self, token: &str) -> Error {
         let start = token.as_ptr().addr() - self.text.as_ptr().addr();
-        let mut before = &self.text[..start];
+        // Only the last word is split again, because backtracking calls this for valid texts too.
+        let before = self.text[..start].trim_end();
+        let word = before.rfind([' ', '(']).unwrap_or(0);
+        let mut before = &self.text[word..start];
         while !split_token(before).1.trim().is_empty() {
             before = split_token(before).1;
         }
