@@ -36,7 +36,7 @@ sed -i '1s/ external:skip//' tests/unit/{acl,pubsubshard}.tcl
 sed -i -E '/^ *("|r config set |config_set )(list-max-ziplist-size|list-compress-depth|sanitize-dump-payload)/d' tests/unit/type/list*.tcl
 "#;
 /// The unit for ACLs is last, because it leaves users behind.
-const UNITS: &str = "bitfield bitops expire hyperloglog multi protocol pubsub pubsubshard quit scan scripting tracking type/hash type/incr \
+const UNITS: &str = "bitfield bitops dump expire hyperloglog multi protocol pubsub pubsubshard quit scan scripting tracking type/hash type/incr \
                      type/list type/list-2 type/set type/stream type/stream-cgroups type/string type/zset acl";
 
 #[test]

@@ -1,4 +1,4 @@
-//! The primitives of the formats for replication and `DUMP`.
+//! The primitives of the replication format.
 
 /// LEB128: seven bits per byte, lowest first.
 pub(crate) fn write_varint(out: &mut Vec<u8>, mut number: u64) {

@@ -47,7 +47,9 @@ pub use engine::{Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info
 pub use event_classes::EventClasses;
 pub use eviction::Eviction;
 pub use hot_keys::HotKey;
-pub use keyspace::{DATABASES, DefragCursor, MemoryUsage, Statistics, Tier, TierLocation};
+pub use keyspace::{
+    DATABASES, DefragCursor, ExportChunk, ExportError, MemoryUsage, Statistics, Tier, TierLocation,
+};
 pub use memory::Kind;
 pub use origin::Origin;
 #[cfg(feature = "planted-bugs")]

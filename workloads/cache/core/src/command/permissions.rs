@@ -6,9 +6,9 @@ use super::{Command, Flags, find};
 use crate::acl::{Acl, Denial};
 
 /// Redis commands that this cache lacks, and that ACL files commonly name.
-const ABSENT: [&str; 14] = [
-    "debug", "failover", "fcall", "fcall_ro", "migrate", "module", "psync", "replconf", "save",
-    "slaveof", "sort", "sort_ro", "swapdb", "sync",
+const ABSENT: &[&str] = &[
+    "debug", "failover", "fcall", "fcall_ro", "migrate", "module", "psync", "save", "slaveof",
+    "sort", "sort_ro", "swapdb",
 ];
 
 /// Redis's subcommands besides HELP, so that a misspelt rule is refused instead of restricting nothing.
@@ -72,10 +72,12 @@ impl Command {
                         | "lastsave"
                         | "latency"
                         | "monitor"
+                        | "replconf"
                         | "replicaof"
                         | "role"
                         | "shutdown"
                         | "slowlog"
+                        | "sync"
                 ),
             },
             "dangerous" => {

@@ -223,10 +223,11 @@ fn a_restored_stream_with_inconsistent_records_causes_no_panic() {
     let mut restored = 0;
     for _ in 0..1000 {
         client.request("xadd {a}1 0-* f v");
-        let reply = client.send(["dump", "{a}1"]).1;
-        let mut payload = reply
-            [reply.iter().position(|byte| *byte == b'\n').unwrap() + 1..reply.len() - 6]
-            .to_vec();
+        // Only a legacy payload has records.
+        let keyspace = &mut client.engine.keyspace;
+        let addr = keyspace.lookup(&keyspace.key(0, b"{a}1")).unwrap();
+        let mut payload = keyspace.collection(addr).encode();
+        payload.extend([crate::Kind::Stream.bits(), 1]);
         let at = random.usize(..payload.len() - 2);
         payload[at] = random.choice([0, 1, 2, 3, 4, 5, 255]).unwrap();
         payload.extend(crc32c::crc32c(&payload).to_le_bytes());
@@ -239,6 +240,7 @@ fn a_restored_stream_with_inconsistent_records_causes_no_panic() {
         (0..9).for_each(|_| drop(client.request(&draw(WRITES[4], &mut random))));
         contents(&mut client);
         client.request("xinfo stream {a}2 full");
+        client.request("dump {a}2");
     }
     assert!(restored > 500);
 }

@@ -14,6 +14,9 @@ mod cost_tests;
 mod demotion_tests;
 mod dispatch;
 mod events;
+mod export;
+#[cfg(test)]
+mod export_tests;
 mod info;
 #[cfg(test)]
 mod journal_tests;

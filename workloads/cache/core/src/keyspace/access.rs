@@ -4,6 +4,9 @@ use super::{Key, Keyspace};
 use crate::Millis;
 use crate::memory::EntryAddr;
 
+/// The clock of access times wraps around soon after this.
+const MAX_IDLE_TIME: Millis = 24 * 24 * 3_600_000;
+
 impl Keyspace {
     /// Records a read or an overwrite.
     #[inline]
@@ -22,6 +25,19 @@ impl Keyspace {
     /// An entry's recent access frequency, if the policy tracks it.
     pub fn frequency(&self, addr: EntryAddr) -> Option<usize> {
         self.policy.frequency(&self.pages, addr)
+    }
+
+    /// Raises an entry's frequency as far as the policy counts, if it tracks one.
+    pub fn raise_frequency(&mut self, addr: EntryAddr, frequency: usize) {
+        for _ in self.frequency(addr).unwrap_or(frequency)..frequency {
+            self.touch(addr);
+        }
+    }
+
+    /// Backdates an entry's last access. Its place in the eviction order stays.
+    pub fn set_idle_time(&mut self, addr: EntryAddr, idle: Millis) {
+        self.pages
+            .record_access(addr, self.now.saturating_sub(idle.min(MAX_IDLE_TIME)));
     }
 
     /// A lower bound on the time since an entry's last access.

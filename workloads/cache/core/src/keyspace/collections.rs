@@ -247,6 +247,7 @@ impl Keyspace {
 
     /// Deletes a key and returns its collection, without copying it unless the deletion may be undone.
     pub fn take_collection(&mut self, addr: EntryAddr) -> Collection {
+        self.export_before_removal(addr, Cause::Deleted);
         let taken = (!self.undo.is_active)
             .then(|| self.collections.remove(self.pages.entry(addr)))
             .flatten();
@@ -257,6 +258,7 @@ impl Keyspace {
 
     /// Changes a collection. It evicts nothing. Call [`Self::delete_if_empty`] after the last removal.
     pub fn edit(&mut self, key: &Key<'_>, addr: EntryAddr, edit: Edit<'_>) {
+        self.export_before_write(key);
         let avoids_ranks =
             self.journal.is_enabled() && matches!(edit, Edit::Splice { .. }) && self.is_large(addr);
         let Collections { slab, totals, .. } = &mut self.collections;

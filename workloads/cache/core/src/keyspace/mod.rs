@@ -8,12 +8,14 @@ mod budget;
 mod collections;
 mod defrag;
 mod events;
+mod export;
 mod fields;
 mod hashes;
 mod index;
 mod large;
 mod lease;
 mod prefetch;
+mod rdb_encoder;
 mod removal;
 mod scan;
 mod tier;
@@ -29,6 +31,7 @@ use thiserror::Error;
 use self::budget::MemoryBudget;
 use self::collections::Collections;
 use self::events::Events;
+use self::export::Export;
 use self::fields::LargeHashes;
 use self::index::Index;
 use self::lease::Leases;
@@ -50,8 +53,10 @@ pub use budget::MemoryUsage;
 pub(crate) use budget::UNRESERVED_BYTES;
 pub use defrag::DefragCursor;
 pub(crate) use events::{Cause, KeyEvent};
+pub use export::{ExportChunk, ExportError};
 pub use index::DATABASES;
 pub(crate) use lease::LeaseResult;
+pub(crate) use rdb_encoder::{RdbEncoder, rdb_type};
 pub(crate) use scan::Cursor;
 pub use tier::{Tier, TierLocation};
 pub(crate) use watch::Watch;
@@ -141,6 +146,7 @@ pub(crate) struct Keyspace {
     pub tier: Tier,
     collections: Collections,
     undo: UndoLog,
+    export: Option<Box<Export>>,
     pub statistics: Statistics,
     versions: Versions,
     pub leases: Leases,
@@ -170,6 +176,7 @@ impl Keyspace {
             tier: Tier::new(settings.tier_bytes),
             collections: Collections::new(!settings.is_sharded()),
             undo: UndoLog::new(),
+            export: None,
             is_replica: false,
             max_value_bytes: MAX_VALUE_LEN,
             max_collection_bytes: settings.max_collection_bytes,
@@ -348,6 +355,7 @@ impl Keyspace {
         if layout.value > MAX_VALUE_LEN {
             return Err(WriteError::ValueTooLong);
         }
+        self.export_before_write(key);
         self.on_write(key);
         let size = layout.size();
         let mut old = self.index.find(&self.pages, key);
@@ -425,6 +433,7 @@ impl Keyspace {
         range: Range<usize>,
         bytes: &[u8],
     ) -> Result<EntryAddr, WriteError> {
+        self.export_before_write(key);
         let entry = self.pages.entry(addr);
         let old = entry.value().len();
         let (start, end) = (range.start, range.end.min(old));
@@ -510,6 +519,7 @@ impl Keyspace {
         addr: EntryAddr,
         at: Option<Millis>,
     ) -> Result<(), WriteError> {
+        self.export_before_write(key);
         self.undo
             .record(|log| log.expire(key.database, key.name, self.pages.entry(addr).expires()));
         self.unschedule(addr);

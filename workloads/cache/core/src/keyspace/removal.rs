@@ -30,6 +30,7 @@ impl Keyspace {
 
     /// Removes an entry that is already out of the eviction policy's queues.
     pub(super) fn unlink(&mut self, addr: EntryAddr, cause: Cause) {
+        self.export_before_removal(addr, cause);
         self.unschedule(addr);
         let entry = self.pages.entry(addr);
         let key = self.index.hashing.key(entry.database(), entry.key());
@@ -140,6 +141,7 @@ impl Keyspace {
                 }
             }
             // No other database has keys: free all memory at once.
+            self.export_before_flush();
             self.pages = Pages::new();
             self.index = Index::new(self.index.hashing.clone());
             self.large_hashes.clear();

@@ -1,7 +1,7 @@
 //! Iterates over the Cache's keys while they change, for `SCAN` and snapshots. It goes slot by slot, and through a large slot one
 //! hash table segment at a time. A key that exists from the start to the end of a scan is returned exactly once.
 
-use super::Keyspace;
+use super::{Key, Keyspace};
 use crate::memory::EntryAddr;
 use crate::slot::SLOTS;
 use crate::table::position;
@@ -18,6 +18,14 @@ impl Cursor {
     /// The beginning of a slot.
     pub fn at(slot: u16) -> Self {
         Self { slot, from: 0 }
+    }
+
+    /// The position at which a scan returns this key.
+    pub fn of(key: &Key<'_>) -> Self {
+        Self {
+            slot: key.slot,
+            from: position(key.hash),
+        }
     }
 
     /// The cursor as clients see it.

@@ -24,7 +24,12 @@ pub struct TierLocation {
 }
 
 impl TierLocation {
-    fn of(entry: Entry<'_>) -> Self {
+    /// Whether these bytes are the value that was written here.
+    pub fn holds(&self, value: &[u8]) -> bool {
+        value.len() == self.length as usize && crc32c::crc32c(value) == self.checksum
+    }
+
+    pub(super) fn of(entry: Entry<'_>) -> Self {
         let bits = entry.value().try_into().map_or(0, u128::from_le_bytes);
         Self {
             offset: bits as u64,
@@ -228,7 +233,7 @@ impl Keyspace {
         let Some(addr) = self.lookup_metadata(key) else {
             return;
         };
-        if value.len() != location.length as usize || crc32c::crc32c(value) != location.checksum {
+        if !location.holds(value) {
             self.statistics.tier_errors += 1;
             return self.evict_entry(addr);
         }

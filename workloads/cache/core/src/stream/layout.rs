@@ -1,4 +1,4 @@
-//! The records of a stream. Replicas, snapshots and `DUMP` depend on this format.
+//! The records of a stream. Replicas, snapshots and legacy `DUMP` payloads depend on this format.
 //!
 //! | Key | Value |
 //! |---|---|

@@ -9,6 +9,7 @@ mod connection;
 mod deferred;
 mod defrag;
 mod delivery;
+mod export;
 mod external_memory;
 mod heap;
 mod info;

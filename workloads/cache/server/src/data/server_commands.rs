@@ -8,7 +8,7 @@ use quorate_resp::{Args, Reply, integer};
 use super::client_filter::ClientFilter;
 use super::clients::{Client, WaitState};
 use super::server::Server;
-use super::{info, persistence_commands};
+use super::{export, info, persistence_commands};
 use crate::cluster::{commands, sentinel};
 
 /// Executes a command whose arity has been checked.
@@ -27,6 +27,8 @@ pub fn execute(
             let text = info::render(server, &sections.collect::<Vec<_>>(), now);
             server.reply(session).verbatim(&text);
         }
+        "replconf" => export::replconf(server, client, session, args),
+        "sync" => export::sync(server, client, session),
         "client" => client_command(server, client, session, args, now),
         "sentinel" => discover(server, session, args),
         "cluster" if server.engine.is_sharded() => cluster(server, session, args),

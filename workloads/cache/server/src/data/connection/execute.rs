@@ -7,6 +7,7 @@ use quorate_cache_core::cluster::member::Barrier;
 use quorate_resp::Args;
 
 use super::{Connection, FLUSH_THRESHOLD};
+use crate::data::clients::WaitState;
 use crate::data::requests::{self, Executed};
 use crate::data::server::Server;
 use crate::data::wait::{BlockedWait, Waiting};
@@ -142,6 +143,8 @@ impl Connection {
         }
         if executed.needs_io {
             deferred::start(server, Rc::clone(&self.client), args.into());
+        }
+        if self.client.wait_state.get() == WaitState::Io {
             return Some(Waiting::for_reply(bytes, 0));
         }
         executed

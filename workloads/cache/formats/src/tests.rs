@@ -1,0 +1,157 @@
+//! Tests with the files that three servers saved after the commands of `testdata/commands.txt`.
+
+use fastrand::Rng;
+
+use crate::file::{KeyValue, RdbReader, Record};
+use crate::input::Input;
+use crate::listpack::{self, Listpack};
+use crate::{RdbError, Value, encode, payload, types};
+
+const FILES: [&[u8]; 3] = [
+    include_bytes!("../testdata/redis-6.rdb"),
+    include_bytes!("../testdata/redis-8.rdb"),
+    include_bytes!("../testdata/valkey-9.rdb"),
+];
+const MAX_BYTES: usize = 16 << 10;
+
+fn read(file: &[u8]) -> Result<Vec<KeyValue>, RdbError> {
+    let mut reader = RdbReader::new(file, MAX_BYTES)?;
+    let mut keys = Vec::new();
+    while let Some(record) = reader.next_record()? {
+        if let Record::Key(key) = record {
+            keys.push(key);
+        }
+    }
+    Ok(keys)
+}
+
+fn find(file: &[u8], key: &str) -> KeyValue {
+    read(file)
+        .unwrap()
+        .into_iter()
+        .find(|it| it.key == key.as_bytes())
+        .unwrap()
+}
+
+#[test]
+fn every_encoding_decodes_to_what_was_written() {
+    let long = "ab".repeat(40);
+    for file in FILES {
+        for (key, expected) in [
+            ("integer", "-70000"),
+            ("compressed", &long),
+            (
+                "list",
+                "a 5 -5 -4000 30000 -8000000 2000000000 -9000000000000000000 007",
+            ),
+            ("intset", "-70000 1"),
+            ("set", "a"),
+            ("large-set", &long),
+            ("hash", "a 1 b c"),
+            ("large-hash", &format!("a {long}")),
+            ("stream", "a 1 b 3 c 4"),
+        ] {
+            let strings = Vec::from_iter(find(file, key).value.strings().cloned());
+            assert_eq!(String::from_utf8_lossy(&strings.join(&b' ')), expected);
+        }
+        let members = vec![("a".into(), f64::NEG_INFINITY), ("b".into(), 0.1)];
+        assert_eq!(find(file, "zset").value, Value::SortedSet(members));
+        let members = vec![(long.clone().into(), 2.5)];
+        assert_eq!(find(file, "large-zset").value, Value::SortedSet(members));
+        let volatile = find(file, "volatile");
+        assert_eq!(
+            (volatile.database, volatile.expires_at_ms),
+            (3, Some(9_000_000_000_000))
+        );
+        let Value::Stream(stream) = find(file, "stream").value else {
+            panic!("not a stream");
+        };
+        let pending = stream.groups[0].consumers[0].pending.iter().map(|it| it.id);
+        assert_eq!(Vec::from_iter(pending), [1 << 64 | 9, 2 << 64]);
+    }
+}
+
+#[test]
+fn newer_features_are_named() {
+    for (file, key, feature) in [
+        (1, "field-ttl", "hash field expiry"),
+        (1, "large-field-ttl", "hash field expiry"),
+        (2, "field-ttl", "hash field expiry"),
+        (1, "array", "arrays"),
+        (1, "vectors", "module type vectorset"),
+        (1, "idempotent", "idempotent stream producers"),
+        (1, "released", "stream entries released by XNACK"),
+    ] {
+        assert_eq!(
+            find(FILES[file], key).value,
+            Value::Unsupported(feature.into())
+        );
+    }
+}
+
+#[test]
+fn a_truncated_or_damaged_file_is_refused() {
+    let file = FILES[2];
+    for at in 0..file.len() {
+        assert!(read(&file[..at]).is_err(), "{at}");
+        let mut damaged = file.to_vec();
+        damaged[at] ^= 1;
+        assert!(read(&damaged).is_err(), "{at}");
+    }
+    assert!(read(&[file, b"*1\r\n"].concat()).is_err());
+}
+
+#[test]
+fn mutations_cause_no_panic_and_stay_within_the_memory_limit() {
+    let mut accepted = 0;
+    for seed in 0..6000 {
+        let mut random = Rng::with_seed(seed);
+        let mut file = random.choice(FILES).unwrap().to_vec();
+        let end = file.len() - 8;
+        file[end..].fill(0);
+        for _ in 0..random.u8(1..4) {
+            let bytes = [0, 0x7f, 0x80, 0x81, 0xc3, 0xff, random.u8(..)];
+            file[random.usize(..end)] = random.choice(bytes).unwrap();
+        }
+        for key in read(&file).into_iter().flatten() {
+            assert!(key.value.strings().map(Vec::len).sum::<usize>() <= MAX_BYTES);
+            accepted += 1;
+        }
+    }
+    assert!(accepted > 1000);
+}
+
+#[test]
+fn declared_lengths_are_not_trusted() {
+    let huge = b"\x81\x0f\xff\xff\xff\xff\xff\xff\xff";
+    for start in [
+        &[types::STRING][..],
+        &[types::LIST],
+        &[types::STRING, 0xc3, 0],
+    ] {
+        let mut bytes = [start, huge].concat();
+        payload::append_footer(&mut bytes);
+        assert!(payload::decode(&bytes, usize::MAX).is_err());
+    }
+    let mut empty_strings = [&[types::LIST][..], huge, &[0; 1000]].concat();
+    payload::append_footer(&mut empty_strings);
+    assert!(matches!(
+        payload::decode(&empty_strings, MAX_BYTES),
+        Err(RdbError::TooLarge)
+    ));
+}
+
+#[test]
+fn listpacks_round_trip_at_every_size_boundary() {
+    let mut random = Rng::with_seed(1);
+    for length in (0..130).chain(4090..4100).chain(16370..16390) {
+        let number = random.i64(..) >> random.u8(..64);
+        let mut pack = Listpack::new();
+        pack.string(&vec![7; length]);
+        pack.integer(number);
+        let mut bytes = Vec::new();
+        encode::string(&mut bytes, &pack.finish());
+        let read = listpack::read(&mut Input::new(&mut &bytes[..], usize::MAX)).unwrap();
+        assert_eq!(read, [vec![7; length], number.to_string().into()]);
+    }
+}
