@@ -12,7 +12,7 @@ use quorate_resource_client::LabelSelector;
 
 use super::{
     BackupArgs, ConnectArgs, ConsoleArgs, EnvoyArgs, JobsArgs, KafkaArgs, KvArgs, LogsArgs,
-    RebuildArgs, ReportArgs, StatusArgs, StreamArgs,
+    RebuildArgs, RedisArgs, ReportArgs, StatusArgs, StreamArgs,
 };
 use crate::completion::CompletionArgs;
 use crate::host::HostArgs;
@@ -133,6 +133,11 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate jobs submit -- sh -c 'echo hi'\n  quorate jobs submit -f workflow.yaml\n  quorate jobs explain 7\n  quorate jobs top"
     )]
     Jobs(JobsArgs),
+    /// Imports the keys of a Redis or Valkey into a Cache or a GeoStore.
+    #[command(
+        after_help = "Examples:\n  quorate cache import demo --from redis://10.0.0.7:6379\n  quorate cache import geostore/demo -f dump.rdb"
+    )]
+    Cache(RedisArgs),
     /// Reads and writes the keys of a RaftCluster or a KvStore.
     #[command(
         after_help = "Examples:\n  quorate kv put config/mode fast\n  quorate kv get config/mode\n  quorate kv list config/\n  quorate kv watch --prefix config/"

@@ -3,6 +3,7 @@
 
 mod args;
 mod backup;
+mod cache;
 mod change;
 mod chaos;
 mod cluster_resource;
@@ -59,6 +60,7 @@ use quorate_local::exec_member;
 
 use crate::args::{Command, DryRun, Quorate};
 use backup::{BackupArgs, backup};
+use cache::{RedisArgs, cache};
 use commit_log::{KafkaArgs, kafka};
 use connect::{ConnectArgs, connect};
 use console::{ConsoleArgs, console};
@@ -151,6 +153,7 @@ async fn dispatch(Quorate { host, command }: Quorate) -> anyhow::Result<()> {
         Command::Wait(args) => wait::wait(&host.client().await?, &args).await,
         Command::Delete(args) => change::delete(&host.client().await?, &args).await,
         Command::Logs(args) => logs(&host.client().await?, args).await,
+        Command::Cache(args) => cache(&host.client().await?, args).await,
         Command::Kafka(args) => kafka(host.client().await, args).await,
         Command::Jobs(args) => jobs(host.client().await, args).await,
         Command::Kv(args) => kv(host.client().await, args).await,

@@ -7,6 +7,7 @@
 mod args;
 mod child;
 mod client_config;
+mod direct;
 mod http_proxy;
 mod kafka;
 mod kinds;
@@ -27,6 +28,7 @@ use quorate_resource_client::{Access, ClientError, Member, Query, ResourceClient
 pub(crate) use args::ConnectArgs;
 use child::Signals;
 use client_config::ClientConfig;
+pub(crate) use direct::Members;
 use listeners::Listeners;
 use profile::LOOPBACK;
 use tls::Tls;

@@ -37,7 +37,9 @@ const REGISTRIES: [&str; 13] = [
 ];
 
 /// Paths that are about particular kinds, although they are not in a kind's folder.
-const KIND_SPECIFIC: [&str; 5] = [
+const KIND_SPECIFIC: &[&str] = &[
+    // The import from Redis also fills a GeoStore.
+    "cli/src/cache",
     // Only RaftCluster can replace the test cluster's etcd.
     "tests/cluster/src/storage.rs",
     // The SQL of a StreamProcessor. Its errors point to that spec.

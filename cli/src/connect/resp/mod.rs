@@ -18,6 +18,8 @@ use super::upstream::Stream;
 use pipeline::Pipeline;
 
 const BUFFER_BYTES: usize = 64 * 1024;
+/// The start of the reply to `SYNC`. What follows is a file, and no longer RESP.
+const RDB_TRANSFER: &[u8] = b"$EOF:";
 
 /// Relays one connection until the member closes it.
 pub(super) async fn relay(
@@ -57,7 +59,9 @@ pub(super) async fn relay(
         let (mut input, mut scanner) = (Vec::new(), Scanner::default());
         while read(&mut from_member, &mut input).await? > 0 {
             let (mut parsed, mut output) = (0, Vec::new());
-            while let Some(length) = scanner.scan(&input[parsed..])? {
+            while !input[parsed..].starts_with(RDB_TRANSFER)
+                && let Some(length) = scanner.scan(&input[parsed..])?
+            {
                 let frame = Frame::new(&input[parsed..][..length]);
                 let layout = pipeline().on_frame(frame);
                 rewrite::write(frame, &layout, ports, &mut output)?;
@@ -65,6 +69,11 @@ pub(super) async fn relay(
             }
             to_client.write_all(&output).await?;
             input.drain(..parsed);
+            if input.starts_with(RDB_TRANSFER) {
+                let mut rest = input.as_slice().chain(&mut from_member);
+                tokio::io::copy(&mut rest, &mut to_client).await?;
+                break;
+            }
         }
         Ok(())
     };

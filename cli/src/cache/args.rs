@@ -1,0 +1,63 @@
+//! The arguments of `quorate cache`.
+
+use std::path::PathBuf;
+
+use clap::{Args, Subcommand};
+
+#[derive(Debug, Args)]
+pub(crate) struct RedisArgs {
+    #[command(subcommand)]
+    pub(super) command: CacheCommand,
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum CacheCommand {
+    /// Copies RDB files, or copies a running Redis or Valkey and follows it until Ctrl-C.
+    Import(ImportArgs),
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    /// The name of a Cache, or geostore/NAME.
+    pub target: String,
+    /// An RDB file. Repeat it for the shards of a cluster.
+    #[arg(
+        short,
+        long,
+        value_name = "FILE",
+        required_unless_present = "from",
+        conflicts_with = "from"
+    )]
+    pub file: Vec<PathBuf>,
+    /// A server or any node of a cluster, as redis://HOST:PORT, or rediss://HOST:PORT for TLS.
+    /// REDISCLI_AUTH supplies the password.
+    #[arg(long, value_name = "URL")]
+    pub from: Option<String>,
+    /// The ACL user at the source.
+    #[arg(long, value_name = "NAME", conflicts_with = "file")]
+    pub from_user: Option<String>,
+    /// The CA certificates that verify the source.
+    #[arg(long, value_name = "FILE", conflicts_with = "file")]
+    pub from_ca: Option<PathBuf>,
+    /// A client certificate for the source.
+    #[arg(long, value_name = "FILE", requires_all = ["from_ca", "from_key"])]
+    pub from_cert: Option<PathBuf>,
+    /// The key of that certificate.
+    #[arg(long, value_name = "FILE", requires = "from_cert")]
+    pub from_key: Option<PathBuf>,
+    /// Finishes without Ctrl-C, once the source has had no write for this long.
+    #[arg(long, value_name = "SECONDS", conflicts_with = "file")]
+    pub idle: Option<u64>,
+    /// The ACL user at the Cache.
+    #[arg(long, value_name = "NAME")]
+    pub user: Option<String>,
+    /// Deletes all keys of the target first. Without it, the target must be empty.
+    #[arg(long)]
+    pub flush: bool,
+    /// Leaves out what the target cannot hold, instead of failing.
+    #[arg(long)]
+    pub skip_unsupported: bool,
+    /// Only names what the target cannot hold.
+    #[arg(long)]
+    pub dry_run: bool,
+}

@@ -1,0 +1,247 @@
+//! Keeps the target up to date with one shard of the source.
+
+use std::fs::File;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use quorate_resp::Request;
+
+use super::command_keys::{CommandKeys, parse_database};
+use super::connection::Connection;
+use super::progress::{key_name, say};
+use super::replay::{Write, replay};
+use super::replication::ReplicationStream;
+use super::retry::{Transient, transient};
+use super::rewrite::{command, rewrite};
+use super::slots::Address;
+use super::source::Source;
+use super::source_reads::{self, DUMP_KEYS};
+use super::stale_keys::StaleKeys;
+use super::support::Unsupported;
+use super::target::{KeyRequest, Target};
+use super::verify::Sample;
+
+/// Longer than a failover of Redis Cluster or Sentinel takes with the default timeouts.
+const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
+const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
+
+pub(super) struct Follower<'a> {
+    source: &'a Source,
+    shard: usize,
+    pub primary: Address,
+    stream: ReplicationStream,
+    /// A client connection to the same server.
+    client: Connection,
+    command_keys: CommandKeys,
+    /// The database that the stream has selected.
+    pub database: u64,
+    stale: StaleKeys,
+    /// The number of writes so far, without deletions: expiry causes those on an idle source too.
+    pub writes: u64,
+}
+
+impl<'a> Follower<'a> {
+    /// Also returns the shard's snapshot.
+    pub async fn start(source: &'a Source, shard: usize) -> Result<(Self, File)> {
+        let primary = source.primaries().await?.remove(shard);
+        let mut client = source.dial(&primary).await?;
+        let command_keys = CommandKeys::read(&mut client).await?;
+        // A missing permission must show now, and not while the applications are stopped.
+        let keys = source_reads::random_keys(&mut client, 1).await?;
+        source_reads::dump(&mut client, &keys).await?;
+        let (file, stream) = ReplicationStream::full_sync(source.dial(&primary).await?).await?;
+        let stale = StaleKeys::default();
+        Ok((
+            Self {
+                source,
+                shard,
+                primary,
+                stream,
+                client,
+                command_keys,
+                database: 0,
+                stale,
+                writes: 0,
+            },
+            file,
+        ))
+    }
+
+    /// The offset up to which the stream has been applied.
+    pub fn offset(&self) -> u64 {
+        self.stream.position.offset
+    }
+
+    fn replication_id(&self) -> &str {
+        &self.stream.position.replication_id
+    }
+
+    /// Applies the writes that have arrived. Returns whether there were any.
+    pub async fn step(
+        &mut self,
+        target: &mut Target,
+        unsupported: &mut Unsupported,
+    ) -> Result<bool> {
+        let batch = loop {
+            match self.stream.next_batch() {
+                Ok(batch) => break batch,
+                Err(error) => self.reconnect(error).await?,
+            }
+        };
+        let has_advanced = !batch.is_empty();
+        let mut writes = Vec::new();
+        for (request, offset) in batch {
+            writes.extend(self.interpret(request, offset, unsupported).await?);
+        }
+        self.writes += writes.iter().filter(|it| !it.is_deletion()).count() as u64;
+        replay(writes, &mut self.stale, target).await?;
+        Ok(has_advanced)
+    }
+
+    async fn interpret(
+        &mut self,
+        request: Request,
+        offset: u64,
+        unsupported: &mut Unsupported,
+    ) -> Result<Option<Write>> {
+        let args = request.args();
+        let name = String::from_utf8_lossy(args.get(0).unwrap_or(b"ping")).to_lowercase();
+        match &*name {
+            // Nothing reads the target yet, so it needs neither atomicity nor messages.
+            "ping" | "replconf" | "multi" | "exec" | "publish" | "spublish" | "script" => {}
+            "select" => self.database = parse_database(args.get(1).unwrap_or(b""))?,
+            "flushall" | "flushdb" | "swapdb" | "restore-asking" => {
+                return Err(transient(format!("the source ran {}", name.to_uppercase())));
+            }
+            _ => {
+                let keys = loop {
+                    match self
+                        .command_keys
+                        .find(&mut self.client, self.database, &name, args)
+                        .await
+                    {
+                        Ok(keys) => break keys,
+                        Err(error) => self.recover_client(error).await?,
+                    }
+                };
+                if !keys.is_empty() {
+                    return Ok(Some(Write {
+                        name,
+                        request,
+                        keys,
+                        offset,
+                    }));
+                }
+                unsupported.add("commands without keys".into(), name.to_uppercase());
+            }
+        }
+        Ok(None)
+    }
+
+    /// Copies the stale keys from the source.
+    pub async fn repair(
+        &mut self,
+        target: &mut Target,
+        unsupported: &mut Unsupported,
+    ) -> Result<()> {
+        self.stale.advance(self.offset());
+        while !self.stale.keys().is_empty() {
+            let keys = Vec::from_iter(self.stale.keys().iter().take(DUMP_KEYS).cloned());
+            let (entries, window) = self
+                .read(async |it| source_reads::dump(it, &keys).await)
+                .await?;
+            let mut requests = Vec::new();
+            for ((database, key), mut entry) in keys.into_iter().zip(entries) {
+                if let Some(reason) = entry.as_ref().and_then(|it| target.limits.objection(it)) {
+                    unsupported.add(reason, key_name(database, &key));
+                    entry = None;
+                }
+                if target.limits.admits_key(database, &key) {
+                    let commands =
+                        entry.map_or_else(|| vec![command("DEL", &key, &[])], |it| rewrite(&it));
+                    requests.extend(commands.into_iter().map(|it| KeyRequest::new(database, it)));
+                }
+                self.stale.on_copied((database, key), window);
+            }
+            target.write(&requests).await?;
+        }
+        unsupported.check()
+    }
+
+    pub async fn source_offset(&mut self) -> Result<u64> {
+        self.read(async |it| source_reads::offset(it).await).await
+    }
+
+    /// Adds about `count` random keys of the source.
+    pub async fn sample(&mut self, count: u64, target: &Target, sample: &mut Sample) -> Result<()> {
+        let keys = self
+            .read(async |it| source_reads::random_keys(it, count).await)
+            .await?;
+        for keys in keys.chunks(DUMP_KEYS) {
+            let (entries, _) = self
+                .read(async |it| source_reads::dump(it, keys).await)
+                .await?;
+            let held = entries
+                .iter()
+                .flatten()
+                .filter(|it| target.limits.objection(it).is_none());
+            held.for_each(|it| sample.add(it));
+        }
+        Ok(())
+    }
+
+    /// Repeats a read once after a reconnection.
+    async fn read<T>(&mut self, read: impl AsyncFn(&mut Connection) -> Result<T>) -> Result<T> {
+        match read(&mut self.client).await {
+            Err(error) => self.recover_client(error).await?,
+            done => return done,
+        }
+        read(&mut self.client).await.context("the source failed")
+    }
+
+    /// The source's `timeout` may close the client while the snapshot is loaded. The stream is then
+    /// kept, because the backlog may no longer have the writes that it has buffered.
+    async fn recover_client(&mut self, cause: anyhow::Error) -> Result<()> {
+        if cause.is::<Transient>()
+            && self.source.primaries().await?[self.shard] == self.primary
+            && let Ok(mut client) = self.source.dial(&self.primary).await
+            && let Ok(info) = client.call("INFO replication").await
+            && info
+                .text()
+                .contains(&format!("master_replid:{}", self.replication_id()))
+        {
+            self.client = client;
+            return Ok(());
+        }
+        self.reconnect(cause).await
+    }
+
+    /// Continues the stream at the shard's current primary, if the cause is transient.
+    pub async fn reconnect(&mut self, mut cause: anyhow::Error) -> Result<()> {
+        let started = Instant::now();
+        if cause.is::<Transient>() {
+            crate::warn(&format!("the source failed: {cause:#}; reconnecting"));
+        }
+        while cause.is::<Transient>() && started.elapsed() < RECONNECT_TIMEOUT {
+            match self.resume().await {
+                Ok(Some(stream)) => {
+                    self.stream = stream;
+                    self.stale.on_reconnect();
+                    say(&format!("resumed at offset {}", self.offset()));
+                    return Ok(());
+                }
+                Ok(None) => return Err(transient("the source's backlog lacks the missed writes")),
+                Err(error) => cause = error,
+            }
+            tokio::time::sleep(RECONNECT_INTERVAL).await;
+        }
+        Err(cause.context("the source failed"))
+    }
+
+    async fn resume(&mut self) -> Result<Option<ReplicationStream>> {
+        self.primary = self.source.primaries().await?.remove(self.shard);
+        self.client = self.source.dial(&self.primary).await?;
+        let connection = self.source.dial(&self.primary).await?;
+        ReplicationStream::resume(connection, self.stream.position.clone()).await
+    }
+}

@@ -1,0 +1,34 @@
+//! `quorate cache import`: copies an RDB file or a running Redis into a Cache or a GeoStore.
+//!
+//! The import is an ordinary client of the target, so the target's memory limit, replication and
+//! durability apply to it.
+
+mod args;
+mod command_keys;
+mod connection;
+mod cutover;
+mod follower;
+mod import;
+mod progress;
+mod replay;
+mod replication;
+mod retry;
+mod rewrite;
+mod slots;
+mod snapshot;
+mod source;
+mod source_reads;
+mod stale_keys;
+mod support;
+mod target;
+mod verify;
+
+use quorate_resource_client::ResourceClient;
+
+pub(crate) use args::RedisArgs;
+
+pub(crate) async fn cache(client: &ResourceClient, args: RedisArgs) -> anyhow::Result<()> {
+    match args.command {
+        args::CacheCommand::Import(args) => import::import(client, &args).await,
+    }
+}

@@ -1,0 +1,111 @@
+//! Replays the source's writes on the target. A write that may have had another effect there makes
+//! its keys stale.
+
+use anyhow::Result;
+use quorate_resp::Request;
+
+use super::connection::Reply;
+use super::rewrite::command;
+use super::stale_keys::{Key, StaleKeys};
+use super::support::{TargetKind, TargetLimits};
+use super::target::{KeyRequest, Target};
+
+/// A key with a shorter TTL could expire between its probe and its write.
+const MIN_TTL_MS: i64 = 5000;
+
+/// A command of the replication stream that has keys.
+pub(super) struct Write {
+    /// In lower case.
+    pub name: String,
+    pub request: Request,
+    /// The first is in the selected database.
+    pub keys: Vec<Key>,
+    /// The offset of its end.
+    pub offset: u64,
+}
+
+impl Write {
+    pub fn is_deletion(&self) -> bool {
+        matches!(&*self.name, "del" | "unlink")
+    }
+
+    fn has_set_option(&self, options: &[&str]) -> bool {
+        let mut words = self.request.args().from(3).iter();
+        words.any(|word| {
+            options
+                .iter()
+                .any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+        })
+    }
+
+    fn is_replayable(&self, limits: &TargetLimits) -> bool {
+        let is_deterministic = match &*self.name {
+            // Redis 6 replicates relative TTLs, which the lag would extend.
+            "expire" | "pexpire" | "setex" | "psetex" | "restore" => false,
+            "set" => !self.has_set_option(&["ex", "px"]),
+            // The bytes of a HyperLogLog depend on the server's settings.
+            "pfadd" | "pfmerge" | "pfcount" => false,
+            "eval" | "evalsha" => false,
+            // A GeoStore keeps increments apart from the score, so it may round differently.
+            "zincrby" => limits.kind != TargetKind::GeoStore,
+            _ => true,
+        };
+        is_deterministic
+            && limits.admits_request(&self.request)
+            && self
+                .keys
+                .iter()
+                .all(|(database, key)| limits.admits_key(*database, key))
+    }
+
+    /// The keys whose old values the write depends on.
+    fn inputs(&self) -> &[Key] {
+        let is_blind = match &*self.name {
+            "set" => !self.has_set_option(&["xx", "keepttl"]),
+            name => name == "mset" || self.is_deletion(),
+        };
+        if is_blind { &[] } else { &self.keys }
+    }
+}
+
+/// The target expires keys by its own clock, so it may have dropped a key that a lagging write
+/// extends. A `PTTL` before each write detects that, at the price of copying each new key once.
+pub(super) async fn replay(
+    mut writes: Vec<Write>,
+    stale: &mut StaleKeys,
+    target: &mut Target,
+) -> Result<()> {
+    writes.retain(|write| {
+        let is_admitted = stale.admit(&write.keys, write.offset);
+        if is_admitted && !write.is_replayable(&target.limits) {
+            stale.mark(&write.keys);
+            return false;
+        }
+        is_admitted
+    });
+    let mut requests = Vec::new();
+    for write in &writes {
+        for (database, key) in write.inputs() {
+            requests.push(KeyRequest::new(*database, command("PTTL", key, &[])));
+        }
+        let (database, key) = write.keys[0].clone();
+        requests.push(KeyRequest {
+            database,
+            key,
+            request: write.request.clone(),
+        });
+    }
+    let mut replies = target.send(&requests).await?.into_iter();
+    for write in &writes {
+        let mut is_exact = true;
+        for ttl in replies.by_ref().take(write.inputs().len()) {
+            is_exact &= matches!(ttl.number(), Ok(-1 | MIN_TTL_MS..));
+        }
+        is_exact &= !matches!(replies.next(), Some(Reply::Error(_)));
+        // It may also have read a key that an earlier write of this pipeline has made stale.
+        if !is_exact || write.keys.iter().any(|key| stale.keys().contains(key)) {
+            stale.mark(&write.keys);
+        }
+    }
+    Ok(())
+}

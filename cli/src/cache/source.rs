@@ -1,0 +1,134 @@
+//! The Redis that is imported: finds its shards, and connects to their primaries.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use quorate_kind_clients::credentials::Credentials;
+use quorate_net_client::dialer::Stream;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+use super::args::ImportArgs;
+use super::connection::Connection;
+use super::retry::transient;
+use super::slots::{Address, SlotMap};
+use crate::connect::read_identity;
+
+/// A flag would show the password in the process list.
+const PASSWORD_VARIABLE: &str = "REDISCLI_AUTH";
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Source {
+    seed: Address,
+    tls: Option<TlsConnector>,
+    login: Option<Credentials>,
+    /// A cluster's map when the copy started.
+    cluster: Option<SlotMap>,
+}
+
+impl Source {
+    pub fn new(url: &str, args: &ImportArgs) -> Result<Self> {
+        ensure!(
+            !url.contains('@'),
+            "--from takes no credentials: use --from-user and {PASSWORD_VARIABLE}"
+        );
+        let url: http::Uri = url.parse().context("--from is not a URL")?;
+        let scheme = args.from_ca.as_ref().map_or("redis", |_| "rediss");
+        ensure!(
+            url.scheme_str() == Some(scheme),
+            "--from must begin with redis://, or with rediss:// together with --from-ca"
+        );
+        ensure!(
+            url.path() == "/" && url.query().is_none(),
+            "--from must end after the port: all databases are imported"
+        );
+        let host = url.host().context("--from has no host")?;
+        let has_port = url.authority().is_some_and(|it| it != host);
+        ensure!(
+            has_port == url.port().is_some(),
+            "--from has an invalid port"
+        );
+        let mut tls = None;
+        if let Some(file) = &args.from_ca {
+            let pem =
+                std::fs::read(file).with_context(|| format!("cannot read {}", file.display()))?;
+            let mut config = quorate_certificates::anonymous_client(&pem)?;
+            if let Some(files) = args.from_cert.as_deref().zip(args.from_key.as_deref()) {
+                config.client_auth_cert_resolver = read_identity(files)?;
+            }
+            tls = Some(Arc::new(config).into());
+        }
+        let password = std::env::var(PASSWORD_VARIABLE)
+            .ok()
+            .filter(|it| !it.is_empty());
+        let user = args.from_user.clone();
+        ensure!(
+            user.is_none() || password.is_some(),
+            "--from-user needs {PASSWORD_VARIABLE}"
+        );
+        Ok(Self {
+            seed: (
+                host.trim_matches(['[', ']']).into(),
+                url.port_u16().unwrap_or(6379),
+            ),
+            tls,
+            login: password.map(|secret| Credentials { user, secret }),
+            cluster: None,
+        })
+    }
+
+    /// Reads the topology for a new copy, and returns the number of shards.
+    pub async fn discover(&mut self) -> Result<usize> {
+        if self.cluster.is_none() {
+            let info = self.dial(&self.seed).await?.call("INFO cluster").await?;
+            if info.field("cluster_enabled") != Some(1) {
+                return Ok(1);
+            }
+        }
+        let map = self.slot_map().await?;
+        Ok(self.cluster.insert(map).primaries.len())
+    }
+
+    /// The current primary of each shard. Fails if slots have moved, because the streams of two
+    /// shards have no common order.
+    pub async fn primaries(&self) -> Result<Vec<Address>> {
+        let Some(initial) = &self.cluster else {
+            return Ok(vec![self.seed.clone()]);
+        };
+        let map = self.slot_map().await?;
+        if map.shards != initial.shards {
+            return Err(transient("slots of the source have moved"));
+        }
+        Ok(map.primaries)
+    }
+
+    async fn slot_map(&self) -> Result<SlotMap> {
+        let mut map = self.slot_map_of(&self.seed).await;
+        for node in self.cluster.iter().flat_map(|it| &it.nodes) {
+            if map.is_err() {
+                map = self.slot_map_of(node).await;
+            }
+        }
+        map
+    }
+
+    async fn slot_map_of(&self, node: &Address) -> Result<SlotMap> {
+        SlotMap::read(&mut self.dial(node).await?, &node.0).await
+    }
+
+    pub async fn dial(&self, (host, port): &Address) -> Result<Connection> {
+        let connect = async {
+            let tcp = TcpStream::connect((host.as_str(), *port)).await?;
+            tcp.set_nodelay(true)?;
+            anyhow::Ok::<Box<dyn Stream>>(match &self.tls {
+                Some(tls) => Box::new(tls.connect(host.clone().try_into()?, tcp).await?),
+                None => Box::new(tcp),
+            })
+        };
+        let stream = tokio::time::timeout(CONNECT_TIMEOUT, connect).await;
+        let stream = stream.map_err(Into::into).flatten().map_err(transient);
+        let stream = stream.with_context(|| format!("cannot connect to {host}:{port}"))?;
+        Connection::open(stream, self.login.as_ref()).await
+    }
+}

@@ -1,0 +1,195 @@
+//! What the target can hold, and the list of what it cannot.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use anyhow::{Result, ensure};
+use quorate_cache_formats::Value;
+use quorate_cache_formats::file::KeyValue;
+use quorate_resp::Request;
+use quorate_wire::Limit;
+use quorate_wire::cache::{MAX_KEY_BYTES, MAX_REQUEST_BYTES, MAX_VALUE_BYTES};
+
+use super::progress::say;
+use super::rewrite::{self, ARGUMENT_OVERHEAD, groups_payload, wire_bytes};
+
+const MAX_LISTED_NAMES: usize = 10;
+
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum TargetKind {
+    Cache,
+    CacheCluster,
+    GeoStore,
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct TargetLimits {
+    pub kind: TargetKind,
+    key_bytes: usize,
+    /// Of a set's or sorted set's member, and of a field name.
+    member_bytes: usize,
+    value_bytes: usize,
+    request_bytes: usize,
+    collection_bytes: usize,
+}
+
+impl TargetLimits {
+    pub const GEO_STORE: Self = Self {
+        kind: TargetKind::GeoStore,
+        key_bytes: 4 << 10,
+        member_bytes: 4 << 10,
+        value_bytes: 1 << 20,
+        request_bytes: 4 << 20,
+        collection_bytes: usize::MAX,
+    };
+
+    pub fn of_cache(spec: &serde_json::Value) -> Result<Self> {
+        let is_cluster = spec["mode"] == "Cluster";
+        ensure!(
+            is_cluster || spec["shards"].as_u64() <= Some(1),
+            "the members of this Cache are independent: use mode Cluster, or one shard"
+        );
+        let mut origins = spec["origins"].as_array().into_iter().flatten();
+        ensure!(
+            origins.all(|it| it["writeThrough"] != true),
+            "the import would write to an origin: turn on writeThrough afterwards"
+        );
+        let field = |name: &str| spec["limits"][name.trim_start_matches("limits.")].as_i64();
+        let limit = |limit: Limit| field(limit.field).unwrap_or(limit.default) as usize;
+        Ok(Self {
+            kind: if is_cluster {
+                TargetKind::CacheCluster
+            } else {
+                TargetKind::Cache
+            },
+            key_bytes: limit(MAX_KEY_BYTES),
+            member_bytes: limit(MAX_VALUE_BYTES),
+            value_bytes: limit(MAX_VALUE_BYTES),
+            request_bytes: limit(MAX_REQUEST_BYTES),
+            collection_bytes: field("maxCollectionBytes").map_or(usize::MAX, |it| it as usize),
+        })
+    }
+
+    pub fn databases(&self) -> u64 {
+        if self.kind == TargetKind::CacheCluster {
+            1
+        } else {
+            16
+        }
+    }
+
+    pub fn admits_key(&self, database: u64, key: &[u8]) -> bool {
+        database < self.databases() && key.len() <= self.key_bytes
+    }
+
+    /// A member closes the connection on a request that is too large.
+    pub fn admits_request(&self, request: &Request) -> bool {
+        let size = wire_bytes(request);
+        size <= self.request_bytes.min(32 * rewrite::MAX_REQUEST_BYTES)
+            && request.args().iter().all(|it| it.len() <= self.value_bytes)
+    }
+
+    /// Why the target cannot hold a key.
+    pub fn objection(&self, entry: &KeyValue) -> Option<String> {
+        let is_geo_store = self.kind == TargetKind::GeoStore;
+        match &entry.value {
+            Value::Unsupported(feature) => Some(feature.clone()),
+            Value::Stream(_) if is_geo_store => Some("streams".into()),
+            Value::String(it) if is_geo_store && it.starts_with(b"HYLL") => {
+                Some("HyperLogLogs in Redis's format".into())
+            }
+            _ if entry.database >= self.databases() => {
+                Some(format!("databases above {}", self.databases() - 1))
+            }
+            _ => self.exceeded_size(entry),
+        }
+    }
+
+    fn exceeded_size(&self, KeyValue { key, value, .. }: &KeyValue) -> Option<String> {
+        let lengths = || value.strings().map(Vec::len);
+        let longest = lengths().max().unwrap_or(0);
+        let total = |overhead: usize| lengths().map(|it| it + overhead).sum::<usize>();
+        let mut member = 0;
+        let mut groups = 0;
+        // The largest part that cannot be split between requests.
+        let mut element = longest;
+        // As `limits.maxCollectionBytes` counts.
+        let mut collection = total(10);
+        match value {
+            Value::String(_) => collection = 0,
+            Value::Set(_) | Value::SortedSet(_) => member = longest,
+            Value::Hash(_) => {
+                member = lengths().step_by(2).max().unwrap_or(0);
+                element += member;
+                collection = total(1);
+            }
+            Value::Stream(stream) => {
+                groups = groups_payload(stream).len();
+                let sizes = stream
+                    .entries
+                    .iter()
+                    .map(|(_, fields)| fields.iter().map(|it| it.len() + ARGUMENT_OVERHEAD).sum());
+                element = sizes.fold(groups, usize::max);
+            }
+            Value::List(_) | Value::Unsupported(_) => {}
+        }
+        let request = key.len() + element + 8 * ARGUMENT_OVERHEAD;
+        [
+            ("keys", key.len(), self.key_bytes),
+            ("values", longest, self.value_bytes),
+            ("members and field names", member, self.member_bytes),
+            ("consumer groups", groups, self.value_bytes),
+            ("requests", request, self.request_bytes),
+            ("collections", collection, self.collection_bytes),
+        ]
+        .into_iter()
+        .find(|(_, size, max)| size > max)
+        .map(|(what, _, max)| format!("{what} over {max} bytes"))
+    }
+}
+
+/// The names of what the target cannot hold, by reason.
+pub(super) struct Unsupported {
+    may_skip: bool,
+    names: BTreeMap<String, BTreeSet<String>>,
+    reported_reasons: usize,
+}
+
+impl Unsupported {
+    pub fn new(may_skip: bool) -> Self {
+        Self {
+            may_skip,
+            names: BTreeMap::new(),
+            reported_reasons: 0,
+        }
+    }
+
+    pub fn add(&mut self, reason: String, name: String) {
+        self.names.entry(reason).or_default().insert(name);
+    }
+
+    pub fn count(&self) -> usize {
+        self.names.values().map(BTreeSet::len).sum()
+    }
+
+    pub fn print(&self) {
+        for (reason, names) in &self.names {
+            say(&format!("not supported: {reason} ({})", names.len()));
+            names
+                .iter()
+                .take(MAX_LISTED_NAMES)
+                .for_each(|it| say(&format!("  {it}")));
+        }
+    }
+
+    /// Prints the list if it has a new reason. Fails unless it is empty or may be skipped.
+    pub fn check(&mut self) -> Result<()> {
+        if std::mem::replace(&mut self.reported_reasons, self.names.len()) < self.names.len() {
+            self.print();
+        }
+        ensure!(
+            self.may_skip || self.names.is_empty(),
+            "the target cannot hold everything: remove it from the source, raise spec.limits, or pass --skip-unsupported"
+        );
+        Ok(())
+    }
+}
