@@ -115,6 +115,7 @@ const CACHE: &[Row] = &[
         "quorate connect $R -- redis-cli cluster nodes | grep -c ' 127.0.0.1:'",
         "3",
     ),
+    Fails("quorate cache import $R -f /dev/null", "has keys*--flush"),
 ];
 
 const RATE_LIMITER: &[Row] = &[Prints(

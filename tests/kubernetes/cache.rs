@@ -73,10 +73,25 @@ fn check_standalone(cluster: &Cluster) -> Result<()> {
         let after = alone.served_by(1)?.remove(0);
         Ok((redis(&after, &["get", "greeting"])? == "hello\n").then_some(()))
     })?;
+    check_export_and_import(&alone)?;
     alone.scale(2)?;
     alone.served_by(2)?;
     alone.delete()?;
     alone.wait_gone()
+}
+
+/// Exports the key `greeting` with redis-cli, and imports it through a port-forward.
+fn check_export_and_import(alone: &Resource) -> Result<()> {
+    let endpoint = alone.served_by(1)?.remove(0);
+    let file = tempfile::NamedTempFile::new()?;
+    let path = file.path().display().to_string();
+    redis(&endpoint, &["--rdb", &path])?;
+    ensure!(redis(&endpoint, &["del", "greeting"])? == "1\n");
+    run(alone
+        .cluster
+        .quorate(&["cache", "import", alone.name, "-f", &path]))?;
+    ensure!(redis(&endpoint, &["get", "greeting"])? == "hello\n");
+    Ok(())
 }
 
 fn redis(endpoint: &str, command: &[&str]) -> Result<String> {

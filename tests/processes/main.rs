@@ -17,6 +17,7 @@ mod contract;
 mod contract_table;
 mod demonstrations;
 mod diagnostics;
+mod fuzzers;
 mod geo_store;
 mod install;
 mod invalid_spec;

@@ -8,6 +8,7 @@ mod faults;
 mod features;
 mod health;
 mod memory;
+mod migration;
 mod persistence;
 mod primary;
 mod replicated;

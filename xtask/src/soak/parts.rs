@@ -299,6 +299,8 @@ pub const PARTS: &[Part] = &[
                     "1",
                     "--skip=lab::",
                     "--skip=openapi::",
+                    "--skip=cache::migration::",
+                    "--skip=fuzzers::",
                     "--skip=rollouts::",
                     "--skip=commit_log::suites::",
                     "--skip=releases::",
@@ -415,6 +417,22 @@ pub const PARTS: &[Part] = &[
                 &["--include-ignored", "--nocapture", "librdkafka::"],
             ),
         ],
+    },
+    Part {
+        name: "redis-migration",
+        about: "imports from Redis and Valkey under faults, round trips, and the migration guide with Sidekiq and Celery",
+        steps: &[
+            BINARIES,
+            Cargo(
+                PROCESSES,
+                &["--include-ignored", "--nocapture", "cache::migration::"],
+            ),
+        ],
+    },
+    Part {
+        name: "fuzzers",
+        about: "libFuzzer with AddressSanitizer on the RDB parser and on Lua, for ten minutes each",
+        steps: &[Cargo(PROCESSES, &["--ignored", "--nocapture", "fuzzers::"])],
     },
     Part {
         name: "memory",

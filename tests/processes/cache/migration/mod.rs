@@ -1,0 +1,53 @@
+//! Moves data between Redis and Quorate. The scripts beside this file use only `quorate` and Redis's
+//! own programs.
+
+use anyhow::Result;
+use quorate_testkit::redis_py_path;
+
+use super::{Cache, EXAMPLE, FOLDER};
+use crate::shell::cached;
+use crate::test_lock::lock_machine;
+
+const INSTALL: &str = "
+micromamba create -qy -p $PWD/valkey -c conda-forge valkey-server=9.1.0
+micromamba create -qy -p $PWD/redis6 -c conda-forge redis-server=6.2.6
+micromamba create -qy -p $PWD/redis8 -c conda-forge redis-server=8.8.0
+python3 -m pip install -q --target python redis==5.2.1 celery==5.5.3
+";
+
+fn run_script(environment: &str, script: &str) -> Result<()> {
+    let _lock = lock_machine();
+    let cache = Cache::start(EXAMPLE, tempfile::tempdir()?)?;
+    let command = format!("{environment} python3 -B {FOLDER}/migration/{script}");
+    print!("{}", cache.run_shell(&[&command])?);
+    Ok(())
+}
+
+fn run_with_fetched_servers(script: &str) -> Result<()> {
+    let folder = cached("redis-migration-1", INSTALL)?;
+    run_script(
+        &format!("SERVERS='{0}' PYTHONPATH='{0}/python'", folder.display()),
+        script,
+    )
+}
+
+#[test]
+fn a_redis_is_followed_and_loads_the_export() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
+    run_script(
+        &format!("PYTHONPATH='{}'", redis_py_path()?),
+        "imports.py round_trip",
+    )
+}
+
+#[test]
+#[ignore = "the servers must be fetched: make soak PART=redis-migration"]
+fn every_source_and_target_survives_faults() -> Result<()> {
+    run_with_fetched_servers("imports.py")
+}
+
+#[test]
+#[ignore = "it needs Debian's ruby-sidekiq: make soak PART=redis-migration"]
+fn sidekiq_and_celery_move_in_survive_crashes_and_move_back() -> Result<()> {
+    run_with_fetched_servers("queues.py")
+}
