@@ -45,7 +45,7 @@ def fill(client, sizes, streams=True):
             batch.zadd(b"zset" + name, {it: rng.choice(scores) for it in items})
             if streams:
                 batch.execute_command("PFADD", b"hll" + name, *items)
-                fill_stream(batch, b"stream" + name, items, rng)
+                fill_stream(batch, f"stream{shape}:{size}", items, rng)
     # A listpack element's length takes another byte at each of these.
     for length in [*range(124, 128), *range(16376, 16381)]:
         batch.rpush("boundaries", b"x" * length)

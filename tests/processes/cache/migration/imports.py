@@ -23,6 +23,9 @@ def follow(source, target="demo"):
 def round_trip(version=None, sizes=(1, 130)):
     source = Server(version)
     fill(source.client, sizes)
+    if not version:
+        # Redis 7.0 reads one of these sizes from no later server.
+        source.client.delete("stream-boundaries")
     with writing(connect(source.url), ALL_WRITES):
         job = follow(source)
         source.client.client_kill_filter(_type="slave")

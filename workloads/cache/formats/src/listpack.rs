@@ -31,7 +31,7 @@ fn next_element(rest: &mut &[u8]) -> Option<Vec<u8>> {
         0xf4 => decimal(rest.split_off(..8)?),
         _ => return None,
     };
-    // Servers differ in whether they pad a length of all ones with a leading zero.
+    // Redis 7.0 pads lengths such as 16383 with a leading zero. Redis 8.8 and Valkey 9.1 do not.
     let padding = usize::from(*rest.first()? == 0);
     rest.split_off(..padding + seven_bit_digits(before - rest.len()))?;
     Some(element)
@@ -79,8 +79,7 @@ impl Listpack {
         self.bytes.extend_from_slice(encoding);
         self.bytes.extend_from_slice(data);
         let length = encoding.len() + data.len();
-        // Redis takes another digit one early, except for the second.
-        let digits = seven_bit_digits(length + usize::from(length > 0x7f));
+        let digits = seven_bit_digits(length);
         for at in (0..digits).rev() {
             let continues = u8::from(at + 1 < digits) << 7;
             self.bytes
