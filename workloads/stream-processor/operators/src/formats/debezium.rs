@@ -2,7 +2,7 @@
 
 use quorate_stream_sql::{DataType, Debezium, Encoding, Field, KafkaTable, Metadata, Row, Value};
 
-use super::{Decoder, FormatError, Schemas, check_null};
+use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null};
 use crate::change::{Change, ChangeKind};
 
 fn event_fields(row: &[Field]) -> Vec<Field> {
@@ -22,9 +22,19 @@ fn with_fields(value: &Encoding, fields: Vec<Field>) -> Encoding {
     }
 }
 
-/// The encoding of the rows that [`event`] returns.
-pub fn event_encoding(value: &Encoding) -> Encoding {
+pub(super) fn event_encoding(value: &Encoding) -> Encoding {
     with_fields(value, event_fields(&value.fields))
+}
+
+/// Encodes the rows that [`event`] returns. Their Avro schema is nullable like Flink's, so that a
+/// subject stays compatible when a script moves.
+pub fn event_encoder(value: &Encoding, default_registry: Option<&str>) -> Encoder {
+    let mut encoder = Encoder::new(&event_encoding(value), default_registry);
+    if let Some(SchemaRequest::Register { schema, .. }) = &mut encoder.registration {
+        *schema = format!(r#"["null",{schema}]"#);
+        encoder.is_nullable = true;
+    }
+    encoder
 }
 
 /// The event for a change. As in Flink, an update is written as a delete and a create.

@@ -153,6 +153,8 @@ pub struct Encoder {
     encoding: Encoding,
     /// Present for `avro-confluent`.
     registration: Option<SchemaRequest>,
+    /// Whether the registered schema is a union of null and the record.
+    is_nullable: bool,
 }
 
 impl Encoder {
@@ -169,6 +171,7 @@ impl Encoder {
         Self {
             encoding: encoding.clone(),
             registration,
+            is_nullable: false,
         }
     }
 
@@ -205,6 +208,8 @@ impl Encoder {
                 .ok_or_else(|| FormatError::Pending(request.clone()))?;
             out.push(MAGIC);
             out.extend_from_slice(&id.to_be_bytes());
+            // The index of the second branch, in zigzag encoding.
+            out.extend(self.is_nullable.then_some(2));
         }
         match format {
             Format::Json(options) => write_object(values, options, out),

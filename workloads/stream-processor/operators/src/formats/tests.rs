@@ -317,3 +317,81 @@ fn avro_fields_resolve_by_the_aliases_of_either_schema() {
     });
     assert_eq!(decode(&table, &bytes, &written), r#"{"a":1,"b":2,"c":3}"#);
 }
+
+/// Each case has columns, options, a row as JSON, and the record that Flink 2.3.0 wrote for it.
+/// Only the schema ID is changed.
+#[test]
+fn records_equal_flinks() {
+    for case in include_str!("records.txt").split("\n\n") {
+        let [columns, options, text, expected] = Vec::from_iter(case.lines())[..] else {
+            panic!("malformed: {case}")
+        };
+        let sql = format!(
+            "CREATE TABLE t ({columns}) WITH ('connector' = 'kafka', 'topic' = 't', {options}); INSERT INTO t SELECT * FROM t"
+        );
+        let plan = quorate_stream_sql::compile(&sql).unwrap();
+        let table = plan.kafka_tables()[0];
+        let encoding = match table.debezium {
+            Some(_) => debezium::event_encoding(&table.value),
+            None => table.value.clone(),
+        };
+        let mut schemas = Schemas::default();
+        let mut row = vec![Value::Null; encoding.fields.len()];
+        Decoder::new(&json(encoding.fields.clone()), None)
+            .decode(text.as_bytes(), &mut row, &schemas)
+            .unwrap();
+        let encoder = match table.debezium {
+            Some(_) => debezium::event_encoder(&table.value, Some("r")),
+            None => Encoder::new(&encoding, Some("r")),
+        };
+        if let Some(request) = encoder.pending(&schemas)
+            && let SchemaRequest::Register { schema, .. } = &request
+        {
+            schemas = self::schemas(schema);
+            schemas
+                .insert(SchemaResponse {
+                    request,
+                    result: Ok(Resolved::Id(7)),
+                })
+                .unwrap();
+        }
+        let mut record = Vec::new();
+        encoder.encode(&row, &mut record, &schemas).unwrap();
+        assert_eq!(record.escape_ascii().to_string(), expected, "{options}");
+        // Without a null literal, CSV reads a null string as an empty one.
+        let text = if options == "'format' = 'csv'" {
+            text.replace("null", "\"\"")
+        } else {
+            text.to_owned()
+        };
+        assert_eq!(decode(&encoding, &record, &schemas), text, "{options}");
+        if let Some(mut events) = debezium::EventDecoder::new(table, Some("r")) {
+            let mut changes = Vec::new();
+            events
+                .decode(
+                    &record,
+                    vec![Value::Null; table.value.fields.len()],
+                    &schemas,
+                    &mut changes,
+                )
+                .unwrap();
+            assert_eq!(debezium::event(&table.value, &changes[0]), Ok(row));
+        }
+        check_mutations(&encoding, &record, &schemas);
+    }
+}
+
+fn check_mutations(encoding: &Encoding, record: &[u8], schemas: &Schemas) {
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..300 {
+        let mut mutated = record.to_vec();
+        let at = random.usize(..record.len());
+        let byte = [random.u8(..), record[random.usize(..record.len())]][random.usize(..2)];
+        mutated.splice(at..at + random.usize(..2), vec![byte; random.usize(..3)]);
+        let result = decode(encoding, &mutated, schemas);
+        assert!(
+            !result.starts_with('{') || serde_json::from_str::<serde_json::Value>(&result).is_ok(),
+            "{result}"
+        );
+    }
+}

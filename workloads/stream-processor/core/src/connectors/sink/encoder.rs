@@ -48,8 +48,12 @@ impl RecordEncoder {
         default_registry: Option<&str>,
         registry: &mut Registry,
     ) -> Self {
-        let mut part = |encoding: &Encoding| {
-            let encoder = Encoder::new(encoding, default_registry);
+        let mut part = |encoding: &Encoding, has_events: bool| {
+            let encoder = if has_events {
+                debezium::event_encoder(encoding, default_registry)
+            } else {
+                Encoder::new(encoding, default_registry)
+            };
             if let Some(request) = encoder.pending(&registry.schemas) {
                 registry.request(&request);
             }
@@ -65,13 +69,12 @@ impl RecordEncoder {
             }
         };
         let event_rows = table.debezium.is_some().then(|| table.value.clone());
-        let events = event_rows.as_ref().map(debezium::event_encoding);
         Self {
             event_rows,
             upsert: table.upsert,
             metadata: table.metadata.clone(),
-            key: table.key.as_ref().map(&mut part),
-            value: part(events.as_ref().unwrap_or(&table.value)),
+            key: table.key.as_ref().map(|key| part(key, false)),
+            value: part(&table.value, table.debezium.is_some()),
             headers: Vec::new(),
         }
     }

@@ -115,3 +115,19 @@ fn a_debezium_event_with_its_schema_has_metadata() {
         (r#"+"1970-01-01 00:00:02","t""#.into(), 1)
     );
 }
+
+/// Flink 2.3.0 reads the same rows.
+#[test]
+fn csv_that_ignores_parse_errors_skips_only_a_record_with_too_many_fields() {
+    let records = [
+        " 3 , b , 4",
+        "5,a",
+        "6,a,7,8",
+        "7,a,x",
+        "9, \"a\" ,1",
+        "10,a,1,",
+    ];
+    let options = "'format' = 'csv', 'csv.ignore-parse-errors' = 'true'";
+    let (rows, _) = copy("n INT, a STRING, b INT", options, &records);
+    assert_eq!(rows, r#"+" b ",4 +"a",null +"a",null +" \"a\" ",1 +"a",1"#);
+}
