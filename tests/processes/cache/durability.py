@@ -82,7 +82,7 @@ def kill_all(wipes_primaries: bool = False) -> None:
     for ordinal, info in enumerate(infos):
         if wipes_primaries and info["role"] == "master":
             volume = next(Path("state/volumes").rglob(f"data-demo-che-{ordinal}"))
-            shutil.rmtree(volume / "snapshots")
+            shutil.rmtree(volume / "blobs")
         os.kill(info["process_id"], signal.SIGKILL)
 
 

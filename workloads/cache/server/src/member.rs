@@ -12,7 +12,7 @@ use crate::backends::{Backends, OriginClient, TierFile};
 use crate::connection_limits::ConnectionLimits;
 use crate::data::{self, Metrics, Options, RssSampler};
 use crate::http::{Api, authenticated};
-use crate::persistence::{BackupSource, Persistence};
+use crate::persistence::{BackupSource, Persistence, adopt_standalone_keys};
 use crate::settings::{MemberSettings, Mode};
 use crate::status::CacheStatusSource;
 use crate::{KIND, acl_file, cluster, hot_keys, password};
@@ -30,6 +30,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         }
         _ => None,
     };
+    if let Some(dir) = &settings.data_dir
+        && settings.mode != Mode::Standalone
+    {
+        adopt_standalone_keys(dir).context("data-dir")?;
+    }
     settings.placement.resolve(&member.stop).await?;
     let clients = member.bind_public("client", settings.client_port).await?;
     let http = member.bind_public("http", settings.http_port).await?;
@@ -167,13 +172,7 @@ fn backends(settings: &MemberSettings, member: &Member) -> anyhow::Result<Backen
         .as_ref()
         .filter(|_| settings.tier_bytes > 0);
     let tier = folder
-        .map(|folder| {
-            TierFile::open(
-                folder,
-                settings.tier_bytes,
-                settings.snapshot_interval_seconds > 0,
-            )
-        })
+        .map(|folder| TierFile::open(folder, settings.tier_bytes, settings.keeps_tier()))
         .transpose()
         .context("cannot create the tier's file in data-dir")?;
     let origins = settings

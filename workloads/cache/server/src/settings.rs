@@ -185,6 +185,11 @@ impl From<Policy> for Eviction {
 }
 
 impl MemberSettings {
+    /// Whether the tier's values outlast the process.
+    pub fn keeps_tier(&self) -> bool {
+        self.mode == Mode::Standalone && self.snapshot_interval_seconds > 0
+    }
+
     /// The parsed origins.
     pub fn origins(&self) -> serde_json::Result<Vec<Origin>> {
         serde_json::from_str(&self.origins)

@@ -6,7 +6,7 @@
 use std::fs;
 use std::io::ErrorKind;
 use std::os::unix::fs::DirBuilderExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, Result, bail, ensure};
 use quorate_backup::{Backup, BackupStore, Contents, Sink};
@@ -85,17 +85,15 @@ pub fn read(snapshot: &Backup, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) 
 pub struct SnapshotFolder(pub PathBuf);
 
 impl SnapshotFolder {
-    pub const NAME: &str = "snapshots";
     /// The subfolder of the append-only log.
     pub const LOG: &str = "log";
 
-    pub fn create(data_dir: &Path) -> Result<Self> {
-        let path = data_dir.join(Self::NAME);
+    pub fn create(path: PathBuf) -> Result<Self> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
             .create(&path)?;
-        fs::File::open(data_dir)?.sync_all()?;
+        fs::File::open(path.join(".."))?.sync_all()?;
         Ok(Self(path))
     }
 

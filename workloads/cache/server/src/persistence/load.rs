@@ -79,6 +79,7 @@ impl Persistence {
             provenance: Provenance::Standalone,
         };
         folder::read(&snapshot, &mut |record| match record {
+            Record::Header { .. } if self.tier.is_none() => Ok(()),
             Record::Header { tier_bytes } => self.data.begin_load(tier_bytes),
             Record::Frames(frames) => loader.push(frames),
             Record::Checkpoint(found) => {

@@ -1,6 +1,7 @@
 //! A member's persistence: snapshots, and optionally an append-only log that they compact.
 
 mod backup;
+mod data_dir;
 mod folder;
 mod load;
 mod metrics;
@@ -33,6 +34,7 @@ use crate::data::{SnapshotHandle, SnapshotReceiver, snapshot_channel};
 use crate::settings::{MemberSettings, Mode};
 
 pub use backup::BackupSource;
+pub use data_dir::adopt_standalone_keys;
 pub use metrics::PersistenceMetrics;
 
 const LOG_FAILED: &str = "LogFailed";
@@ -73,12 +75,14 @@ impl Persistence {
         if tier.is_none() {
             ignore_missing(fs::remove_file(data_dir.join(TierFile::NAME)))?;
         }
+        let keys_dir = data_dir::keys_dir(data_dir, settings.mode);
         if settings.snapshot_interval_seconds == 0 {
-            ignore_missing(fs::remove_dir_all(data_dir.join(SnapshotFolder::NAME)))?;
+            ignore_missing(fs::remove_dir_all(keys_dir))?;
             return Ok(None);
         }
         let (data, receiver) = snapshot_channel();
-        let folder = SnapshotFolder::create(data_dir)?;
+        let folder = SnapshotFolder::create(keys_dir)?;
+        let tier = tier.filter(|_| settings.keeps_tier());
         let fsync = settings.append_fsync.map(AppendFsync::from);
         let persistence = Self {
             log_options: LogFileOptions {
@@ -95,8 +99,8 @@ impl Persistence {
                 status,
                 is_sharded: settings.mode == Mode::Cluster,
             }),
+            tier_bytes: tier.as_ref().map_or(0, |_| settings.tier_bytes),
             tier,
-            tier_bytes: settings.tier_bytes,
             schedule: Schedule {
                 interval: Duration::from_secs(settings.snapshot_interval_seconds.into()),
                 max_log_bytes: settings.memory_bytes / 2,
