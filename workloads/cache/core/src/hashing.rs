@@ -44,6 +44,11 @@ impl Hashing {
         }
     }
 
+    /// Whether keys are indexed by their Redis Cluster slots.
+    pub fn has_cluster_slots(&self) -> bool {
+        self.in_cluster
+    }
+
     pub fn hash(&self, name: &[u8]) -> u64 {
         #[cfg(test)]
         HASHER_CALLS.with(|count| count.set(count.get() + 1));

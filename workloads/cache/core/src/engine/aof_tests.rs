@@ -187,3 +187,13 @@ fn a_shard_restores_its_own_slots_and_refuses_other_databases() {
         Err(SlotFilterError::Database(3))
     );
 }
+
+#[test]
+fn a_part_of_a_backup_replaces_only_its_own_slots_on_a_standalone_member() {
+    let mut target = Client::new(Settings::default());
+    target.request("mset a 1 b 2");
+    let others = (0..slot::SLOTS).filter(|it| *it != slot::of(b"a"));
+    let part = SlotFilter::new(others.collect()).push(&[]).unwrap();
+    target.engine.load(&part, 0).unwrap();
+    target.check(&[("exists a", ":1"), ("exists b", ":0")]);
+}

@@ -4,7 +4,8 @@ use super::{Cause, DATABASES, Key, Keyspace, MAX_VALUE_LEN};
 use crate::change::{Change, CorruptFrame};
 use crate::collection::{Collection, Edit};
 use crate::memory::{EntryLayout, Kind};
-use crate::slot::Slots;
+use crate::slot::{self, SLOTS, Slots};
+use crate::table::Table;
 
 impl Keyspace {
     /// Applies one replicated change.
@@ -130,6 +131,12 @@ impl Keyspace {
                 Ok(())
             }
             Change::Flush { .. } => return Err(CorruptFrame),
+            Change::Drop { slots }
+                if !self.hashing().has_cluster_slots() && slots != Slots::all() =>
+            {
+                self.drop_cluster_slots(&slots);
+                Ok(())
+            }
             Change::Drop { slots } => {
                 self.drop_slots(&slots);
                 Ok(())
@@ -137,6 +144,17 @@ impl Keyspace {
         };
         // A replica that cannot store an entry has diverged from its primary.
         result.map_err(|_| CorruptFrame)
+    }
+
+    /// Applies a drop from a cluster's backup to a standalone member, whose index has other slots.
+    fn drop_cluster_slots(&mut self, slots: &Slots) {
+        for table in 0..SLOTS {
+            let addrs = self.index.table(0, table).into_iter().flat_map(Table::iter);
+            let dropped: Vec<_> = addrs
+                .filter(|addr| slots.contains(slot::of(self.entry(*addr).key())))
+                .collect();
+            dropped.into_iter().for_each(|addr| self.delete(addr));
+        }
     }
 
     fn checked_key<'a>(&self, database: u8, name: &'a [u8]) -> Result<Key<'a>, CorruptFrame> {
