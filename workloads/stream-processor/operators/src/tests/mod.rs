@@ -7,3 +7,4 @@ mod job;
 mod ordered;
 mod scalar;
 mod stateful;
+mod time_zones;
