@@ -1,6 +1,7 @@
 """Scenarios of `quorate cache import` and `redis-cli --rdb`. Arguments select some by name."""
 
 import sys
+from pathlib import Path
 
 import redis
 from data import CACHE_WRITES, STANDALONE_WRITES, WRITES
@@ -103,6 +104,8 @@ def refusals():
     target.set("kept", 2)
     job.process.terminate()
     assert 'differs from the source in GET of "kept"' in job.output(1)
+    source.client.replicaof(*url_of().removeprefix("redis://").split(":"))
+    eventually(lambda: "aborted replication" in (source.directory / "log").read_text())
 
 
 def tls_and_password():
@@ -190,6 +193,18 @@ def tier_and_eviction():
     assert_equal(contents(export(tiered, "valkey").url), contents(source.url))
 
 
+def memory():
+    source = Server("valkey")
+    source.client.eval("for i = 1, 200000 do redis.call('setrange', i, 500, i) end", 0)
+    target = create("Cache", "measured", {})
+    Import(target, "--from", source.url, "--idle=0").output()
+    assert export(target, "valkey").client.dbsize() == 200000
+    status = Path(f"/proc/{redis.from_url(url_of(target)).info()['process_id']}/status").read_text()
+    peak, final = (int(status.split(it)[1].split()[0]) for it in ["VmHWM:", "VmRSS:"])
+    print(f"RSS: {peak} KiB at the peak, {final} KiB at the end")
+    assert peak < final * 1.1
+
+
 for scenario in [
     round_trip,
     versions,
@@ -199,6 +214,7 @@ for scenario in [
     clusters,
     geo_store,
     tier_and_eviction,
+    memory,
 ]:
     if scenario.__name__ in sys.argv or len(sys.argv) == 1:
         with CLEANUP:

@@ -29,8 +29,8 @@ pub struct Client {
     pub session: RefCell<Session>,
     pub mailbox: RefCell<Mailbox>,
     pub blocked: RefCell<Option<BlockedRequest>>,
-    /// Whether it has sent `REPLCONF rdb-only 1`.
-    pub is_rdb_only: Cell<bool>,
+    /// Whether its `REPLCONF` was refused. A replica ignores that, and goes on to `SYNC`.
+    pub is_replica: Cell<bool>,
     is_closing: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
@@ -83,7 +83,7 @@ impl Client {
             session: RefCell::new(session),
             mailbox: RefCell::default(),
             blocked: RefCell::default(),
-            is_rdb_only: Cell::default(),
+            is_replica: Cell::default(),
             is_closing: Cell::new(is_closing),
             waker: RefCell::default(),
         }

@@ -17,16 +17,17 @@ const CHUNK_BYTES: usize = 256 << 10;
 /// How often the export's memory is counted while the client has not taken the last chunk.
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// A replica would load the file, and then miss every later write without noticing.
-const NO_REPLICAS: &str =
-    "ERR A Cache feeds no external replica: use redis-cli --rdb, 6.2 or later";
+const NO_REPLICAS: &str = "ERR A Cache feeds no external replica: use redis-cli --rdb";
 
 pub fn replconf(server: &mut Server, client: &Client, session: &Session, args: Args<'_>) {
     match (&args[1].to_ascii_lowercase()[..], &args[2], args.len()) {
-        (b"capa", ..) => {}
-        (b"rdb-only", b"1", 3) => client.is_rdb_only.set(true),
+        (b"capa", ..) | (b"rdb-only", b"1", 3) => {}
         // Filters nothing.
         (b"rdb-filter-only", b"", 3) => {}
-        _ => return server.reply(session).error(NO_REPLICAS),
+        _ => {
+            client.is_replica.set(true);
+            return server.reply(session).error(NO_REPLICAS);
+        }
     }
     server.reply(session).ok();
 }
@@ -36,7 +37,7 @@ pub fn sync(server: &mut Server, client: &Client, session: &Session) {
     let client = server
         .clients
         .get(client.id)
-        .filter(|it| it.is_rdb_only.get());
+        .filter(|it| !it.is_replica.get());
     let Some((client, shared)) = client.zip(server.this.upgrade()) else {
         return server.reply(session).error(NO_REPLICAS);
     };
@@ -75,7 +76,8 @@ impl Transfer {
             self.client.mailbox.borrow_mut().is_closed = true;
         }
         self.client.wait_state.set(WaitState::None);
-        self.client.wake();
+        // No stream of writes follows, and a client that expects one must notice.
+        self.client.close();
     }
 
     async fn send_file(&mut self) -> io::Result<()> {
