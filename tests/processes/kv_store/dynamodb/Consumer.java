@@ -16,7 +16,7 @@ import com.amazonaws.services.kinesis.clientlibrary.types.ShutdownInput;
 import com.amazonaws.services.kinesis.metrics.impl.NullMetricsFactory;
 import java.util.concurrent.Executors;
 
-/** Prints the shard, key and change of each record, with the Kinesis Client Library. Arguments: the endpoint, the stream. */
+/** Prints each lease's checkpoint and each record, with the Kinesis Client Library. Arguments: the endpoint, the stream. */
 public class Consumer implements IRecordProcessor {
   private String shard;
 
@@ -36,6 +36,7 @@ public class Consumer implements IRecordProcessor {
 
   public void initialize(InitializationInput input) {
     shard = input.getShardId();
+    System.out.println(shard + " " + input.getExtendedSequenceNumber().getSequenceNumber());
   }
 
   public void processRecords(ProcessRecordsInput input) {
@@ -43,7 +44,8 @@ public class Consumer implements IRecordProcessor {
       var record = ((RecordAdapter) adapted).getInternalObject();
       var image = record.getDynamodb().getNewImage();
       var change = image == null ? record.getUserIdentity().getPrincipalId() : image.get("revision").getN();
-      System.out.println(shard + " " + record.getDynamodb().getKeys().get("id").getN() + " " + change);
+      var key = record.getDynamodb().getKeys().get("id").getN();
+      System.out.println(String.join(" ", shard, adapted.getSequenceNumber(), key, change));
     }
     checkpoint(input.getCheckpointer());
   }

@@ -86,7 +86,17 @@ def consume(libraries, *members):
     output = Path("records")
 
     def records():
-        return [line.split() for line in output.read_text().split("\n")[:-1]]
+        """After it loses a lease, the library repeats the records since its checkpoint. Any other repeat counts."""
+        found, replays = [], {}
+        for shard, number, *change in map(str.split, output.read_text().split("\n")[:-1]):
+            record = (shard, int(number) if number.isdigit() else 0, *change)
+            if not change:
+                replays[shard] = [it for it in found if it[0] == shard and it[1] > record[1]]
+            elif replays[shard]:
+                assert replays[shard].pop(0) == record
+            else:
+                found.append(record)
+        return [(shard, key, change) for shard, _, key, change in found]
 
     def update(key, expression="ADD revision :v", value=None):
         values = {":v": {"N": "1"}} | ({":w": value} if value else {})
