@@ -21,6 +21,7 @@ fn cut_off_under_load(members_per_region: usize) {
     let plan = format!(
         "target: {{kind: GeoStore, spec: {{replicas: {members_per_region}, sessionTimeoutMs: 100}}}}
 workload: {{type: crdt, routing: random}}
+rate: 100
 duration: 5s
 nemeses: [{{fault: partition, nodes: all, among: geo-ap, interval: 1s, duration: 4s}}]"
     );

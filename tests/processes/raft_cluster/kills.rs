@@ -8,6 +8,7 @@ fn serves_without_a_restart(fault: &str, nodes: &str) {
     let plan = format!(
         "target: RaftCluster
 workload: {{type: register, keys: 40, deletes: true, routing: random, timeout: 1s}}
+rate: 100
 duration: 7s
 nemeses: [{{fault: {fault}, nodes: {nodes}, interval: 1s, duration: 6s}}]"
     );

@@ -41,7 +41,8 @@ for seed in range(int(os.environ.get("SEEDS", "40"))):
     for _ in range(25):
         drawn = [rng.choice(family if rng.random() < 0.8 else templates) for _ in range(3)]
         group = [[rng.choice(WORDS.get(word, word).split()) for word in it] for it in drawn]
-        scripts = [["eval", SCRIPT, 0, *it] for it in group]
+        # Redis 7.0 refuses blocking pops in scripts, and a GeoStore runs them without waiting.
+        scripts = [it if it[0][0] == "b" else ["eval", SCRIPT, 0, *it] for it in group]
         commands += rng.choice([group, scripts, [["multi"], *group, ["exec"]]])
     connection = redis.Connection(host=host, port=port, db=3, protocol=2 + seed % 2)
     connection.send_packed_command(connection.pack_commands(commands))
