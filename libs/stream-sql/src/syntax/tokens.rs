@@ -32,15 +32,13 @@ pub(super) fn tokenize(
         let position = Position::START.narrow(token.span);
         match &mut token.token {
             Token::Whitespace(Whitespace::MultiLineComment(text)) if text.starts_with('+') => {
-                if !matches!(&previous.token, Token::Word(word) if word.keyword == Keyword::SELECT)
-                {
+                let follows_select =
+                    matches!(&previous.token, Token::Word(word) if word.keyword == Keyword::SELECT);
+                if !follows_select {
                     if let Some(options) = errors.check(parse_table_hints(&text[1..], position)) {
                         let mut hints = dialect.table_hints.borrow_mut();
-                        hints
-                            .entry(previous.span.start)
-                            .or_default()
-                            .0
-                            .extend(options);
+                        let (all, _) = hints.entry(previous.span.start).or_default();
+                        all.extend(options);
                     }
                     continue;
                 }
