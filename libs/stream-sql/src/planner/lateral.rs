@@ -1,7 +1,7 @@
 //! Correlated `LATERAL` subqueries, which become joins.
 //!
-//! The conditions on the outer row move to the join. An aggregate or a `LIMIT` is computed per value
-//! of the inner columns that those conditions compare, so they must then be equalities.
+//! The conditions on the outer row move to the join. An aggregate or a `LIMIT` is computed per
+//! value of the inner columns that those conditions compare, so they must then be equalities.
 
 use sqlparser::ast::{self, JoinConstraint};
 

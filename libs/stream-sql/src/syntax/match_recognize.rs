@@ -21,8 +21,8 @@ pub(crate) struct MatchClause {
     pub definitions: Vec<(Ident, Expr)>,
 }
 
-/// Rewrites `t MATCH_RECOGNIZE (...)` to `TABLE(MATCH_RECOGNIZE t MATCH_RECOGNIZE (...))`, because a
-/// dialect can extend only expressions.
+/// Rewrites `t MATCH_RECOGNIZE (...)` to `TABLE(MATCH_RECOGNIZE t MATCH_RECOGNIZE (...))`, because
+/// a dialect can extend only expressions.
 pub(super) fn wrap_clauses(input: Vec<TokenWithSpan>) -> Vec<TokenWithSpan> {
     let mut tokens = Vec::new();
     let mut table_start = 0;

@@ -93,8 +93,8 @@ pub(super) struct Accumulator {
 struct Partial {
     summary: Summary,
     ranking: Option<Box<Ranking>>,
-    /// For a call added on updating rows, whether the group has rows from before that edit. The call
-    /// then keeps its rows as details, to ignore the retractions of the others.
+    /// For a call added on updating rows, whether the group has rows from before that edit. The
+    /// call then keeps its rows as details, to ignore the retractions of the others.
     missed_rows: Option<bool>,
 }
 

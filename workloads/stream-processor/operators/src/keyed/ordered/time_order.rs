@@ -1,6 +1,6 @@
 //! Passes the rows of each key to a consumer in time order.
 //!
-//! By event time, rows wait for the watermark. By processing time, they are in order as they arrive.
+//! By event time, rows wait for the watermark. By processing time, they arrive in order.
 
 use quorate_stream_sql::{Row, SortKey, Time, Value};
 
