@@ -31,5 +31,6 @@ if __name__ == "__main__":
         try:
             perform.apply_async([job_id], queue=queue)
             record("celery.acknowledged", job_id)
-        except (OperationalError, RedisError) as error:
+        # kombu 5.5 may use a closed channel once after a reconnection, also on Valkey.
+        except (OperationalError, RedisError, AttributeError) as error:
             print(error)
