@@ -34,13 +34,13 @@ pub fn connect(shard: &Rc<RefCell<Shard>>, links: ClusterLinks, broker_id: i32) 
         MAX_MESSAGE_BYTES,
         move |message| receiver.borrow_mut().receive(message),
     );
-    shard.borrow_mut().transport = Some(Transport::Cluster(ClusterTransport {
+    shard.borrow_mut().transport = Some(Transport::Cluster(Box::new(ClusterTransport {
         broker_id,
         prefix,
         bus,
         spans: Default::default(),
         controller,
-    }));
+    })));
     let shard = Rc::clone(shard);
     spawn_local(async move {
         while let Some((to, message)) = from_controller.recv().await {

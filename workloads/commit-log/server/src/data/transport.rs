@@ -16,7 +16,7 @@ pub enum Transport {
     /// A single broker with an in-process controller.
     Standalone(Box<StandaloneController>),
     /// A cluster member.
-    Cluster(ClusterTransport),
+    Cluster(Box<ClusterTransport>),
 }
 
 /// The connections of a cluster member.

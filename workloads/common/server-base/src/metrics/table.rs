@@ -8,9 +8,11 @@ use super::registrar::Registrar;
 /// A metric's name without its namespace, its help text and its value in a status.
 pub type Row<S, T = u64> = (&'static str, &'static str, fn(&S) -> T);
 
+type GaugeRow<S, P> = (GenericGauge<P>, Row<S, <P as Atomic>::T>);
+
 pub struct Table<S, P: Atomic = AtomicU64> {
     counters: Vec<(IntCounter, Row<S>)>,
-    gauges: Vec<(GenericGauge<P>, Row<S, P::T>)>,
+    gauges: Vec<GaugeRow<S, P>>,
 }
 
 impl<S, P: Atomic + 'static> Table<S, P> {
