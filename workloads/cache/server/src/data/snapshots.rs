@@ -137,7 +137,11 @@ impl SnapshotHandle {
 
     /// Pauses writes for good. Clients may remain after the drain timeout.
     pub fn stop_writes(&self) -> Result<()> {
-        self.call(|server| server.snapshots.phase = Phase::Stopping)
+        self.call(|server| {
+            server.snapshots.phase = Phase::Stopping;
+            // The last snapshot must not evict the keys that it is to save. Its buffers are reserved.
+            server.external.rss = None;
+        })
     }
 
     /// Starts to load a snapshot that was taken with a tier of this size.
