@@ -154,6 +154,8 @@ impl Engine {
             journal.end_frame();
             Cursor::default()
         });
+        let spans_databases =
+            !snapshot.is_standalone && (snapshot.database > 0 || self.next_database(0).is_some());
         while cursor.slot < SLOTS && journal.bytes().len() < end {
             if !snapshot.slots.contains(cursor.slot) {
                 cursor = Cursor::at(cursor.slot + 1);
@@ -162,7 +164,7 @@ impl Engine {
             if !snapshot.is_slot_scanned {
                 let mut next = self.write_segment(snapshot, cursor, &mut journal);
                 // A resync resumes by slot, so it finishes a slot in all databases before the next.
-                if next.is_none() && !snapshot.is_standalone {
+                if next.is_none() && spans_databases {
                     let database = self.next_database(snapshot.database);
                     snapshot.database = database.unwrap_or(0);
                     next = database.map(|_| Cursor::at(cursor.slot));
