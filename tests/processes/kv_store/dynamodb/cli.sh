@@ -12,6 +12,6 @@ test "$(db scan --table-name notes --page-size 1 --query 'Items[].id.S' | sort |
 db tag-resource --resource-arn "$arn" --tags Key=team,Value=web Key=stage,Value=test
 db untag-resource --resource-arn "$arn" --tag-keys stage
 test "$(db list-tags-of-resource --resource-arn "$arn" --query 'Tags[].Value')" = web
-db execute-statement --statement 'SELECT * FROM notes' 2>&1 | grep 'does not support PartiQL'
+test "$(db execute-statement --statement "SELECT body FROM notes WHERE id = 'a'" --query 'Items[].body.S')" = hello
 db delete-table --table-name notes
 test "$(db list-tables --query 'length(TableNames)')" = 0
