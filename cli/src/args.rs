@@ -135,7 +135,7 @@ pub(crate) enum Command {
     Jobs(JobsArgs),
     /// Imports the keys of a Redis or Valkey into a Cache or a GeoStore.
     #[command(
-        after_help = "Examples:\n  quorate cache import demo --from redis://10.0.0.7:6379\n  quorate cache import geostore/demo -f dump.rdb"
+        after_help = "Examples:\n  quorate cache import demo --from redis://10.0.0.7:6379\n  quorate cache import demo -f dump.rdb"
     )]
     Cache(RedisArgs),
     /// Reads and writes the keys of a RaftCluster or a KvStore.

@@ -20,7 +20,7 @@ const SHARED: [&str; 10] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 13] = [
+const REGISTRIES: [&str; 15] = [
     "cli/src/connect/kinds/mod.rs",
     "console/src/kinds/mod.rs",
     "xtask/bench/src/lib.rs",
@@ -31,7 +31,9 @@ const REGISTRIES: [&str; 13] = [
     "tests/testkit/src/release/cases.rs",
     "lab/workloads/src/registry.rs",
     "operator/api/src/lib.rs",
+    "operator/plan/src/reason.rs",
     "operator/plan/src/registry.rs",
+    "xtask/src/generate/surface/status.rs",
     "xtask/src/mutants/targets.rs",
     "xtask/src/soak/parts.rs",
 ];

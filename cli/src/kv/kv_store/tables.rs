@@ -20,7 +20,7 @@ const DEFAULT_PARALLEL: u8 = 8;
 pub(super) async fn import(target: Target, args: ImportArgs) -> Result<()> {
     ensure!(
         args.from_cert.is_none() && args.from_user.is_none(),
-        "--from-cert and --from-user are for etcd, which only a RaftCluster imports; select one with --of"
+        "--from-cert and --from-user are for etcd, which a KvStore does not import; select another resource with --of"
     );
     let source = other_end(&args.from, args.from_ca.as_deref())?;
     copy(&source, &store(target).await?, args.copy, "import").await
