@@ -128,7 +128,9 @@ spec:
                     key password
                   rule: self.secretName.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$')
               backup:
-                description: Scheduled and on-demand backups. They need `persistence` and one shard.
+                description: >-
+                  Scheduled and on-demand backups. They need `persistence`, and in mode
+                  `Standalone` one shard.
                 nullable: true
                 properties:
                   keep:
@@ -356,9 +358,12 @@ spec:
                   rule: "!isQuantity(self) || quantity(self).compareTo(quantity('32Mi')) >= 0"
               mode:
                 default: Standalone
-                description: Whether members run independently or as a Redis Cluster.
+                description: >-
+                  Whether members run independently, as a primary with replicas, or as a Redis
+                  Cluster.
                 enum:
                 - Standalone
+                - Replicated
                 - Cluster
                 type: string
               monitoring:
@@ -666,15 +671,20 @@ spec:
                   a changed password on to clients.
                 type: boolean
               persistence:
-                description: >-
-                  Snapshots on each member's volume, in mode `Standalone`. A planned restart then
-                  keeps the keys and the tier.
+                description: Keeps the keys on each member's volume, so that they survive restarts.
                 nullable: true
                 properties:
+                  appendFsync:
+                    description: When the append-only log is synced, as in Redis's `appendfsync`.
+                    enum:
+                    - EverySecond
+                    - Always
+                    nullable: true
+                    type: string
                   intervalSeconds:
                     default: 300
-                    description: >-
-                      The time from the end of one snapshot to the start of the next. A crash loses
+                    description: |-
+                      The time from the end of one snapshot to the start of the next. Without a log, a crash loses
                       the writes since the last complete one.
                     format: int32
                     type: integer
@@ -779,9 +789,9 @@ spec:
                   rule: "!has(self.imagePullSecrets) || self.imagePullSecrets.all(name, name.matches('^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$'))"
               replicas:
                 default: 1
-                description: >-
-                  Number of replicas per shard, in addition to the primary, in mode `Cluster`.
-                  One is promoted when the primary fails.
+                description: |-
+                  Number of replicas per shard, in addition to the primary, in the modes `Replicated` (at
+                  least 2) and `Cluster`. One is promoted when the primary fails.
                 format: int32
                 type: integer
                 x-kubernetes-validations:
@@ -790,7 +800,7 @@ spec:
               replication:
                 default:
                   acknowledge: Primary
-                description: When a write is acknowledged, in mode `Cluster`.
+                description: When a write is acknowledged, in the modes `Replicated` and `Cluster`.
                 properties:
                   acknowledge:
                     default: Primary
@@ -951,6 +961,18 @@ spec:
                 x-kubernetes-validations:
                 - message: "rollout.steps must go up: each step must update at least as many members as the previous one"
                   rule: "!has(self.steps) || self.steps.map(step, step.members).isSorted()"
+              sentinelMasterName:
+                description: |-
+                  The name by which Sentinel clients ask for the primary, in mode `Replicated`. If it is
+                  omitted, the name is `mymaster`.
+                maxLength: 128
+                nullable: true
+                type: string
+                x-kubernetes-validations:
+                - message: >-
+                    sentinelMasterName must consist of letters, digits, dots, hyphens and
+                    underscores
+                  rule: self.matches('^[A-Za-z0-9._-]+$')
               service:
                 default:
                   type: ClusterIP
@@ -1076,8 +1098,8 @@ spec:
                     whenScaled: Delete
                   size: 1Gi
                 description: |-
-                  The volume of each member in mode `Cluster` or with `tier` or `persistence`. It holds the slot map, the tier and the
-                  snapshots.
+                  The volume of each member, for the cluster map, the tier, the snapshots and the log. A
+                  standalone member has one only with `tier` or `persistence`.
                   The defaults of its fields depend on whether `storage` is stated, so state `size` and `retention` together.
                 properties:
                   retention:
@@ -1298,22 +1320,34 @@ spec:
               rule: self.mode != 'Cluster' || self.shards * (1 + self.replicas) >= 3
             - message: "replication.acknowledge can be Replica only with replicas: raise replicas, or let the primary acknowledge"
               rule: self.replication.acknowledge != 'Replica' || self.replicas > 0
-            - message: "replicas and replication are for mode Cluster: set mode to Cluster, or omit them"
+            - message: "replicas and replication are for mode Cluster or Replicated: set mode, or omit them"
               rule: >-
-                self.mode == 'Cluster' || self.replicas <= 1 && self.replication.acknowledge ==
-                'Primary'
-            - message: "mode cannot change on an existing cache: create a new cache and fill it"
-              rule: self.mode == oldSelf.mode
-            - message: "tier cannot be added to or removed from an existing cache in mode Standalone, nor can persistence, unless the other one keeps the volume: create a new cache (their fields may change)"
+                self.mode != 'Standalone' || self.replicas <= 1 && self.replication.acknowledge
+                == 'Primary'
+            - message: "mode cannot change, except from Standalone with one shard to Replicated: create a new cache and fill it"
               rule: >-
-                self.mode == 'Cluster' || (has(self.tier) || has(self.persistence)) ==
-                (has(oldSelf.tier) || has(oldSelf.persistence))
+                self.mode == oldSelf.mode || self.mode == 'Replicated' && oldSelf.mode ==
+                'Standalone' && oldSelf.shards == 1
+            - message: "tier or persistence must stay in mode Standalone, because the volume cannot be removed: create a new cache"
+              rule: >-
+                self.mode != 'Standalone' || has(self.tier) || has(self.persistence) ||
+                !has(oldSelf.tier) && !has(oldSelf.persistence)
             - message: "tier holds evicted values, and eviction is NoEviction: choose another policy, or remove tier"
               rule: "!has(self.tier) || self.eviction != 'NoEviction'"
-            - message: "persistence is for mode Standalone: in a cluster, replicas keep the keys during a restart"
-              rule: "!has(self.persistence) || self.mode == 'Standalone'"
-            - message: "backup and restoreFrom need persistence and one shard: add persistence: {} and set shards to 1"
-              rule: "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && self.shards == 1"
+            - message: "persistence cannot be removed in mode Replicated or Cluster: keep it, or create a new cache"
+              rule: self.mode == 'Standalone' || has(self.persistence) || !has(oldSelf.persistence)
+            - message: "shards must be 1 in mode Replicated: change spec.replicas for more members, or use mode Cluster"
+              rule: self.mode != 'Replicated' || self.shards == 1
+            - message: "replicas must be at least 2 in mode Replicated: failover needs a majority of three members"
+              rule: self.mode != 'Replicated' || self.replicas >= 2
+            - message: "sentinelMasterName is for mode Replicated: set mode, or omit it"
+              rule: self.mode == 'Replicated' || !has(self.sentinelMasterName)
+            - message: >-
+                persistence.appendFsync Always needs replication.acknowledge Replica, or a
+                failover would lose synced writes
+              rule: "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' || self.mode == 'Standalone' || self.replicas == 0 || self.replication.acknowledge == 'Replica'"
+            - message: "backup and restoreFrom need persistence, and one shard unless mode is Cluster: add persistence: {}"
+              rule: "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -1612,9 +1646,9 @@ spec:
                       type: string
                     type: array
                   service:
-                    description: >-
-                      The stable URL of each client Service, which the certificate covers. Under
-                      `quorate up` it is that of the first member.
+                    description: |-
+                      The stable URL of each client Service, which the certificate covers. Under `quorate up` it is
+                      that of the first member, or of a proxy.
                     items:
                       type: string
                     type: array
@@ -1627,8 +1661,8 @@ spec:
                 type: string
               group:
                 description: >-
-                  The metadata Raft group, in mode `Cluster`. Recorded before bootstrap and never
-                  removed.
+                  The metadata Raft group, except in mode `Standalone`. Recorded before bootstrap
+                  and never removed.
                 nullable: true
                 properties:
                   asked:
@@ -1689,7 +1723,7 @@ spec:
                       description: Whether it can serve.
                       type: boolean
                     role:
-                      description: "`Primary` or `Replica` and its shard, in mode `Cluster`."
+                      description: "`Primary` or `Replica` and its shard, except in mode `Standalone`."
                       nullable: true
                       type: string
                     usedPercent:
@@ -1761,6 +1795,10 @@ spec:
                 type: object
               previousSpec:
                 description: "The revision before `stableSpec`, as JSON: the spec fields that `quorate rollout undo` restores."
+                nullable: true
+                type: string
+              primary:
+                description: The pod that serves as the primary, in mode `Replicated`.
                 nullable: true
                 type: string
               readyReplicas:

@@ -1814,9 +1814,9 @@ spec:
                       type: string
                     type: array
                   service:
-                    description: >-
-                      The stable URL of each client Service, which the certificate covers. Under
-                      `quorate up` it is that of the first member.
+                    description: |-
+                      The stable URL of each client Service, which the certificate covers. Under `quorate up` it is
+                      that of the first member, or of a proxy.
                     items:
                       type: string
                     type: array

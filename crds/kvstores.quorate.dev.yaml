@@ -197,6 +197,29 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              dynamodb:
+                description: The settings of the DynamoDB API. A change restarts the members one at a time.
+                nullable: true
+                properties:
+                  backupsAsPointInTimeRecovery:
+                    default: false
+                    description: |-
+                      Declares that the backups of `backup.schedule` stand in for point-in-time recovery. Tables
+                      may then turn that on. A restore still returns to the time of a backup.
+                    type: boolean
+                  encryptedVolumes:
+                    default: false
+                    description: |-
+                      Declares that the platform encrypts the members' volumes. Tables may then turn on
+                      `SSESpecification`. KvStore neither checks this nor encrypts anything itself.
+                    type: boolean
+                  strictValidation:
+                    default: false
+                    description: |-
+                      Also refuses requests that KvStore could serve but AWS refuses, such as an expression with
+                      a reserved word. Set it if the application must also run on AWS.
+                    type: boolean
+                type: object
               image:
                 description: >-
                   Container image of the members. Defaults to the operator's image. Set it to
@@ -1175,6 +1198,8 @@ spec:
             x-kubernetes-validations:
             - message: "replicas must be at least replicationFactor: add members, or create the store with a lower replicationFactor"
               rule: self.replicas >= self.replicationFactor
+            - message: "dynamodb.backupsAsPointInTimeRecovery needs scheduled backups: set backup.schedule"
+              rule: "!has(self.dynamodb) || !self.dynamodb.backupsAsPointInTimeRecovery || has(self.backup) && has(self.backup.schedule)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -1483,9 +1508,9 @@ spec:
                       type: string
                     type: array
                   service:
-                    description: >-
-                      The stable URL of each client Service, which the certificate covers. Under
-                      `quorate up` it is that of the first member.
+                    description: |-
+                      The stable URL of each client Service, which the certificate covers. Under `quorate up` it is
+                      that of the first member, or of a proxy.
                     items:
                       type: string
                     type: array

@@ -199,7 +199,7 @@ fn errors_name_the_cause() {
         (spec("Cache", "{paused: 1}"), "must be true or false"),
         (
             spec("Cache", "{mode: cluster}"),
-            "must be one of Standalone, Cluster, not \"cluster\"",
+            "must be one of Standalone, Replicated, Cluster, not \"cluster\"",
         ),
     ] {
         let printed = error_of(&text);
