@@ -32,12 +32,29 @@ impl Metrics {
     pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
         crate::errors::register_metric(registry)?;
         let add = Registrar::new(registry, "quorate_rate_limiter");
-        Ok(Self {decisions: add.counters("decisions_total", "Rate limit decisions by rule and outcome", &["rule", "outcome"])?,
-counters: add.gauge("counters", "Counters in memory, including expired ones that can be reused")?,
-capacity_rejections_alias: add.counter("crowded_out_total", "Requests refused because the counter table was full")?,
-capacity_rejections: add.counter("capacity_rejections_total", "Requests rejected because limits.maxCounters was reached")?,
-in_doubt: add.counter("in_doubt_total", "Decisions that used the rule's onPartition because earlier usage may have been lost")?,
-})
+        Ok(Self {
+            decisions: add.counters(
+                "decisions_total",
+                "Rate limit decisions by rule and outcome",
+                &["rule", "outcome"],
+            )?,
+            counters: add.gauge(
+                "counters",
+                "Counters in memory, including expired ones that can be reused",
+            )?,
+            capacity_rejections_alias: add.counter(
+                "crowded_out_total",
+                "Requests refused because the counter table was full",
+            )?,
+            capacity_rejections: add.counter(
+                "capacity_rejections_total",
+                "Requests rejected because limits.maxCounters was reached",
+            )?,
+            in_doubt: add.counter(
+                "in_doubt_total",
+                "Decisions that used the rule's onPartition because earlier usage may have been lost",
+            )?,
+        })
     }
 
     /// The decision counters for a rule set. A rule that keeps its name keeps its series.

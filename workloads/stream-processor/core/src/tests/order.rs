@@ -260,24 +260,31 @@ fn added_partitions_are_used_and_stay_in_order() {
 fn operators_in_time_order_survive_a_kill_and_a_rescale() {
     // Each key has a row every 50 seconds.
     let frame = "OVER (PARTITION BY k ORDER BY ts RANGE INTERVAL '1' MINUTE PRECEDING)";
-    for query in [
-"SELECT k, ms, ms - 50000 FROM input WHERE ms >= 50000 ORDER BY ts".to_owned(),
-format!("SELECT k, ms, MIN(ms) {frame} AS previous FROM input QUALIFY previous < ms"),
-"SELECT k, ms, LAG(ms) OVER (PARTITION BY k ORDER BY ts) AS previous FROM input QUALIFY previous < ms".to_owned(),
-"SELECT * FROM input MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.ms AS ms, A.ms AS n
+    let queries = [
+        "SELECT k, ms, ms - 50000 FROM input WHERE ms >= 50000 ORDER BY ts".to_owned(),
+        format!("SELECT k, ms, MIN(ms) {frame} AS previous FROM input QUALIFY previous < ms"),
+        "SELECT k, ms, LAG(ms) OVER (PARTITION BY k ORDER BY ts) AS previous
+           FROM input QUALIFY previous < ms".to_owned(),
+        "SELECT * FROM input MATCH_RECOGNIZE (PARTITION BY k ORDER BY ts MEASURES B.ms AS ms, A.ms AS n
            PATTERN (A B) WITHIN INTERVAL '1' MINUTE DEFINE B AS B.ms > A.ms)".to_owned(),
-] {
-let mut test = cluster(job(2, &format!("INSERT INTO middle {query};")), FEATURE_LEVEL, 1);
-append(&mut test, 0..100);
-test.checkpoint();
-append(&mut test, 100..200);
-test.run_for(20);
-test.restart(1);
-append(&mut test, 200..300);
-test.scale(3);
-append(&mut test, 300..401);
-let expected = Vec::from_iter((KEYS..400).map(|it| [0, it % KEYS, it * 1000, (it - KEYS) * 1000]));
-test.run_until(|it| it.kafka.read_committed("middle").len() >= expected.len());
-assert_eq!(rows(&test, "middle"), expected, "{query}");
-}
+    ];
+    for query in queries {
+        let mut test = cluster(
+            job(2, &format!("INSERT INTO middle {query};")),
+            FEATURE_LEVEL,
+            1,
+        );
+        append(&mut test, 0..100);
+        test.checkpoint();
+        append(&mut test, 100..200);
+        test.run_for(20);
+        test.restart(1);
+        append(&mut test, 200..300);
+        test.scale(3);
+        append(&mut test, 300..401);
+        let expected =
+            Vec::from_iter((KEYS..400).map(|it| [0, it % KEYS, it * 1000, (it - KEYS) * 1000]));
+        test.run_until(|it| it.kafka.read_committed("middle").len() >= expected.len());
+        assert_eq!(rows(&test, "middle"), expected, "{query}");
+    }
 }
