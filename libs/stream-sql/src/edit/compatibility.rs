@@ -118,6 +118,13 @@ fn cannot_widen(
 ) -> Option<&'static str> {
     let before = &old.nodes[successor.old];
     let after = &new.nodes[successor.new];
+    if after.operation == Operation::Normalize {
+        // `copy_reader` cannot copy the projections that another order would need.
+        let kept = &successor.inputs[0];
+        let is_prefix = kept.iter().copied().eq(0..kept.len());
+        return (!is_prefix)
+            .then_some("stores whole rows, so its table can gain columns only at the end");
+    }
     if !after.is_stateful() || widths(old, before) == widths(new, after) {
         return None;
     }
@@ -150,7 +157,7 @@ fn cannot_widen(
 fn describe_additions(new: &Plan, successor: &Successor) -> Vec<String> {
     let node = &new.nodes[successor.new];
     let mut notes = Vec::new();
-    if let Operation::Join(_) = node.operation {
+    if let Operation::Join(_) | Operation::Normalize = node.operation {
         for (input, kept) in node.inputs.iter().zip(&successor.inputs) {
             let columns = new.nodes[input.node].columns.iter().enumerate();
             notes.extend(

@@ -71,6 +71,20 @@ impl EditHistory {
         Self { orders, rereading }
     }
 
+    /// [`Compatibility::predecessors`], also for the readers that this history has copied.
+    pub fn predecessors(&self, edit: &Compatibility) -> BTreeMap<u64, Option<u64>> {
+        let mut all = edit.predecessors.clone();
+        for sink in &self.rereading {
+            let of_copy = |fingerprint| fingerprint_of_copy(fingerprint, sink);
+            all.extend(
+                edit.predecessors
+                    .iter()
+                    .map(|(new, old)| (of_copy(*new), old.map(of_copy))),
+            );
+        }
+        all
+    }
+
     /// The plan that the workers run.
     pub fn apply(&self, compiled: &Plan) -> Plan {
         let mut plan = Plan {
@@ -222,10 +236,14 @@ fn project(nodes: &mut Vec<Node>, input: usize, order: &[usize], id: String) -> 
     nodes.len() - 1
 }
 
+fn fingerprint_of_copy(original: u64, sink: &str) -> u64 {
+    hash(&(original, sink))
+}
+
 /// A copy of the nodes that read a table, with offsets and state of its own.
 fn copy_reader(nodes: &mut Vec<Node>, index: usize, sink: &str) -> usize {
     let mut copy = nodes[index].clone();
-    copy.fingerprint = hash(&(copy.fingerprint, sink));
+    copy.fingerprint = fingerprint_of_copy(copy.fingerprint, sink);
     if let Some(existing) = nodes
         .iter()
         .position(|it| it.fingerprint == copy.fingerprint)

@@ -78,7 +78,9 @@ fn of_node(node: &Node, inputs: &[&Lineage], filters: Filters) -> Lineage {
                 |index: usize| hash(&Vec::from_iter(inputs.iter().map(|it| it.columns[index])));
             (0, (0..node.columns.len()).map(across).collect())
         }
-        Operation::FromChangelog | Operation::Materialize => (0, first.columns.clone()),
+        Operation::Normalize | Operation::FromChangelog | Operation::Materialize => {
+            (0, first.columns.clone())
+        }
         Operation::Unnest {
             column: array,
             outer,

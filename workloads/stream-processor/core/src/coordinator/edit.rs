@@ -127,7 +127,7 @@ fn check(
                 return Ok(Accepted {
                     plan: Some(new),
                     history: next,
-                    predecessors: compatibility.predecessors,
+                    predecessors: history.predecessors(&compatibility),
                 });
             }
             compatibility.conflicts.join("; ")

@@ -169,6 +169,30 @@ fn a_new_insert_rereads_updating_tables_once() {
 }
 
 #[test]
+fn an_upsert_table_gains_a_column_at_its_end() {
+    let first = insert("totals", "c.k, SUM(amount)", JOINED);
+    let rereading = insert("taxes", "c.k, SUM(tax)", JOINED);
+    let mut test = start(&first, FEATURE_LEVEL);
+    edit(&mut test, &format!("{rereading}{first}"));
+    order(&mut test, 2, Some(20));
+
+    let sql = tables() + &rereading + &insert("totals", "c.k, SUM(amount), SUM(tip)", JOINED);
+    test.edit(|job| job.sql = sql.replacen("amount BIGINT", "tip BIGINT, amount BIGINT", 1));
+    let refusal = format!("{:?}", test.cluster.metadata().refusal);
+    assert!(refusal.contains("only at the end"), "{refusal}");
+    test.edit(|job| job.sql = sql.replacen("amount BIGINT", "amount BIGINT, tip BIGINT", 1));
+    assert_eq!(test.cluster.metadata().refusal, None);
+
+    let tipped = json!({"id": 2, "k": 1, "amount": 30, "tax": 3, "tip": 7});
+    write(&mut test, "orders", 2, Some(tipped));
+    let rows = |test: &TestCluster| ["totals", "taxes"].map(|topic| row(test, topic, 1));
+    assert_eq!(rows(&test), ["130 7", "13"]);
+    test.restart(1);
+    order(&mut test, 1, None);
+    assert_eq!(rows(&test), ["30 7", "3"]);
+}
+
+#[test]
 fn an_insert_in_front_does_not_take_the_state_of_a_similar_one() {
     let first = insert("totals", "k, SUM(amount)", "FROM events GROUP BY k");
     let mut test = start(&first, FEATURE_LEVEL);

@@ -13,9 +13,20 @@ pub(super) struct Normalize {
     pub columns: usize,
 }
 
+impl Normalize {
+    /// A column that an edit has appended is null in the earlier rows.
+    fn stored(&self, key: &[u8], store: &mut Store<'_>) -> Result<Option<Row>> {
+        let mut row = decode_stored_row(store.record(0, key)?)?;
+        if let Some(row) = &mut row {
+            row.resize(self.columns, Value::Null);
+        }
+        Ok(row)
+    }
+}
+
 impl KeyedOperator for Normalize {
     fn process(&self, _: usize, key: &[u8], mut change: Change, store: &mut Store<'_>) -> Result {
-        let old = decode_stored_row(store.record(0, key)?)?;
+        let old = self.stored(key, store)?;
         if change.kind.is_retraction() {
             store.delete(Space::Records, key);
             if let Some(row) = old {
@@ -36,7 +47,7 @@ impl KeyedOperator for Normalize {
     }
 
     fn lookup(&self, key: &[u8], _: usize, store: &mut Store<'_>) -> Result<Vec<Row>> {
-        Ok(Vec::from_iter(decode_stored_row(store.record(0, key)?)?))
+        Ok(Vec::from_iter(self.stored(key, store)?))
     }
 
     fn has_details(&self) -> bool {
