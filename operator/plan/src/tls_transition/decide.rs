@@ -188,15 +188,14 @@ impl Transition<'_> {
                     .into(),
             );
         }
-        if self.involves_plaintext() {
-            return None;
-        }
         let mut reader = self.observed.dependencies.reader();
+        let active = &self.state().active.as_ref()?.secret;
         let standby = &self.state().standby.as_ref()?.secret;
+        // Without the old CA there is nothing to bundle: it is lost, or this is a dry run.
+        reader.secret_text(active, CA_ENTRY).ok()?;
         if reader.secret_text(standby, CA_ENTRY).is_err() {
             return Some(format!("waiting for {CA_ENTRY} in the Secret {standby}"));
         }
-        // Without the active Secret there is nothing to bundle, and the next phase skips the overlap.
         let wanted = authorities(self.state(), &mut reader)?;
         (self.stored_bundle() != Some(wanted.join("\n")))
             .then(|| format!("writing the Secret {}", self.state().bundle_name()))
