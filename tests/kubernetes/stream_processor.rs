@@ -65,9 +65,8 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 fn check_revenue(cluster: &Cluster) -> Result<()> {
     let cluster = cluster.create_namespace("revenue")?;
     check_revenue_example(&|arguments| quorate(&cluster, "revenue", arguments))?;
-    delete_with_data(&cluster, "streamprocessor", "revenue")?;
-    delete_with_data(&cluster, "commitlog", "events")?;
-    brokers(&cluster).wait_gone()
+    let delete = ["delete", "namespace", "revenue", "--wait=false"];
+    cluster.kubectl(&delete).map(drop)
 }
 
 /// The arguments may redirect the input.
