@@ -150,6 +150,11 @@ impl DriftTracker {
         self.last_applied.remove(&key);
     }
 
+    /// Makes the next comparison return the object's drift again.
+    pub fn set_unreported(&mut self, task: &DesiredObject) {
+        self.reported.remove(&task.key());
+    }
+
     /// Determines the action and any drift to report. `existed` says that an earlier operator process created the object.
     pub async fn compare(
         &mut self,

@@ -30,13 +30,13 @@ use crate::budgets::ErrorBudgets;
 use crate::caches::Caches;
 use crate::certificates::Certificates;
 use crate::dependencies::{DependencyPoller, Source};
-use crate::drift::{DesiredObject, DriftTracker, is_owned_by};
+use crate::drift::{DesiredObject, DriftTracker, SyncAction, is_owned_by};
 use crate::events::Reporter;
 use crate::inputs::{Cached, Inputs};
 use crate::members::{StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
 use crate::nodes::NodeCache;
-use crate::orphans::Adopter;
+use crate::orphans::{Adopter, check_not_deleted};
 use crate::packed::Owner;
 use crate::pod_failures::PodCreateFailures;
 use crate::tokens::TokenSecrets;
@@ -280,6 +280,12 @@ impl KubeHost {
         Ok(Api::namespaced(self.shared.client.clone(), namespace))
     }
 
+    /// Must precede every write that sets the resource as an owner.
+    async fn check_not_deleted(&self) -> Result<(), HostError> {
+        let seen = self.seen()?;
+        check_not_deleted(&self.shared.client, &self.resource, &seen.key, seen.uid()).await
+    }
+
     /// Adopts an orphaned Secret before its first use, or the `certificate` that issues it.
     async fn adopt_secret(
         &mut self,
@@ -306,6 +312,9 @@ impl KubeHost {
         annotations: &BTreeMap<String, String>,
         owned: bool,
     ) -> Result<(), HostError> {
+        if owned {
+            self.check_not_deleted().await?;
+        }
         let seen = self.seen()?;
         // An apply must repeat all fields that we own, including earlier annotations.
         let claim = seen.claims.get(name);
@@ -338,6 +347,9 @@ impl KubeHost {
     }
 
     async fn set_pod_owner(&self, name: &str, uid: &str, owned: bool) -> Result<(), HostError> {
+        if owned {
+            self.check_not_deleted().await?;
+        }
         let resource = &self.seen()?.resource;
         let owner = owned.then(|| co_owner_reference(resource));
         let wanted = json!({
@@ -696,6 +708,12 @@ impl Host for KubeHost {
             .drift_tracker
             .compare(&task, live_object, existed)
             .await?;
+        if !matches!(found.todo, SyncAction::Keep(_))
+            && let Err(failure) = self.check_not_deleted().await
+        {
+            self.drift_tracker.set_unreported(&task);
+            return Err(failure);
+        }
         if let Some(drift) = found.drift {
             self.shared.metrics.drifted(kind, drift);
             let event = Event {

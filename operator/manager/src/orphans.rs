@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-use kube::api::{ApiResource, DynamicObject, Patch, PatchParams, PostParams};
+use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
 use kube::{Api, Client};
-use quorate_engine::HostError;
+use quorate_engine::{HostError, Key};
 use quorate_plan::{ADOPT_CLAIMS, APP, INSTANCE, OWNER_UID, Object, owner_reference};
 use serde_json::{Value, json};
 
@@ -168,6 +168,29 @@ impl Adopter {
     }
 }
 
+/// Fails unless the API server still has the resource with this UID, and is not deleting it.
+///
+/// The garbage collector orphans an object by removing its owner reference. A reconcile whose copy
+/// of the resource predates the deletion would restore that as drift, and the object would then be
+/// collected after all.
+pub(crate) async fn check_not_deleted(
+    client: &Client,
+    api: &ApiResource,
+    key: &Key,
+    uid: &str,
+) -> Result<(), HostError> {
+    let what = format!("{} {}", api.kind, key.name);
+    let api = Api::<DynamicObject>::namespaced_with(client.clone(), &key.namespace, api);
+    // A list request, because the operator has no `get` permission.
+    let params = ListParams::default().fields(&format!("metadata.name={}", key.name));
+    let found = api.list(&params).await;
+    let found = found.map_err(|error| failure(&what, error))?.items.pop();
+    match found.map(|it| it.metadata) {
+        Some(it) if it.uid.as_deref() == Some(uid) && it.deletion_timestamp.is_none() => Ok(()),
+        _ => Err(HostError::Conflict(what)),
+    }
+}
+
 /// Whether the object has the labels of this kind and name, and no owner.
 fn is_orphan(metadata: &ObjectMeta, owner: &Owner) -> bool {
     let label = |key: &str| metadata.labels.as_ref()?.get(key).map(String::as_str);
@@ -190,8 +213,6 @@ fn template_uid(objects: &[Object]) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use quorate_engine::Key;
-
     use super::*;
 
     #[test]
