@@ -9,6 +9,7 @@ mod active_faults;
 mod assets;
 mod context;
 mod document;
+mod forms;
 mod guard;
 mod health;
 mod inventory;

@@ -22,6 +22,10 @@ impl Params {
         self.0.get(name).map(String::as_str)
     }
 
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (&**name, &**value))
+    }
+
     /// A parameter that must be a number if it is present.
     pub fn number<T: FromStr>(&self, name: &str) -> Result<Option<T>> {
         let parse = |text: &str| {
@@ -33,7 +37,7 @@ impl Params {
 
     /// A relative link to the same page with these changes. An empty value removes a parameter.
     pub fn link_with(&self, changes: &[(&str, &str)]) -> String {
-        let kept = self.0.iter().map(|(name, value)| (&**name, &**value));
+        let kept = self.iter();
         let kept = kept.filter(|(name, _)| changes.iter().all(|(changed, _)| changed != name));
         link(&Vec::from_iter(kept.chain(changes.iter().copied())))
     }

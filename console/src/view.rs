@@ -5,11 +5,13 @@ use futures::future::LocalBoxFuture;
 use maud::Markup;
 
 use crate::page::Page;
+use crate::params::Params;
 
 /// A kind's tabs. They come after the overview, and before the tabs that every kind has.
 pub(crate) struct View {
     pub kind: &'static str,
     pub tabs: &'static [Tab],
+    pub actions: &'static [KindAction],
 }
 
 /// One page of a resource. It is rendered again for each refresh, so it must only read.
@@ -19,4 +21,16 @@ pub(crate) struct Tab {
     pub title: &'static str,
     /// An error is shown in place of the content.
     pub render: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Markup>>,
+}
+
+/// An action on something inside a resource, such as a job.
+pub(crate) struct KindAction {
+    /// The value of the parameter `do`.
+    pub name: &'static str,
+    /// The heading of its dialog, which names what it acts on.
+    pub title: fn(&Params) -> String,
+    /// Says what would happen, and ends with a confirmation. It must only read.
+    pub plan: for<'a> fn(&'a Page) -> LocalBoxFuture<'a, Result<Markup>>,
+    /// Carries out the confirmed form, and returns a sentence that says so.
+    pub apply: for<'a> fn(&'a Page, &'a Params) -> LocalBoxFuture<'a, Result<String>>,
 }

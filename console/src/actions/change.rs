@@ -11,7 +11,8 @@ use quorate_operations::{backup, rollout};
 use quorate_resource_client::{Member, restart_patch};
 use serde_json::{Value, json};
 
-use super::{ROLLOUT_VERBS, basis, cancel_button, confirmation, ensure_basis, has_volume};
+use super::{ROLLOUT_VERBS, basis, has_volume};
+use crate::forms::{cancel_button, confirmation, ensure_basis};
 use crate::page::Page;
 use crate::params::Params;
 use crate::widgets::{Tone, error_box, hidden_field, message, notice, text_block};
@@ -52,10 +53,11 @@ impl Change {
         }
     }
 
-    pub fn title(self, name: &str) -> String {
+    pub fn title(self, page: &Page) -> String {
+        let name = page.name();
         match self {
             Self::Rollout(_) => format!("{} the rollout of {name}", self.verb()),
-            _ => format!("{} {name}", self.verb()),
+            _ => format!("{} {} {name}", self.verb(), page.resource_type.kind),
         }
     }
 
@@ -115,8 +117,8 @@ impl Change {
             dry_run(page, &patch).await?
         };
         let label = match page.params.get("size").filter(|_| self == Self::Scale) {
-            Some(size) => format!("Scale to {size}"),
-            None => self.verb().to_owned(),
+            Some(size) => format!("Scale {} to {size}", page.name()),
+            None => self.title(page),
         };
         Ok(html! { (steps) (confirmation(page, &basis(resource), html! {}, &label, is_harmful)) })
     }
@@ -131,7 +133,7 @@ impl Change {
                 .patch_unchanged(page.resource_type, &current, patch.clone())
                 .await
             {
-                Ok(_) => return Ok(format!("Requested: {}.", self.title(page.name()))),
+                Ok(_) => return Ok(format!("Requested: {}.", self.title(page))),
                 Err(error) if error.is_conflict() => {}
                 Err(error) => return Err(error.into()),
             }

@@ -8,7 +8,8 @@ use quorate_faults::{Injector, LocalInjector};
 use quorate_lab_plan::{Fault, FaultAction};
 use quorate_operations::status::member_row::MemberRow;
 
-use super::{basis, confirmation, ensure_basis, has_volume};
+use super::{basis, has_volume};
+use crate::forms::{confirmation, ensure_basis};
 use crate::page::Page;
 use crate::params::Params;
 use crate::widgets::{Tone, notice, select_field};
@@ -114,6 +115,7 @@ impl MemberFault {
             .filter(|row| row.name != victim.name);
         let (ready, unready): (Vec<_>, Vec<_>) = others.partition(|row| row.ready && row.reachable);
         let duration = select_field("For", "seconds", None, DURATIONS);
+        let label = format!("{} {}", self.verb(), victim.name);
         Ok(html! {
             p {
                 @if let Some(role) = role(victim) { "Its role is " strong { (role) } ". " }
@@ -127,7 +129,7 @@ impl MemberFault {
                 (notice(Tone::Warn, "Other members are already down, so this fault may stop the service."))
             }
             ol.steps { @for step in self.steps(victim.pod.as_ref().is_some_and(has_volume)) { li { (step) } } }
-            (confirmation(page, &member_basis(page, victim), duration, self.verb(), true))
+            (confirmation(page, &member_basis(page, victim), duration, &label, true))
         })
     }
 

@@ -32,7 +32,7 @@ pub(crate) fn active_faults(page: &Page) -> Markup {
                     (left.as_secs() + 1) " s."
                 }
                 (hidden_field("member", member))
-                button.small name="do" value="heal" { "End it now" }
+                button.small name="do" value="heal" { "End this fault" }
             }
         }
     }

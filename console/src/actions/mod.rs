@@ -1,6 +1,4 @@
 //! Actions. A GET shows the plan, and a POST of that plan's form carries it out.
-//!
-//! The form quotes the state that the plan assumed. The action is refused if that state is gone.
 
 mod change;
 mod fault;
@@ -15,8 +13,11 @@ use quorate_operations::{backup, rollout};
 use serde_json::Value;
 
 use crate::document::{Document, RESOURCES};
+use crate::forms::{StalePlan, cancel_button, kept_fields, plan_buttons};
+use crate::kinds::VIEWS;
 use crate::page::Page;
 use crate::params::Params;
+use crate::view::KindAction;
 use crate::warnings;
 use crate::widgets::{Tone, error_box, hidden_field, notice};
 use change::Change;
@@ -37,6 +38,7 @@ enum Action {
     Fault(MemberFault),
     /// Ends a fault early. It needs no plan, because the plan of the fault announced it.
     Heal,
+    Kind(&'static KindAction),
 }
 
 impl Action {
@@ -44,6 +46,10 @@ impl Action {
         let name = params.get("do").context("the request names no action")?;
         if let Some(change) = Change::named(name) {
             return Ok(Self::Change(change));
+        }
+        let views = VIEWS.iter().filter(|it| it.kind == page.resource_type.kind);
+        if let Some(action) = views.flat_map(|it| it.actions).find(|it| it.name == name) {
+            return Ok(Self::Kind(action));
         }
         let action = match MemberFault::named(name) {
             Some(fault) => Self::Fault(fault),
@@ -60,7 +66,8 @@ impl Action {
     fn title(self, page: &Page, params: &Params) -> String {
         let member = params.get("member").unwrap_or_default();
         match self {
-            Self::Change(change) => change.title(page.name()),
+            Self::Change(change) => change.title(page),
+            Self::Kind(action) => (action.title)(params),
             Self::Fault(fault) => format!("{} {member}", fault.verb()),
             Self::Heal => format!("End the fault of {member}"),
         }
@@ -81,6 +88,8 @@ pub(crate) async fn respond(page: &Page, form: Option<&Params>) -> Document {
             (Action::Change(change), Some(form)) => change.apply(page, form).await.map(done),
             (Action::Fault(fault), None) => fault.plan(page).await,
             (Action::Fault(fault), Some(form)) => fault.inject(page, form).await.map(done),
+            (Action::Kind(action), None) => (action.plan)(page).await,
+            (Action::Kind(action), Some(form)) => (action.apply)(page, form).await.map(done),
             (Action::Heal, None) => Err(anyhow!("end a fault with its button on the overview")),
             (Action::Heal, Some(form)) => heal::heal(page, form).await.map(done),
         }
@@ -119,18 +128,6 @@ pub(crate) async fn respond(page: &Page, form: Option<&Params>) -> Document {
     }
 }
 
-/// The state that a plan assumed has changed.
-#[derive(Debug)]
-struct StalePlan;
-
-impl std::fmt::Display for StalePlan {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("The resource has changed since this plan was made, so nothing was done.")
-    }
-}
-
-impl std::error::Error for StalePlan {}
-
 /// What a plan assumes: the spec, the step of a rollout, and the last request for a backup. The
 /// resourceVersion would not do, because the operator writes the status every few seconds.
 fn basis(resource: &Value) -> String {
@@ -148,59 +145,20 @@ fn basis(resource: &Value) -> String {
     parts.map(Value::to_string).join(" ")
 }
 
-fn ensure_basis(form: &Params, current: &str) -> Result<()> {
-    let planned = form
-        .get("basis")
-        .context("an action needs its plan first")?;
-    ensure!(planned == current, StalePlan);
-    Ok(())
-}
-
 /// Whether a pod has a persistent volume.
 fn has_volume(pod: &Value) -> bool {
     let mut volumes = items(&pod["spec"]["volumes"]).iter();
     volumes.any(|volume| volume["persistentVolumeClaim"].is_object())
 }
 
-/// The fields that identify an action.
-fn kept_fields(params: &Params) -> Markup {
-    html! {
-        @for name in ["do", "member", "size"] {
-            @if let Some(value) = params.get(name) { (hidden_field(name, value)) }
-        }
-    }
-}
-
-fn cancel_button() -> Markup {
-    html! { button type="button" data-close { "Cancel" } }
-}
-
-/// The form that carries out the plan above it.
-fn confirmation(page: &Page, basis: &str, fields: Markup, label: &str, is_harmful: bool) -> Markup {
-    html! {
-        form.buttons method="post" action=(page.tab_link("action", &[])) data-dialog {
-            (kept_fields(&page.params))
-            (hidden_field("basis", basis))
-            (fields)
-            (cancel_button())
-            button.primary.danger[is_harmful] { (label) }
-        }
-    }
-}
-
-/// A form whose buttons open plans.
-fn plan_buttons(page: &Page, buttons: Markup) -> Markup {
-    html! { form.actions action=(page.tab_link("action", &[])) data-dialog { (buttons) } }
-}
-
 pub(crate) fn resource_buttons(page: &Page) -> Markup {
     plan_buttons(
         page,
         html! {
-            button name="do" value="scale" { "Scale" }
-            button name="do" value="restart" { "Restart" }
+            button name="do" value="scale" { (Change::Scale.title(page)) }
+            button name="do" value="restart" { (Change::Restart.title(page)) }
             @if backup::ensure_configured(page.resource()).is_ok() {
-                button name="do" value="backup" { "Back up" }
+                button name="do" value="backup" { (Change::Backup.title(page)) }
             }
         },
     )
@@ -213,7 +171,7 @@ pub(crate) fn rollout_buttons(page: &Page) -> Markup {
         html! {
             @for (verb, label) in ROLLOUT_VERBS {
                 @if rollout::command(page.resource_type, page.resource(), verb).is_ok() {
-                    button name="do" value=(verb.name()) { (label) }
+                    button name="do" value=(verb.name()) { (label) " the rollout" }
                 }
             }
         },

@@ -29,6 +29,7 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(hot_keys::render(page)),
         },
     ],
+    actions: &[],
 };
 
 async fn slots_and_memory(page: &Page) -> Result<Markup> {

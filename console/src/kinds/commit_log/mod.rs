@@ -26,4 +26,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(groups::render(page)),
         },
     ],
+    actions: &[],
 };

@@ -28,4 +28,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(workflows::render(page)),
         },
     ],
+    actions: &[],
 };

@@ -28,6 +28,7 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(keys(page)),
         },
     ],
+    actions: &[],
 };
 
 async fn keys(page: &Page) -> Result<Markup> {

@@ -25,4 +25,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(services::render(page)),
         },
     ],
+    actions: &[],
 };

@@ -20,4 +20,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(checkpoints::render(page)),
         },
     ],
+    actions: &[],
 };

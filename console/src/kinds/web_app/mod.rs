@@ -19,4 +19,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(uses::render(page)),
         },
     ],
+    actions: &[],
 };
