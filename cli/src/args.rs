@@ -18,15 +18,16 @@ use crate::completion::CompletionArgs;
 use crate::host::HostArgs;
 use crate::net::NetArgs;
 use crate::template::Template;
+use crate::units;
 use crate::version::VersionArgs;
-use crate::wait::{WaitArgs, parse_timeout};
+use crate::wait::WaitArgs;
 
 /// Runs and manages Quorate resources, on this machine or on Kubernetes.
 #[derive(Debug, Parser)]
 #[command(
     name = "quorate",
     version,
-    after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -\n  quorate get all\n  quorate status KIND/NAME"
+    after_help = "Examples:\n  quorate example        (lists the kinds)\n  quorate example cache | quorate up -f -\n  quorate status\n  quorate help COMMAND"
 )]
 pub(crate) struct Quorate {
     #[command(flatten)]
@@ -66,8 +67,10 @@ pub(crate) enum Command {
     /// Shows the details of one object: spec, status, pods and events.
     #[command(after_help = "Example:\n  quorate describe KIND NAME")]
     Describe(ObjectArgs),
-    /// Shows a resource's roles, lag, rollout, last backup, certificate expiry and error budget.
-    #[command(after_help = "Example:\n  quorate status KIND/NAME")]
+    /// Shows the health of all resources, or of one in detail.
+    ///
+    /// The details are its roles, lag, rollout, last backup, certificate expiry and error budget.
+    #[command(after_help = "Examples:\n  quorate status\n  quorate status KIND/NAME")]
     Status(StatusArgs),
     /// Opens loopback ports to a resource, for clients such as redis-cli, kcat and curl.
     #[command(
@@ -122,10 +125,10 @@ pub(crate) enum Command {
     /// Prints the log of a pod, or of all pods of a resource.
     #[command(after_help = "Examples:\n  quorate logs POD -f\n  quorate logs KIND/NAME --tail 20")]
     Logs(LogsArgs),
-    /// Inspects Kafka topics and consumer groups, and produces records.
+    /// Manages Kafka topics, ACLs and consumer groups, and reads and writes records.
     #[command(
         visible_alias = "log",
-        after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers"
+        after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers\n  quorate kafka create-topic orders --partitions 6 -c retention.ms=7d\n  quorate kafka create-acl shop --topic orders --operation read,write\n  quorate kafka reset-offsets readers --to-earliest"
     )]
     Kafka(KafkaArgs),
     /// Submits and inspects jobs and workflows.
@@ -162,7 +165,7 @@ pub(crate) enum Command {
     Rebuild(RebuildArgs),
     /// Injects faults into a resource.
     #[command(
-        after_help = "Example:\n  quorate chaos run experiment.yaml --seconds 20        (`quorate chaos run --help` shows such a file)"
+        after_help = "Example:\n  quorate chaos run experiment.yaml --duration 20s        (`quorate chaos run --help` shows such a file)"
     )]
     Chaos(ChaosArgs),
     /// Breaks a system under load, checks its history and writes a report.
@@ -204,7 +207,7 @@ pub(crate) struct UpArgs {
     pub detach: bool,
     /// With --detach, exits with 1 if a resource is not ready after this long. The resources keep
     /// running. Zero means no limit.
-    #[arg(long, value_name = "DURATION", default_value = "2m", requires = "detach", value_parser = parse_timeout)]
+    #[arg(long, value_name = "DURATION", default_value = "2m", requires = "detach", value_parser = units::timeout)]
     pub timeout: Duration,
     /// Marks the background process that --detach starts.
     #[arg(long, hide = true, requires = "detach")]
@@ -251,6 +254,7 @@ pub(crate) struct GetArgs {
     /// KIND, or KIND/NAME. KIND is the name, plural or short name of a Quorate kind or a built-in kind such as pods.
     ///
     /// Separate several kinds with commas. `all` selects Quorate's kinds, pods, services and StatefulSets.
+    #[arg(default_value = "all")]
     pub kind: String,
     /// Object names, or more KIND/NAME.
     pub names: Vec<String>,
@@ -426,7 +430,7 @@ pub(crate) struct RolloutStatusArgs {
     #[arg(short, long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     pub watch: Option<bool>,
     /// Exits with 1 after waiting this long, such as 90s or 5m. Zero means no limit. Implies --watch.
-    #[arg(long, value_name = "DURATION", value_parser = parse_timeout)]
+    #[arg(long, value_name = "DURATION", value_parser = units::timeout)]
     pub timeout: Option<Duration>,
 }
 
@@ -487,8 +491,15 @@ pub(crate) struct ChaosRunArgs {
     /// One experiment, as YAML or JSON; `-` is standard input.
     pub file: PathBuf,
     /// Overrides the experiment's duration.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=86_400))]
+    #[arg(long, visible_alias = "duration", value_name = "DURATION", value_parser = experiment_seconds)]
     pub seconds: Option<u64>,
+}
+
+fn experiment_seconds(text: &str) -> Result<u64, String> {
+    match units::seconds::<u64>(text)? {
+        seconds @ 1..=86_400 => Ok(seconds),
+        _ => Err("it must be from 1s to 1d".into()),
+    }
 }
 
 #[cfg(test)]

@@ -40,6 +40,15 @@ fn find(name: &str) -> anyhow::Result<&'static str> {
     let wanted = resource_types().named(&name.replace('-', ""));
     let found = examples().find(|(sort, _)| wanted.is_some_and(|wanted| wanted.kind == sort.kind));
     found.map(|(_, text)| text).with_context(|| {
+        if let Some(meant) = resource_types()
+            .nearest(name)
+            .filter(|it| it.custom.is_some())
+        {
+            return format!(
+                "no example for `{name}`; did you mean `{}`?",
+                meant.singular
+            );
+        }
         let kinds: Vec<_> = examples().map(|(sort, _)| sort.singular.as_str()).collect();
         format!(
             "no example for `{name}`; choose one of {}",

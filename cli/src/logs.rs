@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use clap::Args;
-use jiff::{Span, SpanRelativeTo, Timestamp};
+use jiff::Timestamp;
 use quorate_kind_clients::table::printable;
 use quorate_resource_client::{ClientError, LogOptions, Query, ResourceClient, container_name};
 
@@ -27,7 +27,7 @@ pub(crate) struct LogsArgs {
     #[arg(long, value_name = "LINES")]
     tail: Option<usize>,
     /// Prints only lines newer than this, such as 30s, 2h or 7d.
-    #[arg(long, value_name = "DURATION", value_parser = parse_since)]
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::age)]
     since: Option<Duration>,
     /// Prints the output from before each pod's last restart.
     #[arg(short, long, conflicts_with = "follow")]
@@ -179,14 +179,4 @@ impl Printer {
         }
         ControlFlow::Continue(())
     }
-}
-
-pub(crate) fn parse_since(text: &str) -> Result<Duration, &'static str> {
-    let span = text
-        .parse::<Span>()
-        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()));
-    let positive = span.ok().filter(|duration| duration.is_positive());
-    positive
-        .map(|duration| duration.unsigned_abs())
-        .ok_or("write a positive duration with a unit, such as 30s, 2h or 7d")
 }

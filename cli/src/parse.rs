@@ -106,6 +106,7 @@ fn definition(is_plugin: bool) -> Command {
         let is_hidden = is_plugin && alternative(subcommand.get_name()).is_some();
         subcommand.args(&hidden).hide(is_hidden)
     });
+    let command = crate::help::with_groups(command);
     if !is_plugin {
         return command;
     }

@@ -143,8 +143,13 @@ pub(crate) fn target<'a>(
             .collect::<Vec<_>>()
             .join(", ")
     };
-    let resource = kind_named(kind)
-        .with_context(|| format!("there is no kind `{kind}` here; choose one of {}", known()))?;
+    let resource = kind_named(kind).with_context(|| {
+        let advice = match resource_types().nearest(kind) {
+            Some(meant) => format!("did you mean `{}`?", meant.singular),
+            None => format!("choose one of {}", known()),
+        };
+        format!("there is no kind `{kind}` here; {advice}")
+    })?;
     Ok((resource, name))
 }
 

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, bail, ensure};
 use clap::Args;
 use futures::future::select_all;
-use jiff::SignedDuration;
 use quorate_resource_client::{LabelSelector, ResourceClient, Watch};
 use serde_json::Value;
 use tokio::time::timeout;
@@ -17,9 +16,6 @@ use crate::manifest;
 use crate::output::print;
 use crate::selection::{Selection, qualified_name, queries};
 use crate::template::split_braces;
-
-/// What a negative timeout means to kubectl.
-const WEEK: Duration = Duration::from_secs(7 * 24 * 60 * 60);
 
 #[derive(Debug, Args)]
 pub(crate) struct WaitArgs {
@@ -32,7 +28,7 @@ pub(crate) struct WaitArgs {
     #[arg(long = "for", value_name = "CONDITION", value_parser = parse_wait_target)]
     goal: WaitTarget,
     /// How long to wait, such as 90s or 5m. Zero checks once, and a negative duration waits for a week.
-    #[arg(long, value_name = "DURATION", default_value = "30s", allow_hyphen_values = true, value_parser = parse_timeout)]
+    #[arg(long, value_name = "DURATION", default_value = "30s", allow_hyphen_values = true, value_parser = crate::units::timeout)]
     timeout: Duration,
     /// Waits for the objects of these manifests; `-` is standard input.
     #[arg(short = 'f', long = "file", value_name = "FILE", num_args = 1..)]
@@ -296,16 +292,6 @@ fn parse_wait_target(text: &str) -> Result<WaitTarget, String> {
     }
 }
 
-pub(crate) fn parse_timeout(text: &str) -> Result<Duration, &'static str> {
-    if text == "0" {
-        return Ok(Duration::ZERO);
-    }
-    let duration: SignedDuration = text
-        .parse()
-        .map_err(|_| "write a duration with a unit, such as 30s, 5m or 1h30m")?;
-    Ok(duration.try_into().unwrap_or(WEEK))
-}
-
 #[cfg(test)]
 mod tests {
     use serde_json::json;
@@ -344,8 +330,5 @@ mod tests {
         ] {
             assert!(parse_wait_target(goal).is_err(), "{goal}");
         }
-        assert_eq!(parse_timeout("1m30s"), Ok(Duration::from_secs(90)));
-        assert_eq!(parse_timeout("-1s"), Ok(WEEK));
-        assert!(parse_timeout("30").is_err());
     }
 }

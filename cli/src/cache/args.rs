@@ -46,7 +46,7 @@ pub(super) struct ImportArgs {
     #[arg(long, value_name = "FILE", requires = "from_cert")]
     pub from_key: Option<PathBuf>,
     /// Finishes without Ctrl-C, once the source has had no write for this long.
-    #[arg(long, value_name = "SECONDS", conflicts_with = "file")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>, conflicts_with = "file")]
     pub idle: Option<u64>,
     /// The ACL user at the Cache.
     #[arg(long, value_name = "NAME")]

@@ -41,8 +41,8 @@ pub(super) enum KvCommand {
         /// The value. Without it, standard input is read.
         #[arg(allow_negative_numbers = true)]
         value: Option<OsString>,
-        /// Deletes the key after this many seconds.
-        #[arg(long, value_name = "SECONDS")]
+        /// Deletes the key after this long, such as 90s or 7d.
+        #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>)]
         ttl: Option<u64>,
         #[command(flatten)]
         options: WriteOptions,
@@ -164,8 +164,8 @@ pub(super) struct CopyOptions {
     /// Copies later changes from the source's streams until its writers stop (KvStore).
     #[arg(long)]
     pub follow: bool,
-    /// Stops following when the source has had no write for this many seconds.
-    #[arg(long, value_name = "SECONDS", default_value_t = 10)]
+    /// Stops following when the source has had no write for this long.
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>, default_value_t = 10)]
     pub idle: u64,
 }
 

@@ -196,6 +196,12 @@ fn errors_name_the_cause() {
         (spec("Cache", "{shards: '3'}"), "remove the quotes"),
         (spec("Cache", "{shards: 3000000000}"), "is out of range"),
         (spec("Cache", "{version: 1.10}"), "put it in quotes"),
+        (
+            spec("CommitLog", "{replicas: 3}"),
+            "did you mean `brokers`?",
+        ),
+        (spec("CommitLog", "{storage: 5Gi}"), "`{size: 10Gi}`"),
+        (spec("Cache", "{slo: {availability: 99.9}}"), "as 99.9%"),
         (spec("Cache", "{paused: 1}"), "must be true or false"),
         (
             spec("Cache", "{mode: cluster}"),

@@ -20,8 +20,10 @@ use quorate_resource_client::ResourceClient;
 use serde_json::json;
 
 use crate::output::print;
-use crate::status::args::{SnapshotArgs, positive_duration};
+use crate::selection::named_target;
+use crate::status::args::SnapshotArgs;
 use crate::status::screen;
+use crate::units::positive_duration;
 use archive::Archive;
 use history::History;
 use postmortem::Postmortem;
@@ -29,6 +31,10 @@ use timeline::Timeline;
 
 #[derive(Debug, Args)]
 pub(crate) struct ReportArgs {
+    /// KIND, or KIND/NAME.
+    kind: String,
+    /// The resource's name, unless given as KIND/NAME.
+    name: Option<String>,
     #[command(flatten)]
     snapshot: SnapshotArgs,
     /// The period that the logs and the timeline cover, such as 30m or 7d.
@@ -44,7 +50,8 @@ pub(crate) struct ReportArgs {
 
 pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<()> {
     let reader = args.snapshot.reader(client);
-    let snapshot = args.snapshot.read(&reader).await?;
+    let (kind, name) = named_target(&args.kind, args.name.as_deref())?;
+    let snapshot = args.snapshot.read(&reader, kind, name).await?;
     let (resource, start) = (&snapshot.resource, snapshot.time.checked_sub(args.since)?);
     let (objects, logs, history) = tokio::join!(
         objects::read(&reader, &snapshot),

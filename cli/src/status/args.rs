@@ -1,4 +1,4 @@
-//! The arguments that select a resource and a Prometheus.
+//! The arguments of `status` and `report` that say how a resource is read.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -7,22 +7,19 @@ use anyhow::{Context, Result, ensure};
 use clap::Args;
 use http::{HeaderName, HeaderValue};
 use quorate_client::Prometheus;
+use quorate_local::ResourceType;
 use quorate_operations::status::discovery::{TENANT_HEADER, check_url};
 use quorate_operations::status::reader::Reader;
 use quorate_operations::status::snapshot::Snapshot;
 use quorate_resource_client::ResourceClient;
 
-use crate::selection::named_target;
+use crate::units::positive_duration;
 
 #[derive(Debug, Args)]
 pub(crate) struct SnapshotArgs {
-    /// KIND, or KIND/NAME.
-    kind: String,
-    /// The resource's name, unless given as KIND/NAME.
-    name: Option<String>,
     /// How long to wait for each read before continuing without it.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = positive_duration)]
-    timeout: Duration,
+    pub timeout: Duration,
     #[command(flatten)]
     prometheus: PrometheusArgs,
 }
@@ -32,25 +29,29 @@ impl SnapshotArgs {
         Reader::new(client, self.timeout).with_timeout_flag("--timeout")
     }
 
+    pub fn names_prometheus(&self) -> bool {
+        self.prometheus.prometheus.is_some()
+    }
+
     /// Fails only for bad arguments, or if the resource itself cannot be read.
-    pub async fn read(&self, reader: &Reader<'_>) -> Result<Snapshot> {
-        let (kind, name) = named_target(&self.kind, self.name.as_deref())?;
-        ensure!(
-            kind.custom.is_some(),
-            "{} is not one of Quorate's kinds; use `describe`",
-            kind.kind
-        );
+    pub async fn read(
+        &self,
+        reader: &Reader<'_>,
+        kind: &'static ResourceType,
+        name: &str,
+    ) -> Result<Snapshot> {
+        ensure_custom(kind)?;
         Snapshot::read(reader, kind, name, self.prometheus.settings()?).await
     }
 }
 
-pub(crate) fn positive_duration(text: &str) -> Result<Duration, String> {
-    const YEAR: Duration = Duration::from_secs(365 * 86_400);
-    let duration = crate::logs::parse_since(text).map_err(|error| error.to_string())?;
-    if duration.is_zero() || duration > YEAR {
-        return Err("it must be above 0 and at most 365d".into());
-    }
-    Ok(duration)
+pub(super) fn ensure_custom(kind: &ResourceType) -> Result<()> {
+    ensure!(
+        kind.custom.is_some(),
+        "{} is not one of Quorate's kinds; use `describe`",
+        kind.kind
+    );
+    Ok(())
 }
 
 #[derive(Debug, Args)]

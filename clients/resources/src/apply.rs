@@ -58,6 +58,7 @@ impl ResourceClient {
     pub fn writable_type(&self, document: &Value) -> Result<&'static ResourceType, ClientError> {
         resource_types().writable_type(document).map_err(|error| match self.kube() {
             None => error.into(),
+            Some(_) if resource_types().suggestion(document).is_some() => error.into(),
             Some(_) => ClientError::invalid(format!(
                 "apiVersion {}, kind {}: manifests may hold Quorate's kinds, ConfigMaps and Secrets; use kubectl for others",
                 document["apiVersion"], document["kind"]

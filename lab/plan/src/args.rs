@@ -55,7 +55,7 @@ pub struct RunArgs {
     #[arg(long)]
     pub seed: Option<u64>,
     /// Replaces the plan's duration, such as 30s or 5m.
-    #[arg(long, value_parser = duration::parse)]
+    #[arg(long, value_parser = duration::parse_flag)]
     pub duration: Option<Duration>,
     /// The folder for the history, the reports and the logs. By default it is a new folder in
     /// ./lab-runs.

@@ -1,23 +1,44 @@
-//! Durations as plans and flags write them: `300ms`, `20s`, `1h30m`.
+//! Durations as plans and flags write them: `300ms`, `20s`, `1h30m`, `7d`.
 
 use std::time::Duration;
 
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Span, SpanRelativeTo};
 use serde::de::Error;
 use serde::{Deserialize, Deserializer};
 
 /// Keeps sums of durations, and instants derived from them, far from overflow.
 const MAX: Duration = Duration::from_secs(366 * 24 * 3600);
 
-/// Parses a duration that may be negative.
-pub(crate) fn parse_signed(text: &str) -> Result<SignedDuration, String> {
-    match text.parse::<SignedDuration>() {
-        Ok(duration) if duration.unsigned_abs() <= MAX => Ok(duration),
-        Ok(_) => Err(format!("`{text}` is longer than a year")),
-        Err(_) => Err(format!(
-            "`{text}` is not a duration; write it as 300ms, 20s or 1h30m"
-        )),
+/// The grammar of every duration, without a limit. A day has 24 hours.
+fn parse_with_unit(text: &str) -> Result<SignedDuration, String> {
+    text.parse::<Span>()
+        .and_then(|span| span.to_duration(SpanRelativeTo::days_are_24_hours()))
+        .map_err(|_| format!("`{text}` is not a duration; write it as 300ms, 20s, 1h30m or 7d"))
+}
+
+/// Parses a flag's duration of any sign and length. A bare number counts seconds.
+pub fn parse_unbounded_flag(text: &str) -> Result<SignedDuration, String> {
+    text.parse()
+        .map(SignedDuration::from_secs)
+        .or_else(|_| parse_with_unit(text))
+}
+
+fn bounded(text: &str, duration: SignedDuration) -> Result<SignedDuration, String> {
+    if duration.unsigned_abs() > MAX {
+        return Err(format!("`{text}` is longer than a year"));
     }
+    Ok(duration)
+}
+
+/// Parses a duration that may be negative.
+pub fn parse_signed(text: &str) -> Result<SignedDuration, String> {
+    bounded(text, parse_with_unit(text)?)
+}
+
+/// Like [`parse`], but a bare number counts seconds.
+pub fn parse_flag(text: &str) -> Result<Duration, String> {
+    let duration = bounded(text, parse_unbounded_flag(text)?)?;
+    Duration::try_from(duration).map_err(|_| format!("`{text}` is negative"))
 }
 
 /// Parses a duration.

@@ -13,7 +13,7 @@ mod partition;
 mod plan;
 mod schedule;
 mod selector;
-mod size;
+pub mod size;
 mod target;
 mod workload;
 

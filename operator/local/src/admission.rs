@@ -44,10 +44,10 @@ impl ResourceTypes {
         let found = self.of_object(document).filter(is_writable);
         found.ok_or_else(|| {
             let (version, kind) = (&document["apiVersion"], &document["kind"]);
-            StoreError::Invalid(format!(
-                "apiVersion {version}, kind {kind}: `quorate up` accepts {}",
-                known()
-            ))
+            let advice = self
+                .suggestion(document)
+                .unwrap_or_else(|| format!("`quorate up` accepts {}", known()));
+            StoreError::Invalid(format!("apiVersion {version}, kind {kind}: {advice}"))
         })
     }
 }

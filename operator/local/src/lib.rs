@@ -43,6 +43,7 @@ mod service_proxy;
 mod start_time;
 mod state_dir;
 mod store;
+mod suggest;
 mod supervisor;
 mod telemetry;
 mod unsupervised;

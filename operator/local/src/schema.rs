@@ -153,17 +153,24 @@ fn check(path: &str, schema: &Value, value: &Value, errors: &mut Vec<String>) {
     }
 }
 
-fn unknown_field<'a>(name: &str, known: impl Iterator<Item = &'a String> + Clone) -> String {
-    let name = shorten(name).to_lowercase();
-    let distance = |other: &str| strsim::osa_distance(&name, &other.to_lowercase());
-    let nearest = known.clone().min_by_key(|other| distance(other));
-    match nearest.filter(|other| distance(other) <= other.len().div_ceil(4)) {
-        Some(nearest) => format!("unknown field; did you mean `{nearest}`?"),
-        None => {
-            let known: Vec<_> = known.map(String::as_str).collect();
-            format!("unknown field; the fields here are {}", known.join(", "))
-        }
+fn unknown_field<'a>(name: &str, known: impl Iterator<Item = &'a String>) -> String {
+    let known: Vec<_> = known.map(String::as_str).collect();
+    match crate::suggest::fields(&shorten(name), &known).as_slice() {
+        [] => format!("unknown field; the fields here are {}", known.join(", ")),
+        meant => format!("unknown field; did you mean `{}`?", meant.join("` or `")),
     }
+}
+
+/// What to write instead of a scalar such as `tls: true` or `storage: 10Gi`.
+fn mapping_advice(schema: &Value, value: &Value) -> String {
+    let Some(fields) = schema["properties"].as_object() else {
+        return String::new();
+    };
+    if fields.contains_key("size") && !value.is_boolean() {
+        return "; write it as `{size: 10Gi}`".into();
+    }
+    let names: Vec<_> = fields.keys().map(String::as_str).collect();
+    format!("; its fields are {}", names.join(", "))
 }
 
 /// Why a value does not fit its schema. It quotes no value where a string or a collection is expected: that may be a secret.
@@ -177,7 +184,10 @@ fn mismatch(path: &str, schema: &Value, value: &Value) -> Option<String> {
     let is_scalar = value.is_number() || value.is_boolean();
     let is_quantity = schema["x-kubernetes-int-or-string"] == true;
     match schema["type"].as_str().unwrap_or_default() {
-        "object" if !value.is_object() => Some(format!("must be a mapping, not {found}")),
+        "object" if !value.is_object() => Some(format!(
+            "must be a mapping, not {found}{}",
+            mapping_advice(schema, value)
+        )),
         "array" if !value.is_array() => Some(format!("must be a list, not {found}")),
         "boolean" if !value.is_boolean() => {
             Some(format!("must be true or false, not {}", quote(value)))
@@ -185,6 +195,13 @@ fn mismatch(path: &str, schema: &Value, value: &Value) -> Option<String> {
         "integer" => integer_mismatch(path, schema, value),
         // Admission reads a number as a quantity, as in `memory: 1073741824`.
         "string" if value.is_number() && schema["maxLength"] == quantity::MAX_SIZE_CHARS => None,
+        "string"
+            if value.is_number()
+                && path.contains(".slo.")
+                && (path.ends_with(".availability") || path.ends_with(".latency")) =>
+        {
+            Some("must be a percentage; write it as 99.9%".into())
+        }
         "string" if is_scalar => Some(format!("must be a string, not {found}; put it in quotes")),
         "string" if !value.is_string() => Some(format!("must be a string, not {found}")),
         _ if is_quantity && !value.is_number() && !value.is_string() => Some(format!(

@@ -126,7 +126,7 @@ impl<'a> Help<'a> {
             }
             let (head, description) = line.trim().split_once("  ").unwrap_or((line.trim(), ""));
             let aliases = list(description, "alias").chain(list(description, "aliases"));
-            if section == "Commands:" {
+            if section == "Commands:" || section.ends_with(" commands:") {
                 let names = [head].into_iter().chain(aliases);
                 help.subcommands
                     .extend(names.filter(|name| *name != "help"));
