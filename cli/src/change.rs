@@ -74,6 +74,14 @@ pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::
     for warning in resource.custom.iter().flat_map(|it| it.warnings(&object)) {
         crate::warn(&warning);
     }
+    let is_autoscaled =
+        resource.kind == "WebApp" && object["spec"]["autoscaling"]["enabled"] == true;
+    if is_autoscaled && client.kube().is_some() && args.replicas > 0 {
+        eprintln!(
+            "Note: the autoscaler sets the number of pods of a running WebApp. To change it, edit \
+             spec.autoscaling."
+        );
+    }
     if field != "spec.replicas" && !object["spec"]["replicas"].is_null() {
         eprintln!(
             "Note: --replicas sets {field} of a {}. To change spec.replicas, use `{} apply`.",

@@ -55,6 +55,12 @@ pub fn check_objects(cluster: &Cluster) -> Result<()> {
         run(cluster.quorate(&["rollout", "restart", "webapp/full"])).map(drop)
     })?;
     assert_eq!(replicas()?, 3, "an update keeps the autoscaler's count");
+    for (count, optional) in [(0, 4), (2, 5)] {
+        cluster.kubectl(&["scale", "webapp/full", &format!("--replicas={count}")])?;
+        wait_replicas(count)?;
+        wait_optional(optional)?;
+        app.wait_ready()?;
+    }
     check_no_drift(&app)?;
 
     cluster.kubectl(&["delete", OPTIONAL, "--wait=false", "-l", &app.selector()])?;

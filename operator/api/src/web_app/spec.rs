@@ -65,7 +65,7 @@ pub struct WebAppSpec {
     #[serde(default = "default_port")]
     #[schemars(range(min = 1, max = 65535))]
     pub port: i32,
-    /// The number of pods. With autoscaling, it is the initial number.
+    /// The number of pods. With autoscaling, it is the initial number, and 0 stops all pods.
     #[serde(default = "default_replicas")]
     #[schemars(range(min = 0, max = 10_000))]
     pub replicas: i32,

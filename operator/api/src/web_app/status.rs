@@ -12,7 +12,7 @@ pub struct WebAppStatus {
     /// The fields common to all kinds.
     #[serde(flatten)]
     pub common: Status,
-    /// The spec fields that need Kubernetes, or a component that is not installed.
+    /// The spec fields that need Kubernetes or a missing component, or that autoscaling overrides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ignored_fields: Vec<String>,
     /// The Secrets of `spec.uses`, including those that only older pods mount.

@@ -85,10 +85,13 @@ fn set_conditions(
     if stalled.is_none() {
         remove_condition(&mut status.conditions, ConditionType::Stalled);
     }
-    let ready = format!(
+    let mut ready = format!(
         "{} of {} pods are ready",
         status.ready_replicas, status.replicas
     );
+    if is_count_overridden(plan) {
+        ready += "; the autoscaler sets their number, not spec.replicas";
+    }
     let mut set = |type_, holds, (reason, text): ReasonMessage| {
         set_condition(
             &mut status.conditions,
@@ -200,7 +203,11 @@ fn problem(plan: &Plan<'_>, now: Timestamp) -> Option<ReasonMessage> {
         .or_else(|| reported(Reason::UPGRADE_STOPPED, "InvalidSpec", "True"))
         .or_else(|| reported(Reason::UPGRADE_STOPPED, "Progressing", "False"))
         .or_else(|| unready_pod(plan, now))
-        .or_else(|| autoscaler_problem(plan.observed, now))
+        .or_else(|| {
+            plan.app
+                .autoscaling()
+                .and(autoscaler_problem(plan.observed, now))
+        })
 }
 
 fn pod_problem(name: &str, pod: &Pod) -> Option<ReasonMessage> {
@@ -319,10 +326,20 @@ fn endpoints(plan: &Plan<'_>) -> Vec<String> {
     urls.collect()
 }
 
+/// Whether the autoscaler runs another number of pods than `spec.replicas`.
+fn is_count_overridden(plan: &Plan<'_>) -> bool {
+    let live = plan.live["spec"]["replicas"].as_i64();
+    plan.app.autoscaling().is_some()
+        && live.is_some_and(|count| count != i64::from(plan.app.spec.replicas))
+}
+
 fn ignored_fields(plan: &Plan<'_>) -> Vec<String> {
     let (app, spec) = (plan.app, &plan.app.spec);
     let lacks_monitor = app.monitoring().is_some() && !is_served(plan.observed, "ServiceMonitor");
-    let mut fields = vec![("monitoring.scrapeInterval", lacks_monitor)];
+    let mut fields = vec![
+        ("monitoring.scrapeInterval", lacks_monitor),
+        ("replicas", is_count_overridden(plan)),
+    ];
     if app.is_local() {
         let unscheduled = Pods {
             termination_grace_period_seconds: spec.pods.termination_grace_period_seconds,

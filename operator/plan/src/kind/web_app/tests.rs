@@ -328,8 +328,27 @@ fn a_burning_budget_holds_only_new_revisions() {
 }
 
 #[test]
+fn zero_replicas_stop_an_autoscaled_application_until_it_is_scaled_up() {
+    let mut it = Scenario::new(json!({ "autoscaling": { "minReplicas": 3 } }));
+    for (replicas, expected) in [(1, 3), (0, 0), (4, 4)] {
+        it.app["spec"]["replicas"] = json!(replicas);
+        it.step();
+        assert_eq!(
+            it.object("Deployment", "shop-web")["spec"]["replicas"],
+            expected
+        );
+        it.step();
+        let autoscaler = it.object("HorizontalPodAutoscaler", "shop-web");
+        assert_eq!(autoscaler.is_null(), replicas == 0);
+        let ignored = it.app["status"]["ignoredFields"].to_string();
+        assert_eq!(ignored.contains("spec.replicas"), replicas != expected);
+    }
+}
+
+#[test]
 fn the_autoscaler_keeps_its_replica_count() {
     let mut it = Scenario::new(json!({ "autoscaling": {} }));
+    it.app["spec"]["replicas"] = json!(2);
     it.step();
     for (manager, expected) in [
         ("quorate/objects", json!(5)),

@@ -79,11 +79,12 @@ impl ValidWebApp {
         self.spec.paused || self.metadata.deletion_timestamp.is_some()
     }
 
+    /// `replicas: 0` stops the application, so it has no autoscaler.
     pub fn autoscaling(&self) -> Option<&Autoscaling> {
         self.spec
             .autoscaling
             .as_ref()
-            .filter(|it| it.enabled && !self.is_local())
+            .filter(|it| it.enabled && self.spec.replicas > 0 && !self.is_local())
     }
 
     /// The autoscaler's target in percent, if it scales by CPU.
