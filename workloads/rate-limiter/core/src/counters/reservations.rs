@@ -6,9 +6,8 @@ use std::collections::VecDeque;
 use foldhash::fast::FixedState;
 use hashbrown::HashMap;
 
-use super::{CounterOp, Counters};
+use crate::Micros;
 use crate::planted::planted;
-use crate::{Action, Micros, OpResult};
 
 /// How long a reservation lasts. By then the coordinator has all responses or has timed out.
 pub const RESERVATION_TTL: Micros = 320_000;
@@ -37,7 +36,11 @@ impl Reservations {
         }
     }
 
-    fn add(&mut self, request: u64, ops: Vec<(u128, u32)>, now: Micros) {
+    pub fn has_room(&self, ops: usize) -> bool {
+        self.ops + ops <= MAX_RESERVATIONS && self.expiries.len() < MAX_RESERVATIONS
+    }
+
+    pub fn add(&mut self, request: u64, ops: Vec<(u128, u32)>, now: Micros) {
         for (key, count) in &ops {
             *self.by_key.entry(*key).or_default() += count;
         }
@@ -91,35 +94,5 @@ impl Reservations {
             self.expiries.pop_front();
             self.remove(request, |_| true);
         }
-    }
-}
-
-impl Counters {
-    /// Reserves the hits of a request that is allowed here.
-    pub(super) fn reserve(&mut self, request: u64, ops: &[CounterOp], results: &[OpResult]) {
-        let has_room = self.reservations.ops + ops.len() <= MAX_RESERVATIONS
-            && self.reservations.expiries.len() < MAX_RESERVATIONS;
-        let pairs = ops.iter().zip(results).filter(|_| has_room);
-        let held = pairs.filter(|(op, result)| {
-            result.is_within_limit && op.action == Action::Consume && op.cost > 0
-        });
-        let held: Vec<_> = held.map(|(op, _)| (op.key, op.cost)).collect();
-        if held.is_empty() {
-            return;
-        }
-        for (key, _) in &held {
-            // The entry must outlive the reservation.
-            if let Some(at) = self.find(*key) {
-                let entry = &mut self.entries[at];
-                entry.expires_at = entry.expires_at.max(self.now + RESERVATION_TTL + 1);
-            }
-        }
-        self.reservations.add(request, held, self.now);
-    }
-
-    /// Releases the reservations of a request that another owner refused.
-    pub fn release(&mut self, request: u64, now: Micros) {
-        self.advance(now);
-        self.reservations.remove(request, |_| true);
     }
 }

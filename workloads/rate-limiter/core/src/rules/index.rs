@@ -3,10 +3,14 @@
 
 use std::hash::Hash;
 
-use hashbrown::Equivalent;
+use foldhash::fast::FixedState;
+use hashbrown::{Equivalent, HashMap};
 use ipnet::IpNet;
 
-use super::{Map, Matcher, Rule, subnet};
+use super::rule::{Matcher, Rule, subnet};
+
+/// Keys come from the rules, not from clients, so a fixed hash seed is safe.
+pub(super) type Map<K, V> = HashMap<K, V, FixedState>;
 
 /// The rules of one domain, by descriptor key.
 #[derive(Debug, Default)]

@@ -4,7 +4,7 @@
 //! A lower one applies once the usage fits the new burst: otherwise lowering 1,000,000 an hour to 10 could block a client for
 //! years.
 
-use super::{CounterState, SlidingLogCapacity};
+use super::counter_state::{CounterState, SlidingLogCapacity};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 

@@ -1,6 +1,6 @@
 //! The RateLimiter's fixed window counter, aligned to the calendar.
 
-use super::{CounterState, MAX_TRANSIT_TIME, SlidingLogCapacity};
+use super::counter_state::{CounterState, MAX_TRANSIT_TIME, SlidingLogCapacity};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 

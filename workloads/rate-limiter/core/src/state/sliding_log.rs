@@ -2,26 +2,9 @@
 
 use std::collections::VecDeque;
 
-use super::CounterState;
+use super::counter_state::{CounterState, SlidingLogCapacity};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
-
-/// The limit on the total number of entries in all sliding logs.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct SlidingLogCapacity {
-    used: usize,
-    max: usize,
-}
-
-impl SlidingLogCapacity {
-    pub fn new(max: usize) -> Self {
-        Self { used: 0, max }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.used == 0
-    }
-}
 
 /// The time and cost of each allowed request, oldest first.
 #[derive(Clone, Debug, Default)]

@@ -1,6 +1,6 @@
 //! The RateLimiter's sliding window counter: approximates a sliding window from the counts of two fixed windows.
 
-use super::{CounterState, MAX_TRANSIT_TIME, SlidingLogCapacity};
+use super::counter_state::{CounterState, MAX_TRANSIT_TIME, SlidingLogCapacity};
 use crate::codec::{Malformed, Reader};
 use crate::{Micros, Quota};
 
