@@ -16,6 +16,7 @@ mod limits;
 mod member;
 mod password;
 mod persistence;
+mod reservation;
 mod settings;
 mod status;
 mod surface;

@@ -10,7 +10,7 @@ use quorate_cache_core::cluster::member::Node;
 use quorate_cache_core::cluster::{Envelope, Message, Name};
 use quorate_member_runtime::bus::Bus;
 
-use crate::data::Reservation;
+use crate::reservation::Reservation;
 
 /// A batch is sent early at this size.
 const MAX_BATCH_BYTES: usize = 64 << 10;

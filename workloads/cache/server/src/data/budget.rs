@@ -3,10 +3,9 @@
 use bytes::Bytes;
 use quorate_cache_core::Millis;
 
-use super::external_memory::{
-    CONNECTIONS_DIVISOR, IDLE_CONNECTION_BYTES, Reservation, ReserveError,
-};
+use super::external_memory::{CONNECTIONS_DIVISOR, IDLE_CONNECTION_BYTES, ReserveError};
 use super::server::{READ_BUFFER_BYTES, Server};
+use crate::reservation::Reservation;
 
 /// Connections may always use 1/N of the budget, even if nothing can be evicted, as on a replica.
 const GUARANTEED_DIVISOR: u64 = 64;

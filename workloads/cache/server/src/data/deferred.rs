@@ -12,11 +12,11 @@ use tokio::sync::watch;
 use tokio::task::{JoinSet, spawn_local};
 
 use super::clients::{Client, WaitState};
-use super::external_memory::Reservation;
 use super::requests::Executed;
 use super::server::Server;
 use super::{delivery, now};
 use crate::backends::{OriginClient, OriginError};
+use crate::reservation::Reservation;
 
 /// How many keys of one request are loaded at a time.
 const CONCURRENT_KEYS: usize = 32;

@@ -15,11 +15,12 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::spawn_local;
 
 use super::clients::Client;
-use super::external_memory::{Reservation, ReserveError};
+use super::external_memory::ReserveError;
 use super::resp_value::RespValue;
 use super::server::Server;
 use super::stale_reads::{self, StaleRoute};
 use super::{deferred, delivery, now, requests};
+use crate::reservation::Reservation;
 
 /// The capacity of the job queue. Further callers wait.
 const QUEUE_CAPACITY: usize = 1024;

@@ -50,7 +50,7 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_local;
 use tokio_util::sync::CancellationToken;
 
-pub use external_memory::{Reservation, ReserveError};
+pub use external_memory::ReserveError;
 pub use jobs::{DataHandle, JobContext, JobReceiver, OutcomeUnknown, job_channel};
 pub use loader::Loader;
 pub use metrics::Metrics;
@@ -61,6 +61,7 @@ pub use stale_reads::StaleRoute;
 
 pub use crate::backends::Backends;
 pub use crate::limits::Limits;
+pub use crate::reservation::Reservation;
 
 use crate::cluster::ClusterContext;
 use server::Server;
