@@ -169,7 +169,10 @@
   error: persistence.intervalSeconds must be
 - case: backups without persistence
   spec: { backup: { volume: { claimName: backups } } }
-  error: backup and restoreFrom need persistence
+  error: backup needs persistence
+- case: a restore without persistence
+  spec: { restoreFrom: { name: 20260101T000000Z-0123abcd, volume: { claimName: backups } } }
+  error: restoreFrom needs persistence
 - case: backups without a destination
   spec: { persistence: {}, backup: {} }
   error: backup needs exactly one

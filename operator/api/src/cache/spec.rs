@@ -84,8 +84,12 @@ const PERSISTENCE_STAYS: Rule = (
 );
 /// A restored member must keep its keys. Only the clients know which standalone member has a key.
 const BACKUP_NEEDS_PERSISTENCE: Rule = (
-    "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
-    "backup and restoreFrom need persistence, and one shard unless mode is Cluster: add persistence: {}",
+    "!has(self.backup) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
+    "backup needs persistence, and one shard unless mode is Cluster: add persistence: {}",
+);
+const RESTORE_NEEDS_PERSISTENCE: Rule = (
+    "!has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)",
+    "restoreFrom needs persistence, and one shard unless mode is Cluster: add persistence: {}",
 );
 /// Only evicted values reach the tier.
 pub const TIER_NEEDS_EVICTION: Rule = (
@@ -172,6 +176,7 @@ custom_resource! {
         validation = SENTINEL_NEEDS_REPLICATED,
         validation = ALWAYS_NEEDS_REPLICA_ACK,
         validation = BACKUP_NEEDS_PERSISTENCE,
+        validation = RESTORE_NEEDS_PERSISTENCE,
         validation = crate::RESTORE_ONLY_AT_CREATION
     )]
     pub struct CacheSpec {
