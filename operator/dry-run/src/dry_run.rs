@@ -234,6 +234,22 @@ mod tests {
     }
 
     #[test]
+    fn a_new_resource_waits_for_no_upgrade() {
+        for kind in all() {
+            let new = resource(kind, &sizes(kind), 1);
+            let desired = kind.validate(&new, &env()).unwrap();
+            let decision = desired.decide(&Observed::default(), Timestamp::UNIX_EPOCH);
+            for refused in decision.refusals {
+                assert_ne!(
+                    refused.refusal,
+                    quorate_plan::Refusal::UpgradeFirst,
+                    "{kind:?}"
+                );
+            }
+        }
+    }
+
+    #[test]
     fn every_kind_is_created_and_then_needs_no_changes() {
         for kind in all() {
             let members = sizes(kind);

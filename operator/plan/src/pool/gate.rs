@@ -105,6 +105,10 @@ pub fn before_all(member_sets: &[&dyn MemberSet<'_>], repair: Step) -> Step {
 
 /// Gives an upgrade priority over scaling, and reports that scaling waits.
 pub fn before_scaling(member_sets: &[&dyn MemberSet<'_>], upgrade: Step) -> Step {
+    // The rollout phase also creates and repairs the StatefulSet, which is no upgrade.
+    if let Some((Reason::FORMING | Reason::REPAIRING, _)) = upgrade.busy {
+        return upgrade;
+    }
     let scaling_waits = member_sets
         .iter()
         .any(|member_set| member_set.needs_scaling());
