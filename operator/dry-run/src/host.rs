@@ -59,6 +59,7 @@ impl<'w> FakeHost<'w> {
             objects: cluster.api.objects.values().cloned().collect(),
             certificate_problem: cluster.secret.clone(),
             budget: cluster.budget,
+            omits_secrets: true,
             ..Observed::default()
         }
     }

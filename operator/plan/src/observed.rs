@@ -43,6 +43,8 @@ pub struct Observed {
     pub clients: Vec<BoundClient>,
     /// The objects that an application's spec names, filled in by the engine.
     pub dependencies: Dependencies,
+    /// Set in a dry run, which reads no Secrets: one that seems to be missing may exist.
+    pub omits_secrets: bool,
     /// Descriptions of the operator's writes that this observation does not reflect yet, filled in by the engine.
     /// Nothing disruptive is decided on a stale observation.
     pub unobserved_writes: Vec<String>,

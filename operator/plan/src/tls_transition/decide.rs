@@ -121,11 +121,11 @@ impl Transition<'_> {
         if !is_rolled_out && (phase != Preparing || self.involves_plaintext()) {
             return Outcome::Wait("waiting for all members to be updated and ready".into());
         }
-        let blocker = match phase {
-            Preparing => self.unprepared(status),
-            _ => self.late_clients(status, events),
-        };
-        blocker.map_or_else(|| enter(state.next()), Outcome::Wait)
+        if phase == Preparing {
+            return self.prepare(status, events);
+        }
+        self.late_clients(status, events)
+            .map_or_else(|| enter(state.next()), Outcome::Wait)
     }
 
     fn involves_plaintext(&self) -> bool {
@@ -181,24 +181,60 @@ impl Transition<'_> {
             .ok()
     }
 
-    fn unprepared(&self, status: &Status) -> Option<String> {
+    /// Ends `Preparing` once the members can accept both sides.
+    fn prepare(&self, status: &mut Status, events: &mut Vec<Event>) -> Outcome {
         if self.lacks_tls_mode(status) {
-            return Some(
+            return Outcome::Wait(
                 "members before 0.5.0 cannot accept both plaintext and TLS: update spec.image"
                     .into(),
             );
         }
+        let state = self.state();
+        let next = Outcome::Enter(Box::new(state.next()));
+        let issuers = state.active.as_ref().zip(state.standby.as_ref());
+        let Some((old, new)) = issuers.filter(|_| !self.observed.omits_secrets) else {
+            return next;
+        };
         let mut reader = self.observed.dependencies.reader();
-        let active = &self.state().active.as_ref()?.secret;
-        let standby = &self.state().standby.as_ref()?.secret;
-        // Without the old CA there is nothing to bundle: it is lost, or this is a dry run.
-        reader.secret_text(active, CA_ENTRY).ok()?;
-        if reader.secret_text(standby, CA_ENTRY).is_err() {
-            return Some(format!("waiting for {CA_ENTRY} in the Secret {standby}"));
+        if reader.secret_text(&new.secret, CA_ENTRY).is_err() {
+            return Outcome::Wait(format!(
+                "waiting for {CA_ENTRY} in the Secret {}",
+                new.secret
+            ));
         }
-        let wanted = authorities(self.state(), &mut reader)?;
-        (self.stored_bundle() != Some(wanted.join("\n")))
-            .then(|| format!("writing the Secret {}", self.state().bundle_name()))
+        if let Err(cause) = reader.secret_text(&old.secret, CA_ENTRY) {
+            return self.without_old_ca(&cause, status, events);
+        }
+        let wanted = authorities(state, &mut reader).expect("both were read");
+        if self.stored_bundle() != Some(wanted.join("\n")) {
+            return Outcome::Wait(format!("writing the Secret {}", state.bundle_name()));
+        }
+        next
+    }
+
+    /// The old Secret may be about to be recreated, and a change without it locks clients out. It
+    /// may also be lost for good, so the wait is limited, and needless if no member serves.
+    fn without_old_ca(&self, cause: &str, status: &mut Status, events: &mut Vec<Event>) -> Outcome {
+        if status.ready_replicas > 0 && self.may_wait(status) {
+            return Outcome::Wait(format!(
+                "waiting up to {} s for the old CA: {cause}; restore it, or set \
+                 spec.clientOverlapSeconds to 0 to change without an overlap",
+                self.client_overlap_seconds
+            ));
+        }
+        events.push(Event {
+            warning: true,
+            reason: Reason::CHANGING_TLS,
+            message: format!("the issuer changes without an overlap: {cause}"),
+        });
+        Outcome::Enter(Box::new(self.state().without_overlap()))
+    }
+
+    /// Whether `spec.clientOverlapSeconds` has not passed since the first call in this phase.
+    fn may_wait(&self, status: &mut Status) -> bool {
+        let record = status.tls.as_mut().expect("a change is recorded");
+        let since = record.waiting_since.get_or_insert(Time(self.now));
+        self.now.duration_since(since.0).as_secs() < i64::from(self.client_overlap_seconds)
     }
 
     /// Clients must trust a new CA before members present it. They can change their scheme only
@@ -228,13 +264,8 @@ impl Transition<'_> {
             return None;
         }
         let late = late.join(", ");
-        let since = status
-            .tls
-            .as_mut()?
-            .waiting_since
-            .get_or_insert(Time(self.now));
         let cap = self.client_overlap_seconds;
-        if self.now.duration_since(since.0).as_secs() < i64::from(cap) {
+        if self.may_wait(status) {
             return Some(format!(
                 "waiting up to {cap} s for {late} to restart with the new binding"
             ));

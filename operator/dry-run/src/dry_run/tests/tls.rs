@@ -106,3 +106,41 @@ fn an_aborted_canary_reverts_the_change() {
             .contains("QUORATE_TLS_DIR")
     );
 }
+
+#[test]
+fn an_issuer_change_waits_for_the_old_ca_and_the_bundle() {
+    let (status, state) = create(&json!({ "tls": { "secretName": "old" } }));
+    let now = state.observed.members.values().next().unwrap().at;
+    // One reconcile enters `Preparing`, and the second may end it.
+    let change = |secrets: &[(&str, &str)], cap: u32| {
+        let mut observed = state.observed.clone();
+        observed.omits_secrets = false;
+        for (name, ca) in secrets {
+            let data = json!({ "ca.crt": k8s_openapi::ByteString(ca.as_bytes().into()) });
+            let key = quorate_plan::DependencyKey::secret(name);
+            observed
+                .dependencies
+                .0
+                .insert(key, Some(json!({ "data": data })));
+        }
+        let spec = json!({ "tls": { "secretName": "new" }, "clientOverlapSeconds": cap });
+        let mut next = edited(&status, &spec);
+        for _ in 0..2 {
+            let desired = kind().validate(&next, &env()).unwrap();
+            next["status"] = desired.decide(&observed, now).status.json();
+        }
+        next["status"].take()
+    };
+    let secrets = [("new", "A"), ("old", "B"), ("a-rcl-ca-bundle", "A\nB")];
+    for (present, cap, phase, message) in [
+        (0, 0, "Preparing", "ca.crt in the Secret new"),
+        (1, 60, "Preparing", "there is no Secret old"),
+        (1, 0, "Closing", "accept only TLS from the Secret new"),
+        (2, 0, "Preparing", "writing the Secret"),
+        (3, 60, "Accepting", "begin to accept"),
+    ] {
+        let status = change(&secrets[..present], cap);
+        assert_eq!(status["tls"]["phase"], phase, "{status}");
+        assert!(status.to_string().contains(message), "{status}");
+    }
+}
