@@ -52,6 +52,7 @@ impl BoundClient {
             tenant: self.used.tenant.as_deref(),
             region: None,
             allows_super_user: self.has_members,
+            last_host: None,
         })
     }
 }

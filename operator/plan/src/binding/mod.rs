@@ -51,6 +51,8 @@ pub struct Login<'a> {
     pub(crate) region: Option<&'a str>,
     /// Only members of another resource may log in as one.
     pub(crate) allows_super_user: bool,
+    /// The host in the client's last binding.
+    pub(crate) last_host: Option<&'a str>,
 }
 
 /// A request for the credentials of a resource.
@@ -173,7 +175,9 @@ impl Binding {
         {
             password.clone_from(accepted);
         }
-        let host = host(pool, env, reader)?;
+        // A local pod has no object while it is recreated, and then gets its address back.
+        let host = host(pool, env, reader)
+            .or_else(|cause| request.login.last_host.map(String::from).ok_or(cause))?;
         let mut binding = Self {
             needs_user: matches!(auth, Auth::NeedsUser),
             servers: Servers::of(kind, pool),

@@ -27,6 +27,7 @@ fn resource(name: &str, spec: Value) -> Value {
 struct Scenario {
     app: Value,
     observed: Observed,
+    env: Env,
 }
 
 impl Scenario {
@@ -40,6 +41,7 @@ impl Scenario {
         Self {
             app: resource("shop", spec),
             observed,
+            env: env(),
         }
     }
 
@@ -73,7 +75,7 @@ impl Scenario {
 
     /// Reconciles once. Each workload then reports that it is complete.
     fn step(&mut self) {
-        let desired = WebApps.validate(&self.app, &env()).unwrap();
+        let desired = WebApps.validate(&self.app, &self.env).unwrap();
         let changes =
             desired.binding_secrets(&self.observed, &mut self.observed.dependencies.reader());
         for secret in changes.wanted {
@@ -235,6 +237,24 @@ fn a_changed_password_rolls_the_pods_and_a_missing_store_does_not() {
         it.object("NetworkPolicy", "shop-web.s-che.egress")
             .is_object()
     );
+}
+
+#[test]
+fn a_local_store_stays_bound_while_its_first_pod_is_recreated() {
+    let mut it = using("Cache");
+    it.env.platform = Platform::Local;
+    it.app["spec"]["command"] = json!(["shop"]);
+    it.store("caches", json!({}));
+    it.expect("the pod s-che-0 has no address yet");
+    it.put(
+        "pods",
+        "s-che-0",
+        Some(json!({ "status": { "podIP": "127.1.1.1" } })),
+    );
+    let bound = it.settle();
+    assert!(!bound.contains("DependencyUnavailable"), "{bound}");
+    it.put("pods", "s-che-0", None);
+    assert_eq!(it.settle(), bound);
 }
 
 #[test]

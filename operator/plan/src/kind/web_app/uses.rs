@@ -35,7 +35,13 @@ impl<'a> Connection<'a> {
         let desired = kind
             .validate(&running(resource), env)
             .map_err(|error| error.to_string())?;
-        let binding = desired.binding(login(used), reader)?;
+        let secret = secret_name(used, owner);
+        let last_host = reader.secret_text(&secret, "host").ok();
+        let login = Login {
+            last_host: last_host.as_deref(),
+            ..login(used)
+        };
+        let binding = desired.binding(login, reader)?;
         if binding.needs_user {
             return Err("set `user` to one of its users that is no administrator".into());
         }
@@ -46,7 +52,7 @@ impl<'a> Connection<'a> {
             .into_iter()
             .flatten();
         Ok(Self {
-            secret: secret_name(used, owner),
+            secret,
             folder: folder.to_ascii_lowercase().replace('_', "-"),
             prefix,
             binding,
@@ -104,6 +110,7 @@ fn login(used: &Use) -> Login<'_> {
         tenant: used.tenant.as_deref(),
         region: used.region.as_deref(),
         allows_super_user: false,
+        last_host: None,
     }
 }
 
