@@ -7,6 +7,7 @@ use std::path::PathBuf;
 use anyhow::Context;
 use k8s_openapi::api::core::v1::{Container, Pod};
 use k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
+use serde_json::Value;
 
 use crate::images::is_program;
 
@@ -20,6 +21,15 @@ const FALLBACK_PORTS: std::ops::Range<u16> = 20_000..32_768;
 /// Whether a container runs a user's command.
 pub(crate) fn is_application(container: &Container) -> bool {
     container.name == CONTAINER
+}
+
+/// The port that [`assign_port`] gave a pod. `None` for a member.
+pub(crate) fn assigned_port(pod: &Value) -> Option<u16> {
+    let containers = pod["spec"]["containers"].as_array()?;
+    let container = containers.iter().find(|it| it["name"] == CONTAINER)?;
+    let ports = container["ports"].as_array()?;
+    let port = ports.iter().find(|it| it["name"] == PORT_NAME)?;
+    port["containerPort"].as_u64()?.try_into().ok()
 }
 
 /// Finds a command's program as a shell would. Links stay unresolved, because a Python virtual
@@ -54,7 +64,7 @@ pub(crate) fn assign_port(pod: &mut Pod, address: Ipv4Addr, others: &[Pod]) -> a
         return Ok(());
     };
     let old = port.container_port;
-    let new = i32::from(free_port(u16::try_from(old)?, address, others)?);
+    let new = i32::from(free_port(Some(u16::try_from(old)?), address, others)?);
     port.container_port = new;
 
     let probes = [
@@ -88,7 +98,11 @@ pub(crate) fn assign_port(pod: &mut Pod, address: Ipv4Addr, others: &[Pod]) -> a
 }
 
 /// The preferred port, or one derived from the address, so that a recreated pod keeps its URL.
-fn free_port(preferred: u16, address: Ipv4Addr, others: &[Pod]) -> anyhow::Result<u16> {
+pub(crate) fn free_port(
+    preferred: Option<u16>,
+    address: Ipv4Addr,
+    others: &[Pod],
+) -> anyhow::Result<u16> {
     let declared: BTreeSet<i32> = others
         .iter()
         .flat_map(|pod| pod.spec.iter().flat_map(|spec| &spec.containers))
@@ -96,7 +110,8 @@ fn free_port(preferred: u16, address: Ipv4Addr, others: &[Pod]) -> anyhow::Resul
         .map(|port| port.container_port)
         .collect();
     let offset = address.to_bits() as usize % FALLBACK_PORTS.len();
-    std::iter::once(preferred)
+    preferred
+        .into_iter()
         .chain(FALLBACK_PORTS.skip(offset))
         .chain(FALLBACK_PORTS.take(offset))
         .filter(|port| !declared.contains(&i32::from(*port)))

@@ -10,6 +10,7 @@ mod api;
 mod application;
 mod background_build;
 mod backoff;
+mod connections;
 mod controllers;
 mod difference;
 mod env;

@@ -12,6 +12,7 @@ use serde_json::Value;
 use tokio::sync::mpsc::UnboundedSender;
 
 use crate::application::{find_program, is_application};
+use crate::connections::Connections;
 use crate::images::Images;
 use crate::launch::PodFiles;
 use crate::members::Members;
@@ -51,6 +52,7 @@ pub struct Node {
     pub(crate) launcher: Vec<PathBuf>,
     pub(crate) members: Arc<Members>,
     pub(crate) hosts: Arc<Hosts>,
+    pub(crate) connections: Connections,
     /// Cached error budget queries, if a Prometheus is configured.
     pub(crate) objectives: QueryCache,
     pub(crate) subnet: Subnet,
@@ -93,6 +95,7 @@ impl Node {
             store: Store::open(&dir.objects(), types)?,
             members: Arc::new(Members::new()?),
             hosts: Arc::default(),
+            connections: Connections::default(),
             objectives: QueryCache::default(),
             reported: Mutex::default(),
             started_at: Timestamp::now(),

@@ -7,12 +7,13 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_plan::{LOCAL_PROXY, proxy_address};
+use quorate_plan::{ANY_PORT, LOCAL_PROXY, proxy_address, proxy_port};
 use serde_json::{Value, json};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
+use crate::application::{assigned_port, free_port};
 use crate::node::Node;
 use crate::store::ObjectKey;
 
@@ -28,7 +29,7 @@ impl ServiceProxies {
     /// Starts and stops listeners to match the Services.
     pub fn sync(&mut self, node: &Arc<Node>) {
         let mut previous = std::mem::take(self);
-        let is_proxied = |it: &Value| it["metadata"]["annotations"][LOCAL_PROXY] == "true";
+        let is_proxied = |it: &Value| it["metadata"]["annotations"][LOCAL_PROXY].is_string();
         for service in node.store.filter("services", None, is_proxied) {
             if let Err(error) = self.listen(node, &service, &mut previous) {
                 let name = &service["metadata"]["name"];
@@ -48,9 +49,16 @@ impl ServiceProxies {
             Some(ip) => ip.parse()?,
             None => assign_address(node, &key)?,
         };
-        let ports = service["spec"]["ports"].as_array().into_iter().flatten();
-        for port in ports.filter_map(|port| port["port"].as_u64()) {
-            let address = SocketAddr::from((ip, u16::try_from(port)?));
+        let ports = if service["metadata"]["annotations"][LOCAL_PROXY] == ANY_PORT {
+            vec![previous.choose_port(node, &key, ip, proxy_port(service))?]
+        } else {
+            let ports = service["spec"]["ports"].as_array().into_iter().flatten();
+            ports
+                .filter_map(|it| u16::try_from(it["port"].as_u64()?).ok())
+                .collect()
+        };
+        for port in ports {
+            let address = SocketAddr::from((ip, port));
             let id = (key.clone(), address);
             let mut task = previous.0.remove(&id).unwrap_or_default();
             if task.is_empty() {
@@ -62,6 +70,29 @@ impl ServiceProxies {
             self.0.insert(id, task);
         }
         Ok(())
+    }
+
+    /// Keeps the reported port, unless another program took it while `up` was not running.
+    fn choose_port(
+        &self,
+        node: &Node,
+        key: &ObjectKey,
+        ip: Ipv4Addr,
+        reported: Option<u16>,
+    ) -> anyhow::Result<u16> {
+        if let Some(port) = reported
+            && self
+                .0
+                .contains_key(&(key.clone(), SocketAddr::from((ip, port))))
+        {
+            return Ok(port);
+        }
+        let port = free_port(reported, ip, &node.store.list_as("pods", None))?;
+        node.store.edit(key, None, None, |service| {
+            let ingress = json!({ "ip": ip, "ports": [{ "port": port, "protocol": "TCP" }] });
+            service["status"] = json!({ "loadBalancer": { "ingress": [ingress] } });
+        })?;
+        Ok(port)
     }
 }
 
@@ -78,7 +109,7 @@ async fn serve(listener: TcpListener, node: Arc<Node>, service: ObjectKey) {
     for turn in 0.. {
         match listener.accept().await {
             Ok((client, _)) => {
-                drop(connections.spawn(relay(client, backends(&node, &service, turn))))
+                connections.spawn(relay(client, Arc::clone(&node), service.clone(), turn));
             }
             Err(error) => {
                 node.notify_once(format!("Service {}: cannot accept: {error}", service.name));
@@ -90,35 +121,42 @@ async fn serve(listener: TcpListener, node: Arc<Node>, service: ObjectKey) {
     }
 }
 
-/// The Service's Ready pods, in round-robin order.
-fn backends(node: &Node, service: &ObjectKey, turn: usize) -> Vec<Ipv4Addr> {
+/// The Service's Ready pods, in round-robin order. Members listen on the `port` of the Service.
+fn backends(node: &Node, service: &ObjectKey, port: u16, turn: usize) -> Vec<SocketAddr> {
     let selector = node
         .store
         .read(service, |it| it["spec"]["selector"].clone());
     let Some(Value::Object(selector)) = selector else {
         return Vec::new();
     };
-    let mut ready: Vec<Ipv4Addr> = node.store.select("pods", Some(&service.namespace), |pod| {
+    let mut ready: Vec<SocketAddr> = node.store.select("pods", Some(&service.namespace), |pod| {
         let labels = &pod["metadata"]["labels"];
         let serves = selector.iter().all(|(key, value)| labels[key] == *value)
             && pod["metadata"]["deletionTimestamp"].is_null()
             && pod["status"]["containerStatuses"][0]["ready"] == true;
-        pod["status"]["podIP"]
-            .as_str()
-            .filter(|_| serves)?
-            .parse()
-            .ok()
+        let ip = pod["status"]["podIP"].as_str().filter(|_| serves)?;
+        Some(SocketAddr::new(
+            ip.parse().ok()?,
+            assigned_port(pod).unwrap_or(port),
+        ))
     });
     let first = turn % ready.len().max(1);
     ready.rotate_left(first);
     ready
 }
 
-/// Relays to the first pod that accepts. Members listen on the port numbers of their Service.
-async fn relay(mut client: TcpStream, backends: Vec<Ipv4Addr>) -> io::Result<()> {
-    let port = client.local_addr()?.port();
-    for ip in backends {
-        if let Ok(Ok(mut pod)) = timeout(CONNECT_TIMEOUT, TcpStream::connect((ip, port))).await {
+/// Relays to the first pod that accepts.
+async fn relay(
+    mut client: TcpStream,
+    node: Arc<Node>,
+    service: ObjectKey,
+    turn: usize,
+) -> io::Result<()> {
+    for backend in backends(&node, &service, client.local_addr()?.port(), turn) {
+        let Some(_open) = node.connections.open(backend.ip()) else {
+            continue;
+        };
+        if let Ok(Ok(mut pod)) = timeout(CONNECT_TIMEOUT, TcpStream::connect(backend)).await {
             client.set_nodelay(true)?;
             pod.set_nodelay(true)?;
             return tokio::io::copy_bidirectional(&mut client, &mut pod)

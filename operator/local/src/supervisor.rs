@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::application::is_application;
 use crate::background_build::POLL_INTERVAL;
 use crate::backoff::Backoff;
 use crate::folder_identity::{is_same_dir, process_env_var};
@@ -300,14 +301,28 @@ impl Supervisor {
             }
             tokio::select! {
                 exit = process.wait() => return Some(exit),
-                _ = self.stop_requested() => {
+                reason = self.stop_requested() => {
                     drop(prober);
+                    // Members drain their own connections at SIGTERM.
+                    let _drained = if reason == StopReason::Delete && self.runs_application() {
+                        self.node.connections.drain(process_spec.address.into()).await
+                    } else {
+                        None
+                    };
                     self.terminate(&mut process).await;
                     return None;
                 }
                 () = prober.changed() => {}
             }
         }
+    }
+
+    fn runs_application(&self) -> bool {
+        self.pod
+            .spec
+            .iter()
+            .flat_map(|it| &it.containers)
+            .any(is_application)
     }
 
     /// Sends SIGTERM, then SIGKILL after the grace period or when `up` is interrupted again.

@@ -1,5 +1,7 @@
 //! A WebApp under `quorate up`.
 
+mod surge;
+
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -73,7 +75,8 @@ fn wait_for_greeting(host: &LocalHost, text: &str) -> Result<Vec<Value>> {
     host.up
         .wait(&format!("both replicas say {text}"), DEADLINE, || {
             responses.clear();
-            for url in host.endpoints()? {
+            // The first URL is the Service's.
+            for url in host.endpoints()?.iter().skip(1) {
                 responses.push(serde_json::from_str(
                     &host.sh(&format!("curl -fsS -m 10 {url}"))?,
                 )?);

@@ -43,7 +43,10 @@ pub use backup::BACKUP;
 pub(crate) use backup::Backups;
 pub use backup_source::{BackupSource, SourceState};
 pub use build::network::api_server_egress;
-pub use build::{LOCAL_PROXY, ManagedCertificate, TokenSecret, is_member_service, proxy_address};
+pub use build::{
+    ANY_PORT, LOCAL_PROXY, ManagedCertificate, TokenSecret, is_member_service, proxy_address,
+    proxy_port,
+};
 pub(crate) use canary::advance_canary;
 pub(crate) use conditions::{
     finish_status, set_invalid_conditions, update_status, update_status_with_warning,

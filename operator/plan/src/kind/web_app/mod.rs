@@ -8,6 +8,7 @@ mod network;
 mod plan;
 mod pod;
 mod status;
+mod surge;
 #[cfg(test)]
 mod tests;
 mod uses;

@@ -7,7 +7,7 @@ use super::uses::Connection;
 use super::validate::{APP, ValidWebApp, object};
 use crate::binding::COMPONENT;
 use crate::pool::build::network::{dns, egress_to};
-use crate::{Object, Observed, Servers};
+use crate::{ANY_PORT, LOCAL_PROXY, Object, Observed, Servers};
 
 /// A connection's ingress policy has the name of its Secret, and its egress policy adds this.
 pub(super) const EGRESS_SUFFIX: &str = ".egress";
@@ -17,6 +17,10 @@ pub(super) const METRICS: &str = "metrics";
 pub(super) fn service(app: &ValidWebApp, observed: &Observed) -> Object {
     let mut metadata = app.meta();
     metadata.annotations = Some(app.spec.service.annotations.clone()).filter(|it| !it.is_empty());
+    if app.is_local() {
+        let annotations = metadata.annotations.get_or_insert_default();
+        annotations.insert(LOCAL_PROXY.into(), ANY_PORT.into());
+    }
     // A selector is atomic. Once Argo Rollouts has added the active revision, it owns all of it.
     let is_switched_by_argo = app
         .rollout()

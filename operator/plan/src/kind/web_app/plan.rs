@@ -196,11 +196,7 @@ impl<'a> Plan<'a> {
         };
         if !template.is_null() {
             objects.extend(workload::objects(
-                app,
-                template,
-                revision,
-                &self.live,
-                &observed.argo,
+                app, template, revision, &self.live, observed,
             ));
         }
         if !app.is_local() {

@@ -14,7 +14,7 @@ use super::plan::{Hold, Plan, has_ended};
 use super::validate::{APP, is_served};
 use crate::pool::stuck::{container_failure, scheduling_failure};
 use crate::pool::{Member, is_ready, report_budget};
-use crate::{Event, Observed, Reason, ReasonMessage};
+use crate::{Event, Observed, Reason, ReasonMessage, proxy_address, proxy_port};
 
 /// New pods have no metrics at first, so an autoscaler's failure is reported only after this time.
 const AUTOSCALER_GRACE_SECONDS: i64 = 180;
@@ -51,7 +51,11 @@ pub(super) fn update(plan: &Plan<'_>, now: Timestamp, status: &mut WebAppStatus)
         .map(|(key, value)| format!("{key}={value}"));
     status.selector = Some(Vec::from_iter(selector).join(","));
     status.uses = plan.uses();
-    status.endpoints.client = endpoints(plan);
+    status.endpoints.service = Vec::from_iter(service_url(plan));
+    status.endpoints.client = status.endpoints.service.clone();
+    if app.is_local() {
+        status.endpoints.client.extend(process_urls(plan));
+    }
     report_budget(plan.observed.budget, status);
 
     let pending = pending(plan, status);
@@ -298,15 +302,25 @@ fn record_revision(plan: &Plan<'_>, is_ready: bool, status: &mut Status) {
     }
 }
 
-fn endpoints(plan: &Plan<'_>) -> Vec<String> {
+fn service_url(plan: &Plan<'_>) -> Option<String> {
     let (owner, port) = (&plan.app.owner, plan.app.spec.port);
     if !plan.app.is_local() {
-        return vec![format!(
+        return Some(format!(
             "http://{}.{}.svc:{port}",
             owner.base_name(),
             owner.namespace()
-        )];
+        ));
     }
+    let mut objects = plan.observed.objects.iter();
+    let service = json!(objects.find(|it| it.kind() == "Service")?);
+    Some(format!(
+        "http://{}:{}",
+        proxy_address(&service)?,
+        proxy_port(&service)?
+    ))
+}
+
+fn process_urls(plan: &Plan<'_>) -> Vec<String> {
     // `quorate up` moves a pod to another port if its own is in use.
     let urls = active_pods(plan.observed).filter_map(|(_, pod)| {
         let port = pod

@@ -4,8 +4,8 @@
 use quorate_api::web_app::{CanaryStep, Rollout, Strategy};
 use serde_json::{Value, json};
 
-use super::monitoring;
 use super::validate::{APP, ValidWebApp, object};
+use super::{monitoring, surge};
 use crate::{Argo, INSTANCE_ID, Object, Observed};
 
 /// Annotation of the workload: a digest of the spec fields that its template was built from.
@@ -43,7 +43,7 @@ pub(super) fn objects(
     template: &Value,
     revision: &str,
     live: &Value,
-    argo: &Argo,
+    observed: &Observed,
 ) -> Vec<Object> {
     let (mut metadata, mut objects) = (app.meta(), Vec::new());
 
@@ -53,6 +53,7 @@ pub(super) fn objects(
         "template": template,
     });
     if app.is_local() {
+        spec["replicas"] = json!(surge::replicas(app.spec.replicas, template, observed));
         spec["podManagementPolicy"] = json!("Parallel");
         spec["serviceName"] = json!(metadata.name);
         spec["updateStrategy"] =
@@ -62,7 +63,7 @@ pub(super) fn objects(
             prometheus,
             instance,
             ..
-        } = argo
+        } = &observed.argo
         else {
             unreachable!("a rollout without Argo Rollouts is refused");
         };

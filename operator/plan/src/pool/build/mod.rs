@@ -22,7 +22,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 pub use certificate::ManagedCertificate;
 pub(crate) use config::with_current_backup_file;
 pub(crate) use mounts::projection;
-pub use services::{LOCAL_PROXY, is_member_service, proxy_address};
+pub use services::{ANY_PORT, LOCAL_PROXY, is_member_service, proxy_address, proxy_port};
 pub(crate) use statefulset::stateful_set;
 pub use tokens::TokenSecret;
 pub(crate) use tokens::mounted_tokens;

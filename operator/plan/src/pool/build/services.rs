@@ -13,6 +13,9 @@ const POD_NAME: &str = "statefulset.kubernetes.io/pod-name";
 /// Annotation of a Service: `quorate up` serves it on a loopback address of its own, which it
 /// reports in `status.loadBalancer`.
 pub const LOCAL_PROXY: &str = "quorate.dev/local-proxy";
+/// The value of [`LOCAL_PROXY`] with which `quorate up` also chooses and reports the port. An
+/// application may need the Service's own port number on all addresses.
+pub const ANY_PORT: &str = "any-port";
 
 /// Gives each member a DNS name, even if it is not Ready: members must find each other to elect their first leader.
 pub(super) fn peers(pool: &Pool) -> Service {
@@ -86,6 +89,12 @@ pub(super) fn members(pool: &Pool, stage: &PoolStage) -> impl Iterator<Item = Se
 /// The address of a Service with [`LOCAL_PROXY`], once it has one.
 pub fn proxy_address(service: &serde_json::Value) -> Option<&str> {
     service["status"]["loadBalancer"]["ingress"][0]["ip"].as_str()
+}
+
+/// The port of a Service with [`ANY_PORT`], once it has one.
+pub fn proxy_port(service: &serde_json::Value) -> Option<u16> {
+    let port = &service["status"]["loadBalancer"]["ingress"][0]["ports"][0]["port"];
+    port.as_u64()?.try_into().ok()
 }
 
 /// Whether the object is the Service of a single member.
