@@ -171,7 +171,7 @@
   spec: { backup: { volume: { claimName: backups } } }
   error: backup needs persistence
 - case: a restore without persistence
-  spec: { restoreFrom: { name: 20260101T000000Z-0123abcd, volume: { claimName: backups } } }
+  spec: { restoreFrom: { name: a, volume: { claimName: backups } } }
   error: restoreFrom needs persistence
 - case: backups without a destination
   spec: { persistence: {}, backup: {} }

@@ -101,7 +101,7 @@ pub struct TlsStatus {
     /// The phase of a change. Absent if there is none.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub phase: Option<TlsPhase>,
-    /// Since when the phase has waited only for bound clients.
+    /// Since when the phase has waited only for bound clients, or for the old CA.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub waiting_since: Option<Time>,
 }
