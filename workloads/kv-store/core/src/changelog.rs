@@ -15,6 +15,8 @@
 //! - That range assigns a position from its version counter when it applies an append. An entry
 //!   thus never appears behind a reader, and positions do not repeat after a restore.
 //! - Appends with the same subject lock the same slot, so they enter the log in commit order.
+//! - Each entry names the one before it, and the head names the last, also in a backup. A broken
+//!   link therefore always means that an entry has expired.
 
 use bytes::Bytes;
 
@@ -119,9 +121,7 @@ impl Changelog {
                     position_in(&positions[size_of::<Position>()..]),
                 )
             };
-            // A restore changes the versions. Its gaps are transactions that the backup excluded.
-            let is_restored = !is_head && item.version != position;
-            if found.after.is_some_and(|it| it < previous) && !is_restored {
+            if found.after.is_some_and(|it| it < previous) {
                 if after.is_some() {
                     return Err(Trimmed);
                 }

@@ -15,10 +15,11 @@ use super::response::{Decided, Entries, Outcome, Response};
 use super::state::{BackupPosition, Entry, Intent, Record, TransactionRecord};
 use super::view::RangeView;
 use crate::api::{MAX_BATCH_BYTES, MAX_SCAN_ITEMS, Scan};
+use crate::changelog::{self, Changelog};
 use crate::keys;
 use crate::planted::planted;
 
-const EXPORT_PAGE_ITEMS: u32 = 2_000;
+pub(super) const EXPORT_PAGE_ITEMS: u32 = 2_000;
 const EXPORT_PAGE_BYTES: u32 = 512 << 10;
 
 /// Serves a read from a view of the state store. `None` if it has no state of this range.
@@ -141,10 +142,15 @@ impl RangeView<'_> {
         };
         let current = self.page(Space::Data, &mut span)?;
         let replaced = self.page(Space::Backup, &mut span)?;
+        // An append locks a slot at the end of its log, but writes an entry and the head before it.
+        let mut locks = span.clone();
+        if let Some(log) = Changelog::of(&span.end).filter(|_| changelog::is_in_tail(&span.end)) {
+            locks.end = log.barrier().end;
+        }
         // A transaction that prepared before the backup may still commit as a part of it.
-        if let Some(key) =
-            self.first_intent(&span, |it| it.write.is_some() && it.backup_epoch < at.epoch)?
-        {
+        if let Some(key) = self.first_intent(&locks, |it| {
+            it.write.is_some() && it.backup_epoch < at.epoch
+        })? {
             return Ok(Outcome::Locked(key));
         }
         let mut merged = BTreeMap::new();

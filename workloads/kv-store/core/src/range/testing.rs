@@ -7,8 +7,8 @@ use quorate_store::{BatchWrite, MapStore, StateStore};
 
 use super::layout::{Space, decode, encode};
 use super::*;
-use crate::api::{Batch, Operation, Version};
-use crate::backup::RangeRows;
+use crate::api::{self, Batch, Operation, Version};
+use crate::backup::{Export, RangeRows};
 use crate::keys::Class;
 
 pub const FIRST: GroupId = 2;
@@ -66,8 +66,12 @@ impl TestRanges {
     }
 
     pub fn view(&self, name: &str) -> RangeView<'_> {
+        self.view_of(&key(name))
+    }
+
+    fn view_of(&self, key: &[u8]) -> RangeView<'_> {
         self.views()
-            .find(|view| view.state.descriptor.contains(&key(name)))
+            .find(|view| view.state.descriptor.contains(key))
             .unwrap()
     }
 
@@ -109,10 +113,14 @@ impl TestRanges {
     }
 
     pub fn split(&mut self, name: &str) {
+        self.split_key(key(name));
+    }
+
+    pub fn split_key(&mut self, key: Bytes) {
         self.last_id += 1;
         let split = Split {
-            descriptor: self.view(name).state.descriptor,
-            key: key(name),
+            descriptor: self.view_of(&key).state.descriptor,
+            key,
             child: self.last_id,
         };
         assert_eq!(self.call(Op::Split(split)), Outcome::Done(()));
@@ -121,9 +129,13 @@ impl TestRanges {
 
     /// Merges the key's range into its left neighbour, and returns the last request.
     pub fn merge(&self, name: &str) -> Request {
-        let next = || self.view(name).merge_request().unwrap().unwrap();
+        self.merge_key(&key(name))
+    }
+
+    pub fn merge_key(&self, key: &[u8]) -> Request {
+        let next = || self.view_of(key).merge_request().unwrap().unwrap();
         assert_eq!(
-            self.call(Op::Freeze(self.view(name).state.descriptor)),
+            self.call(Op::Freeze(self.view_of(key).state.descriptor)),
             Outcome::Done(())
         );
         assert_eq!(self.call(next()), Outcome::Sealed(()));
@@ -148,6 +160,24 @@ impl TestRanges {
             );
         }
     }
+}
+
+/// Runs the rest of a backup.
+pub fn finish(ranges: &TestRanges, mut export: Export) -> Result<Vec<Entry>, api::Error> {
+    let mut entries = Vec::new();
+    while let Some(request) = export.request() {
+        entries.extend(export.on_response(ranges.call(request).into())?);
+    }
+    Ok(entries)
+}
+
+/// Begins a backup in the first range.
+pub fn begin_backup(ranges: &TestRanges) -> Export {
+    let mut export = Export::default();
+    export
+        .on_response(ranges.call(export.request().unwrap()).into())
+        .unwrap();
+    export
 }
 
 pub fn number(value: &[u8]) -> i64 {

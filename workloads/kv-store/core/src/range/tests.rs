@@ -6,7 +6,7 @@ use quorate_store::StateError;
 
 use super::dedup::{MIN_ORIGINS, ORIGIN_LIFETIME_MS};
 use super::layout::{Space, encode};
-use super::testing::{FIRST, TestRanges, batch, key, number, put};
+use super::testing::{FIRST, TestRanges, batch, begin_backup, finish, key, number, put};
 use super::*;
 use crate::api::{self, ABSENT, Batch, Operation, Stamp};
 use crate::backup::{Export, Restore};
@@ -35,22 +35,6 @@ fn fold(name: &str, value: impl ToString, time: u64) -> Op {
 
 fn expiring(name: &str, at_ms: u64) -> Operation {
     Operation::write(key(name), Some("1".into()), Some(at_ms))
-}
-
-fn finish(ranges: &TestRanges, mut export: Export) -> Result<Vec<Entry>, api::Error> {
-    let mut entries = Vec::new();
-    while let Some(request) = export.request() {
-        entries.extend(export.on_response(ranges.call(request).into())?);
-    }
-    Ok(entries)
-}
-
-fn begin_backup(ranges: &TestRanges) -> Export {
-    let mut export = Export::default();
-    export
-        .on_response(ranges.call(export.request().unwrap()).into())
-        .unwrap();
-    export
 }
 
 #[test]

@@ -154,25 +154,45 @@ impl RangeWriter<'_, '_, '_> {
         let Some(log) = Changelog::of(key).filter(|_| changelog::is_in_tail(key)) else {
             return self.set(key, old, new, epoch);
         };
+        self.state.version += 1;
+        if changelog::is_slot(key) && !planted!(AppendAtCommitVersion) {
+            new.version = self.state.version;
+        }
         let head_key = log.head_key();
         let old_head = self.record(&head_key)?;
         let mut head = old_head.clone().unwrap_or_default();
-        let mut last = head.value.as_deref().map_or(0, changelog::position_in);
-        self.state.version += 1;
-        if changelog::is_slot(key) {
-            if !planted!(AppendAtCommitVersion) {
-                new.version = self.state.version;
+        let stored_key = self.advance_head(log, &mut head, key, &new);
+
+        // A running backup can include this write after it has excluded an earlier append. It then
+        // gets its own links, or a restored log would seem to have lost an entry.
+        if epoch < self.state.backup_epoch
+            && let Some(mut backup_head) = self.get::<Record>(&Space::Backup.key(&head_key))?
+        {
+            let backup_key = self.advance_head(log, &mut backup_head, key, &new);
+            if backup_key != stored_key {
+                self.txn
+                    .put(&Space::Backup.key(&stored_key), encode(&Record::default()));
+                self.txn.put(&Space::Backup.key(&backup_key), encode(&new));
             }
-            let entry_key = log.entry_key(new.version, last);
-            last = new.version;
-            self.set(&entry_key, None, new, epoch)?;
+            self.txn
+                .put(&Space::Backup.key(&head_key), encode(&backup_head));
+        }
+        self.set(&stored_key, old, new, epoch)?;
+        self.set(&head_key, old_head, head, epoch)
+    }
+
+    /// Updates a log's head for an append or a seal, and returns the key that stores `new`.
+    fn advance_head(&self, log: Changelog, head: &mut Record, key: &[u8], new: &Record) -> Bytes {
+        let previous = head.value.as_deref().map_or(0, changelog::position_in);
+        let (last, stored_key) = if changelog::is_slot(key) {
+            (new.version, log.entry_key(new.version, previous))
         } else {
             head.expires_at_ms = new.expires_at_ms;
-            self.set(key, old, new, epoch)?;
-        }
+            (previous, Bytes::copy_from_slice(key))
+        };
         head.value = Some(Bytes::copy_from_slice(&last.to_be_bytes()));
         head.version = self.state.version;
-        self.set(&head_key, old_head, head, epoch)
+        stored_key
     }
 
     /// A strong write is stamped above the value that it replaces, whatever the clock says.
