@@ -13,7 +13,7 @@ use serde_json::Value;
 
 pub use clients::BoundClient;
 pub(crate) use clients::{ca_digest, lagging};
-pub(crate) use protocol::Protocol;
+pub(crate) use protocol::{Protocol, STREAMS_VARIABLE};
 
 use crate::common::auth::PASSWORD_VOLUME;
 use crate::common::names::CLIENT;
@@ -114,7 +114,7 @@ pub(crate) fn shared_password(
 }
 
 /// What a client needs to connect to one resource.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Binding {
     pub(crate) entries: BTreeMap<String, String>,
     /// The entry of each environment variable.
@@ -126,7 +126,7 @@ pub struct Binding {
 }
 
 /// The pods that serve a client, as a NetworkPolicy sees them.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub struct Servers {
     /// Their labels.
     pub(crate) selector: BTreeMap<String, String>,

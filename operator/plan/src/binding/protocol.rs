@@ -5,6 +5,9 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use super::{Auth, Binding, CA_ENTRY};
 use crate::APP;
 
+/// Release 0.4 did not set this variable.
+pub(crate) const STREAMS_VARIABLE: &str = "AWS_ENDPOINT_URL_DYNAMODB_STREAMS";
+
 /// The protocol of a client port.
 #[derive(Clone, Copy)]
 pub(crate) enum Protocol {
@@ -59,6 +62,7 @@ impl Binding {
             }
             Protocol::DynamoDb => {
                 self.set("AWS_ENDPOINT_URL_DYNAMODB", "dynamodb-uri", &uri);
+                self.set(STREAMS_VARIABLE, "dynamodb-uri", &uri);
                 // An access key's ID is its key in the Secret. AWS clients need a key and a
                 // region, even if the server checks neither.
                 self.set("AWS_ACCESS_KEY_ID", "access-key-id", "password");

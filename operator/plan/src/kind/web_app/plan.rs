@@ -11,6 +11,7 @@ use sha2::{Digest, Sha256};
 use super::uses::{Connection, secret_name};
 use super::validate::ValidWebApp;
 use super::{config_sources, monitoring, network, pod, workload};
+use crate::binding::STREAMS_VARIABLE;
 use crate::digest::short;
 use crate::pool::check_error_budget;
 use crate::{
@@ -102,8 +103,10 @@ impl<'a> Plan<'a> {
 
     /// The template carries a digest of itself and of all that its pods read, so a change rolls them.
     fn build_template(&mut self, reader: &mut DependencyReader<'_>) {
-        self.template = pod::template(self.app, &self.connections);
-        let own = short(Sha256::new_with_prefix(self.template.to_string()));
+        self.template = self
+            .unchanged_legacy_template()
+            .unwrap_or_else(|| pod::template(self.app, &self.connections));
+        let own = template_digest(&self.template);
         match config_sources::digest(&self.template, reader) {
             Ok(data) => {
                 self.template["metadata"]["annotations"][CONFIG_HASH] =
@@ -113,13 +116,28 @@ impl<'a> Plan<'a> {
         }
     }
 
+    /// The template without [`STREAMS_VARIABLE`], if the workload runs exactly that. An operator
+    /// upgrade must not restart pods, so the variable waits for the next change of the template.
+    fn unchanged_legacy_template(&self) -> Option<Value> {
+        let live = self.live_template_digest()?;
+        let mut connections = self.connections.clone();
+        for connection in &mut connections {
+            connection.binding.variables.remove(STREAMS_VARIABLE);
+        }
+        let template = pod::template(self.app, &connections);
+        (template_digest(&template) == live).then_some(template)
+    }
+
+    fn live_template_digest(&self) -> Option<&str> {
+        let hash = self.live["spec"]["template"]["metadata"]["annotations"][CONFIG_HASH].as_str();
+        Some(hash?.split_once('-')?.0)
+    }
+
     /// The live template. Its pods still follow their Secrets, because a store refuses an old password.
     fn held_template(&self, reader: &mut DependencyReader<'_>) -> Value {
         let live = &self.live["spec"]["template"];
         let mut template = live.clone();
-        if let Some((own, _)) = live["metadata"]["annotations"][CONFIG_HASH]
-            .as_str()
-            .and_then(|hash| hash.split_once('-'))
+        if let Some(own) = self.live_template_digest()
             && let Ok(data) = config_sources::digest(live, reader)
         {
             template["metadata"]["annotations"][CONFIG_HASH] = json!(format!("{own}-{data}"));
@@ -313,6 +331,11 @@ impl<'a> Plan<'a> {
             unused: self.retained.iter().filter(is_unused).cloned().collect(),
         }
     }
+}
+
+/// The first half of a template's [`CONFIG_HASH`].
+pub(super) fn template_digest(template: &Value) -> String {
+    short(Sha256::new_with_prefix(template.to_string()))
 }
 
 /// An evicted pod stays until it is garbage-collected.

@@ -6,9 +6,12 @@ use quorate_api::cases::Case;
 use serde_json::{Value, json};
 
 use super::WebApps;
+use super::plan::template_digest;
+use super::validate::object;
+use crate::binding::STREAMS_VARIABLE;
 use crate::{
-    APPLICATION_TYPES, Action, AnyKind, Argo, DependencyKey, Env, ErrorBudget, IGNORE_BLOCKERS,
-    Object, Observed, Platform, stateful_kinds,
+    APPLICATION_TYPES, Action, AnyKind, Argo, CONFIG_HASH, DependencyKey, Env, ErrorBudget,
+    IGNORE_BLOCKERS, Object, Observed, Platform, stateful_kinds,
 };
 
 fn env() -> Env {
@@ -208,6 +211,39 @@ fn every_kind_publishes_its_ca_and_client_credentials_only() {
         );
         assert_eq!(data.contains_key("tenant"), kind.names().kind == "JobQueue");
     }
+}
+
+#[test]
+fn the_streams_variable_waits_for_the_next_change_of_a_running_application() {
+    let mut it = using("KvStore");
+    it.store("kvstores", json!({}));
+    it.settle();
+    let url = it.variable("AWS_ENDPOINT_URL_DYNAMODB");
+    assert_eq!(it.variable(STREAMS_VARIABLE), url);
+
+    // The Deployment as release 0.4 wrote it.
+    let mut old = it.template();
+    let variables = old["spec"]["containers"][0]["env"].as_array_mut().unwrap();
+    variables.retain(|variable| variable["name"] != STREAMS_VARIABLE);
+    let annotations = old["metadata"]["annotations"].as_object_mut().unwrap();
+    let hash = annotations.remove(CONFIG_HASH).unwrap();
+    let (_, data) = hash.as_str().unwrap().split_once('-').unwrap();
+    let hash = format!("{}-{data}", template_digest(&old));
+    old["metadata"]["annotations"][CONFIG_HASH] = json!(hash);
+    let mut live = it.object("Deployment", "shop-web");
+    live["spec"]["template"] = old.clone();
+    let metadata = serde_json::from_value(live["metadata"].take()).unwrap();
+    it.remove("Deployment", "shop-web");
+    it.observed
+        .objects
+        .push(object("Deployment", metadata, live["spec"].take()));
+
+    it.app["spec"]["replicas"] = json!(2);
+    it.settle();
+    assert_eq!(it.template(), old);
+    it.app["spec"]["image"] = json!("shop:2");
+    it.settle();
+    assert_eq!(it.variable(STREAMS_VARIABLE), url);
 }
 
 #[test]

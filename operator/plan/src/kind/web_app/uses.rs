@@ -11,6 +11,7 @@ use crate::{
 };
 
 /// An entry of `uses` whose resource and credentials were found.
+#[derive(Clone)]
 pub(super) struct Connection<'a> {
     /// The name of the application's own copy of the binding.
     pub secret: String,
