@@ -19,8 +19,12 @@ from botocore.config import Config
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
 
 
+def resource(name):
+    return json.loads(subprocess.check_output(["quorate", "get", "kvstore", name, "-o", "json"]))
+
+
 def endpoints(name):
-    return json.loads(subprocess.check_output(["quorate", "get", "kvstore", name, "-o", "json"]))["status"]["endpoints"]
+    return resource(name)["status"]["endpoints"]
 
 
 def connect(url):
@@ -52,11 +56,11 @@ def scan(client, **options):
 
 
 @contextmanager
-def repeating(write, threads):
+def repeating(write, threads, pause=0.3):
     stop = threading.Event()
 
     def repeat():
-        while not stop.wait(0.3):
+        while not stop.wait(pause):
             write()
 
     with ThreadPoolExecutor(threads) as pool:
@@ -107,10 +111,28 @@ def consume(libraries, *members):
         random.choice(clients).update_item(**update(first))
         random.choice(clients).transact_write_items(TransactItems=[{"Update": update(key)} for key in others])
 
-    def kill_leader_of_last_shard():
+    def ranges():
         request = urllib.request.Request(demo["client"][0] + "/v1/ranges?limit=100", headers={"Authorization": "Bearer for-http"})
-        ranges = json.load(urllib.request.urlopen(request))["ranges"]
-        leader = [it for it in ranges if it["start"].startswith(("/min", "/dynamodb/a"))][-1]["leader"]
+        return json.load(urllib.request.urlopen(request))["ranges"]
+
+    def lineage():
+        streams = boto3.client("dynamodbstreams", endpoint_url=demo["dynamodb"][0])
+        return streams.describe_stream(StreamArn=arn)["StreamDescription"]["Shards"]
+
+    def merge_all_ranges():
+        """The default sizes leave one range for all items and shards."""
+        store = resource("demo")
+        del store["spec"]["ranges"], store["status"]
+        subprocess.run(["quorate", "apply", "-f", "-"], input=json.dumps(store | {"metadata": {"name": "demo"}}), text=True, check=True)
+        with repeating(write, 1, pause=1):
+            subprocess.run(["quorate", "rollout", "status", "kvstore/demo", "--timeout", "3m"], check=True)
+            shards = lineage()
+            wait("the ranges merge", lambda: len(ranges()) == 1)
+        assert lineage() == shards
+        write()
+
+    def kill_leader_of_last_shard():
+        leader = [it for it in ranges() if it["start"].startswith(("/min", "/dynamodb/a"))][-1]["leader"]
         if leader:
             os.kill(int(dict(it.split("=") for it in members)[leader]), signal.SIGKILL)
         return leader
@@ -126,6 +148,7 @@ def consume(libraries, *members):
             wait("the shard has a leader", kill_leader_of_last_shard)
             for _ in range(10):
                 write()
+        merge_all_ranges()
         expected = {key: [str(n + 1) for n in range(int(item["revision"]["N"]))] for key, item in scan(clients[0]).items()}
         clients[0].put_item(TableName="orders", Item=numbers(id=-1, revision=1, expires=int(time.time())))
         expected[-1] = ["1", "dynamodb.amazonaws.com"]

@@ -27,7 +27,7 @@ fn scenario(host: &LocalHost, clients: &Clients, arguments: &str) -> Result<()> 
 
 #[test]
 #[ignore = "installs the library, and needs root: make soak PART=ranges"]
-fn the_kinesis_client_library_follows_a_split_and_a_killed_leader() -> Result<()> {
+fn the_kinesis_client_library_follows_splits_a_killed_leader_and_merges() -> Result<()> {
     let adapter = "dynamodb-streams-kinesis-adapter";
     let libraries = maven_libraries(adapter, "com.amazonaws", &[adapter], "1.6.0")?;
     boto3_path()?;
