@@ -70,7 +70,7 @@ impl Host {
         let fake = quorate.parent().unwrap().join("examples/fake-member");
         assert!(
             fake.exists(),
-            "{} is not built: run `cargo build -p quorate-cli --example fake-member`",
+            "{} is not built: run `cargo build --example fake-member`",
             fake.display()
         );
         let script = self.folder.path().join(format!("member-{mode}"));

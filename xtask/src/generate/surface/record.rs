@@ -110,6 +110,13 @@ mod tests {
         fn git(&self, arguments: &str) -> String {
             let mut all = vec!["-C", self.folder.path().to_str().unwrap()];
             all.extend(["-c", "user.name=test", "-c", "user.email=test@example.com"]);
+            // The developer's own settings must not apply to these commits.
+            all.extend([
+                "-c",
+                "commit.gpgSign=false",
+                "-c",
+                "core.hooksPath=/dev/null",
+            ]);
             all.extend(arguments.split(' '));
             tool::run("git", &all).unwrap().trim().to_owned()
         }
