@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[test]
-    fn malformed_goals_and_timeouts_are_refused() {
+    fn malformed_goals_are_refused() {
         for goal in [
             "",
             "Ready",

@@ -4,6 +4,10 @@ use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
 
+use super::acls::{AclArgs, principal};
+use super::reset::ResetArgs;
+use super::topics::{AlterTopicArgs, CreateTopicArgs};
+
 #[derive(Debug, Args)]
 pub(crate) struct KafkaArgs {
     #[command(subcommand)]
@@ -34,6 +38,20 @@ pub(crate) enum KafkaCommand {
     Topics {
         /// The topic whose partitions to show.
         topic: Option<String>,
+    },
+    /// Lists the configs of a topic, and where each value comes from.
+    Configs {
+        /// The topic.
+        topic: String,
+    },
+    /// Creates a topic.
+    CreateTopic(CreateTopicArgs),
+    /// Adds partitions to a topic, or changes its configs.
+    AlterTopic(AlterTopicArgs),
+    /// Deletes a topic with all its records.
+    DeleteTopic {
+        /// The topic.
+        topic: String,
     },
     /// Produces each line of standard input as a record.
     ///
@@ -71,6 +89,18 @@ pub(crate) enum KafkaCommand {
         /// The group.
         group: String,
     },
+    /// Shows how a consumer group's offsets would change, and with --execute changes them.
+    ResetOffsets(ResetArgs),
+    /// Lists ACLs.
+    Acls {
+        /// Lists only those of this NAME or User:NAME.
+        #[arg(value_name = "PRINCIPAL", value_parser = principal)]
+        owner: Option<String>,
+    },
+    /// Allows or denies operations to a user.
+    CreateAcl(AclArgs),
+    /// Deletes the ACLs that `create-acl` creates with the same arguments.
+    DeleteAcl(AclArgs),
     /// Reads every record, verifies checksums, and checks that no offset is missing from an uncompacted topic.
     Verify {
         /// The topics to verify. The default is all.

@@ -1,10 +1,14 @@
-//! `quorate kafka`: topics and consumer groups from a terminal. It uses only the Kafka protocol, so it also works with Kafka.
+//! `quorate kafka`: topics, ACLs and consumer groups. It uses only the Kafka protocol, so
+//! it also works with Kafka.
 
+mod acls;
 mod args;
 mod groups;
 mod produce;
 mod replay;
+mod reset;
 mod show;
+mod topics;
 
 use std::io::{self, BufWriter, ErrorKind, stdout};
 use std::path::Path;
@@ -52,6 +56,14 @@ fn run(mut client: Client, command: KafkaCommand) -> Result<()> {
         KafkaCommand::Topics { topic: Some(topic) } => {
             client.retry(|client| show::partitions(client, &topic))?
         }
+        KafkaCommand::Configs { topic } => topics::configs(client, &topic)?,
+        KafkaCommand::CreateTopic(args) => return topics::create(client, &args),
+        KafkaCommand::AlterTopic(args) => return topics::alter(client, &args),
+        KafkaCommand::DeleteTopic { topic } => return topics::delete(client, &topic),
+        KafkaCommand::Acls { owner } => return acls::list(client, owner),
+        KafkaCommand::CreateAcl(args) => return acls::create(client, &args),
+        KafkaCommand::DeleteAcl(args) => return acls::delete(client, &args),
+        KafkaCommand::ResetOffsets(args) => return reset::reset(client, &args),
         KafkaCommand::Groups => client.retry(groups::groups)?,
         KafkaCommand::Lag { group } => client.retry(|client| groups::lag(client, &group))?,
         KafkaCommand::Produce { topic, keys } => {

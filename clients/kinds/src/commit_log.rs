@@ -2,6 +2,7 @@
 
 pub mod client;
 pub mod fetch;
+pub mod offset_reset;
 pub mod producer;
 pub mod replay;
 #[cfg(test)]

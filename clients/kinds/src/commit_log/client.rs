@@ -21,6 +21,18 @@ use super::transport::{Transport, is_any_reachable};
 const RETRY_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_BACKOFF: Duration = Duration::from_millis(200);
 
+/// Turns an error code and the broker's explanation into an error that [`Client::retry`] knows.
+pub fn check(subject: &str, code: ErrorCode, message: Option<&str>) -> Result<()> {
+    if code == ErrorCode::NONE {
+        return Ok(());
+    }
+    let subject = match message {
+        None | Some("") => subject.to_owned(),
+        Some(message) => format!("{subject}: {}", message.trim_end_matches('.')),
+    };
+    Err(Error::Broker { subject, code }.into())
+}
+
 /// A client with one connection per broker.
 pub struct Client {
     /// Its operations need [`Self::run`].
@@ -150,6 +162,19 @@ impl Client {
     /// Sends a request to the first broker that responds.
     pub fn request_any<R: Request>(&mut self, version: i16, request: &R) -> Result<R::Response> {
         self.run(self.inner.request_any(version, request))
+    }
+
+    /// Sends an admin request to any broker, and again while `read` finds a retriable error.
+    pub fn administer<R: Request, T>(
+        &mut self,
+        version: i16,
+        request: &R,
+        mut read: impl FnMut(R::Response) -> Result<T>,
+    ) -> Result<T> {
+        self.retry(|client| {
+            client.topics(Some(&[]), false)?;
+            read(client.request_any(version, request)?)
+        })
     }
 
     /// Sends a request to one broker.
