@@ -1,9 +1,11 @@
 //! The brokers' HTTP API. A broker knows the offsets and records of its own replicas only.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use quorate_kind_clients::commit_log::login;
+use quorate_kind_clients::commit_log::client::Client;
+use quorate_kind_clients::commit_log::{client_of, login};
 use quorate_kind_clients::credentials::Credentials;
 use quorate_net_client::http::escape;
 use quorate_resource_client::Member;
@@ -11,6 +13,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use crate::page::{Page, status_of};
+
+const KAFKA_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Deserialize)]
 struct Topics {
@@ -42,6 +46,27 @@ pub struct Partition {
     pub in_sync: Vec<i32>,
     pub start: Option<i64>,
     pub end: Option<i64>,
+}
+
+impl Partition {
+    pub fn may_have_records(&self) -> bool {
+        self.end.is_none() || self.start != self.end
+    }
+}
+
+/// Runs blocking calls of the Kafka protocol, for what the HTTP API lacks.
+pub async fn with_kafka<T: Send + 'static>(
+    page: &Page,
+    calls: impl FnOnce(&mut Client) -> Result<T> + Send + 'static,
+) -> Result<T> {
+    let login = credentials(page)
+        .await?
+        .and_then(|it| it.user.zip(Some(it.secret)));
+    let mut client = client_of(page.access())
+        .await?
+        .with_login(login)
+        .with_timeout(KAFKA_TIMEOUT);
+    tokio::task::spawn_blocking(move || calls(&mut client)).await?
 }
 
 /// Reads from one broker, or else from the first that responds.

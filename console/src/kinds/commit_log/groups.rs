@@ -12,6 +12,7 @@ use quorate_resource_client::Member;
 use serde::Deserialize;
 
 use super::api::{self, Topic};
+use super::reset;
 use crate::kinds::shared::figures::number_cell;
 use crate::kinds::shared::members::Replies;
 use crate::page::Page;
@@ -210,7 +211,12 @@ fn details(page: &Page, group: &Group) -> Result<Markup> {
         ("Members", html! { (count(group.members)) }),
         ("Lag", html! { (group.lag()) }),
     ]);
-    let content = html! { p { a href="?" { "All groups" } } (summary) (table) };
+    let content = html! {
+        p { a href="?" { "All groups" } }
+        (summary)
+        (reset::form(page, &group.name))
+        (table)
+    };
     Ok(card(&format!("Group {}", group.name), content))
 }
 

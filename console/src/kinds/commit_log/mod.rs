@@ -1,8 +1,12 @@
 //! CommitLog: topics with their partitions and records, and consumer groups with their lag.
 
 mod api;
+mod fetch;
 mod groups;
 mod records;
+mod reset;
+mod search;
+mod time;
 mod topics;
 
 use crate::view::{Tab, View};
@@ -26,5 +30,5 @@ pub(super) const VIEW: View = View {
             render: |page| Box::pin(groups::render(page)),
         },
     ],
-    actions: &[],
+    actions: &[reset::ACTION],
 };

@@ -1,17 +1,17 @@
-//! The records of a topic. The broker decodes those that name a schema of its registry.
+//! The Records tab: a topic's newest records, a partition page by page, or a search.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use maud::{Markup, html};
-use quorate_net_client::http::escape;
-use serde::Deserialize;
 
 use super::api::{self, Topic};
-use crate::kinds::shared::data::{Payload, expandable};
+use super::fetch::{Decoded, MAX_CONCURRENT_READS, PartitionRecords, Record, read_from_leader};
+use super::search;
+use crate::kinds::shared::data::{Payload, expandable, preview};
 use crate::page::Page;
 use crate::widgets::format::{bytes, count};
 use crate::widgets::{
@@ -20,55 +20,8 @@ use crate::widgets::{
 
 /// Without a partition, the newest records come from this many of those that have any.
 const MAX_MERGED_PARTITIONS: usize = 16;
-/// A broker serves four record reads at a time, to all clients together.
-const MAX_CONCURRENT_READS: usize = 2;
-
-#[derive(Deserialize)]
-struct Records {
-    partitions: [PartitionRecords; 1],
-}
-
-#[derive(Deserialize)]
-struct PartitionRecords {
-    partition: usize,
-    start: i64,
-    end: i64,
-    next: i64,
-    records: Vec<Record>,
-    #[serde(default)]
-    unreadable: usize,
-}
-
-impl PartitionRecords {
-    /// The offset at which the page begins. Compaction and aborted transactions leave gaps, so
-    /// paging back from the first record could lead to the same page again.
-    fn page_start(&self, from: Option<u64>) -> i64 {
-        let first = self.records.first().map_or(self.next, |it| it.offset);
-        let from = from.and_then(|offset| i64::try_from(offset).ok());
-        from.map_or(first, |offset| offset.min(first))
-    }
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Record {
-    offset: i64,
-    timestamp: i64,
-    key: Option<Payload>,
-    value: Option<Payload>,
-    value_bytes: Option<u64>,
-    decoded_key: Option<Decoded>,
-    decoded_value: Option<Decoded>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Decoded {
-    schema_id: i32,
-    schema_type: Option<String>,
-    text: Option<String>,
-    error: Option<String>,
-}
+/// A search is too costly to repeat every few seconds.
+const SEARCH_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
 pub(super) async fn render(page: &Page) -> Result<Markup> {
     page.refresh_every(Duration::from_secs(2));
@@ -84,9 +37,14 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
         (text_field("Topic", "topic", Some(&name)))
         (text_field("Partition", "partition", params.get("partition")))
         (text_field("From offset", "from", params.get("from")))
+        (text_field("Since (2h, or UTC time)", "since", params.get("since")))
+        (text_field("Contains", "contains", params.get("contains")))
     };
     let content = async {
         let topic = Topic::read(page, &name).await?;
+        if params.get("since").or(params.get("contains")).is_some() {
+            return search_results(page, topic).await;
+        }
         let from = params.number::<u64>("from")?;
         match params.number("partition")? {
             Some(index) => one_partition(page, &topic, index, from).await,
@@ -96,6 +54,33 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
     };
     let content = html! { (filter_form("Show", fields)) (or_error(content.await)) };
     Ok(card("Records", content))
+}
+
+async fn search_results(page: &Page, topic: Topic) -> Result<Markup> {
+    page.refresh_every(SEARCH_REFRESH_INTERVAL);
+    let found = search::run(page, topic).await?;
+    let link = |cursor: &str| page.params.link_with(&[("cursor", cursor)]);
+    let links = [
+        ("Start again", page.params.get("cursor").map(|_| link(""))),
+        (
+            "Continue",
+            (found.remaining > 0).then(|| link(&found.cursor)),
+        ),
+    ];
+    let summary = format!("{} offsets are not searched yet", count(found.remaining));
+    Ok(html! {
+        p.muted {
+            "Found " (found.records.len()) " in " (count(found.scanned)) " records, oldest first. "
+            @if found.remaining == 0 { "The search has reached the end." }
+        }
+        @if found.incomplete > 0 {
+            (notice(Tone::Warn, format!("{} records are too large or damaged to be searched whole.", found.incomplete)))
+        }
+        @if !found.records.is_empty() {
+            (table(found.records.iter().map(|(index, record)| (*index, record))))
+        }
+        (pager("Records", &summary, &links))
+    })
 }
 
 /// Reads from an offset, or else the last records.
@@ -114,31 +99,6 @@ async fn read(
         // The broker's byte limit cut off the newest records, so ask for as many as fitted.
         limit = found.records.len().clamp(1, limit - 1);
     }
-}
-
-async fn read_from_leader(
-    page: &Page,
-    topic: &Topic,
-    index: usize,
-    from: Option<u64>,
-    limit: usize,
-) -> Result<PartitionRecords> {
-    let total = topic.partitions.len();
-    let partition = topic.partitions.get(index);
-    let partition =
-        partition.with_context(|| format!("the topic has {total} partitions, numbered from 0"))?;
-    let leader = partition.leader;
-    let leader = leader.with_context(|| format!("partition {index} has no leader"))?;
-    let from = from.map_or(String::new(), |offset| format!("&from={offset}"));
-    let path = format!(
-        "/topics/{}/records?decode=true&partition={index}&limit={limit}{from}",
-        escape(&topic.name)
-    );
-    let records = api::get(page, Some(&api::broker(page, leader).await?), &path).await;
-    let Records {
-        partitions: [records],
-    } = records.with_context(|| format!("cannot read partition {index} from broker {leader}"))?;
-    Ok(records)
 }
 
 async fn one_partition(
@@ -175,11 +135,9 @@ async fn one_partition(
 async fn newest(page: &Page, mut topic: Topic) -> Result<Markup> {
     let all = 0..topic.partitions.len();
     topic.complete_offsets(page, all.clone()).await;
-    let may_have_records = |index: &usize| {
-        let partition = &topic.partitions[*index];
-        partition.end.is_none() || partition.start != partition.end
-    };
-    let filled: Vec<_> = all.filter(may_have_records).collect();
+    let filled: Vec<_> = all
+        .filter(|it| topic.partitions[*it].may_have_records())
+        .collect();
     let merged = &filled[..filled.len().min(MAX_MERGED_PARTITIONS)];
     let limit = PAGE_SIZE / merged.len().max(1);
     let reads = merged
@@ -226,6 +184,7 @@ fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Markup {
         .column("Time")
         .column("Key")
         .column("Value")
+        .column("Headers")
         .if_empty("There are no committed records at these offsets.");
     table.rows(records.map(|(partition, record)| {
         html! {
@@ -238,6 +197,12 @@ fn table<'a>(records: impl Iterator<Item = (usize, &'a Record)>) -> Markup {
             td {
                 (payload("Value", record.value.as_ref(), record.decoded_value.as_ref()))
                 @if let Some(size) = record.value_bytes { div.muted { "Truncated from " (bytes(size)) } }
+            }
+            td {
+                @for header in &record.headers {
+                    div { (preview(header.key.bytes())) ": " (payload("Header", header.value.as_ref(), None)) }
+                }
+                @if let Some(size) = record.omitted_header_bytes { span.muted { (bytes(size)) " not shown" } }
             }
         }
     }))
@@ -262,24 +227,5 @@ fn payload(label: &str, raw: Option<&Payload>, decoded: Option<&Decoded>) -> Mar
                 @if let Some(error) = &decoded.error { ": " (error) }
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    #[test]
-    fn a_page_that_begins_in_a_gap_starts_at_the_requested_offset() {
-        let records = json!([{ "offset": 63, "timestamp": 0 }]);
-        let page = json!({ "partition": 0, "start": 0, "end": 64, "next": 64, "records": records });
-        let mut found: PartitionRecords = serde_json::from_value(page).unwrap();
-        assert_eq!(found.page_start(None), 63);
-        assert_eq!(found.page_start(Some(13)), 13);
-        found.records.clear();
-        assert_eq!(found.page_start(Some(13)), 13);
-        assert_eq!(found.page_start(Some(500)), 64);
     }
 }

@@ -115,7 +115,14 @@ async fn partitions(page: &Page, name: &str) -> Result<Markup> {
 }
 
 fn partition_row(index: usize, partition: &Partition, records: String) -> Markup {
-    let list = |brokers: &[i32]| Vec::from_iter(brokers.iter().map(i32::to_string)).join(", ");
+    let list = |brokers: &[i32]| match brokers {
+        [] => "None".to_owned(),
+        [only] => format!("Broker {only}"),
+        _ => format!(
+            "Brokers {}",
+            Vec::from_iter(brokers.iter().map(i32::to_string)).join(", ")
+        ),
+    };
     let mut out_of_sync = partition.replicas.clone();
     out_of_sync.retain(|broker| !partition.in_sync.contains(broker));
     html! {

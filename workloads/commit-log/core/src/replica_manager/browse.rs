@@ -45,6 +45,11 @@ impl RecordPage {
 
     /// Visits the records, except aborted ones, until `takes` returns false.
     pub fn records(&self, mut takes: impl FnMut(&Record<'_>) -> bool) -> PageEnd {
+        self.encoded_records(|record, _| takes(record))
+    }
+
+    /// Like [`Self::records`], with each record's encoding, which holds its headers.
+    pub fn encoded_records(&self, mut takes: impl FnMut(&Record<'_>, &[u8]) -> bool) -> PageEnd {
         let mut page_end = PageEnd {
             next: self.from,
             unreadable: 0,
@@ -56,9 +61,9 @@ impl RecordPage {
             }
             let mut left = None;
             let is_read = !aborted.is_visible(&batch)
-                || batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
+                || batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, encoded| {
                     let is_wanted = left.is_none() && record.offset >= self.from;
-                    if is_wanted && !takes(record) {
+                    if is_wanted && !takes(record, encoded) {
                         left = Some(record.offset);
                     }
                 });

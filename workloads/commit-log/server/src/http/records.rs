@@ -9,6 +9,7 @@ use axum::{Extension, Json};
 use bytes::Bytes;
 use quorate_commit_log_core::cluster::acls::Operation;
 use quorate_commit_log_core::{Access, Broker, ErrorCode, Millis, Offset, RecordPage};
+use quorate_kafka::record_headers;
 use quorate_server_base::http::base64::Base64;
 use quorate_server_base::http::parameters::Parameters;
 use quorate_server_base::http::problem::{ApiError, HttpError, bad_request, busy, internal};
@@ -89,11 +90,22 @@ struct Record {
     /// The full length of a truncated value.
     #[serde(skip_serializing_if = "Option::is_none")]
     value_bytes: Option<usize>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    headers: Vec<RecordHeader>,
+    /// The approximate length of headers that are omitted because they are too long or malformed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    omitted_header_bytes: Option<usize>,
     /// With `decode=true`, if the key begins with a schema ID.
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_key: Option<Decoded>,
     #[serde(skip_serializing_if = "Option::is_none")]
     decoded_value: Option<Decoded>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct RecordHeader {
+    key: Payload,
+    value: Option<Payload>,
 }
 
 /// A key or a value.
@@ -164,9 +176,31 @@ impl Record {
             key: key.map(Payload::of),
             value: value.map(Payload::of),
             value_bytes: length.filter(|length| *length > MAX_SHOWN_BYTES),
+            headers: Vec::new(),
+            omitted_header_bytes: None,
             decoded_key: None,
             decoded_value: None,
         }
+    }
+
+    /// Adds the headers, which take about `length` bytes of the encoded record. Returns their share
+    /// of the response budget.
+    fn add_headers(&mut self, encoded: &[u8], length: usize) -> usize {
+        let headers = (length <= MAX_SHOWN_BYTES).then(|| record_headers(encoded));
+        let Some(Ok(headers)) = headers else {
+            self.omitted_header_bytes = Some(length);
+            return 0;
+        };
+        let mut cost = 0;
+        for (key, value) in headers {
+            // An empty header takes memory too.
+            cost += size_of::<RecordHeader>() + key.len() + value.map_or(0, <[u8]>::len);
+            self.headers.push(RecordHeader {
+                key: Payload::of(key),
+                value: value.map(Payload::of),
+            });
+        }
+        cost
     }
 }
 
@@ -205,15 +239,17 @@ impl LocalPartition {
         mut budget: ResponseBudget,
     ) -> (Self, ResponseBudget) {
         let mut records = Vec::new();
-        let page_end = page.records(|record| {
+        let page_end = page.encoded_records(|record, encoded| {
             if records.len() == max.min(budget.records) || budget.bytes == 0 {
                 return false;
             }
             let parts = [record.key, record.value].into_iter().flatten();
+            let length: usize = parts.clone().map(<[u8]>::len).sum();
             let shown: usize = parts.map(|part| part.len().min(MAX_SHOWN_BYTES)).sum();
-            budget.bytes = budget.bytes.saturating_sub(shown);
-            let (offset, timestamp) = (record.offset, record.timestamp);
-            records.push(Record::of(offset, timestamp, record.key, record.value));
+            let mut record = Record::of(record.offset, record.timestamp, record.key, record.value);
+            let headers = record.add_headers(encoded, encoded.len() - length);
+            budget.bytes = budget.bytes.saturating_sub(shown + headers);
+            records.push(record);
             true
         });
         budget.records -= records.len();
