@@ -135,7 +135,7 @@ test("the view of each kind", async (t) => {
     await open("commitlog", "topics");
     await page.check("commit-log-topics");
     await page.follow("orders");
-    assert.deepEqual((await page.rows("Partitions"))[1], ["1", "Broker 0", "0", "0", "0", "2", "Browse"]);
+    assert.deepEqual((await page.rows("Partitions"))[1], ["1", "Broker 0", "Broker 0", "Broker 0", "0", "2", "Browse"]);
     await page.follow("Next");
     assert.equal((await page.rows("Partitions")).length, 10);
     await page.check("commit-log-partitions");
@@ -156,6 +156,22 @@ test("the view of each kind", async (t) => {
     await up.quorate(["connect", "commitlog/demo", "--", "sh", "-ec", Array(4).fill(post).join("; ")]);
     await open("commitlog", "records?topic=orders&partition=2");
     assert.equal((await page.rows("Records")).at(-1)[1], "11");
+
+    // Only the decoded value has the field's name.
+    await open("commitlog", "records?topic=orders&contains=NOTE");
+    assert.deepEqual((await page.rows("Records")).map((cells) => cells[3]), ["second"]);
+    await page.check("commit-log-search");
+    const [[, , time]] = await page.rows("Records");
+    await open("commitlog", `records?topic=orders&since=${time}`);
+    assert.deepEqual((await page.rows("Records")).map((cells) => cells[0]), ["1", ...Array(12).fill("2")]);
+
+    await open("commitlog", "groups?group=billing");
+    await page.type("input[name=topic]", "orders:1");
+    await page.press("Reset offsets of billing");
+    await row("New offsets", (cells) => cells.join() === "orders,1,1,0,2,rewinds 1");
+    await page.check("commit-log-reset");
+    await page.press("Reset offsets of billing", "dialog");
+    await row("Lag", ([, partition, committed]) => partition === "1" && committed === "0");
   });
 
   await task("GeoStore", "shows a conflict, and a region that falls behind", async () => {

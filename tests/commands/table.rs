@@ -133,6 +133,10 @@ const COMMIT_LOG: &[Row] = &[
     Prints("quorate kafka verify table", "intact"),
     Prints("quorate kafka groups", "GROUP"),
     Prints(
+        "quorate kafka alter-topic table -c retention.ms=2d",
+        "altered",
+    ),
+    Prints(
         "quorate connect $R -- kcat -L | grep -c 'at 127.0.0.1:'",
         "3",
     ),

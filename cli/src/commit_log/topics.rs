@@ -10,8 +10,8 @@ use super::show::row;
 use crate::output::print_line;
 use crate::units;
 
-/// How long a broker waits for the controller.
-const TIMEOUT_MS: i32 = 15_000;
+/// How long a broker waits for the controller. It ends before the client's own timeout.
+const TIMEOUT_MS: i32 = 10_000;
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateTopicArgs {

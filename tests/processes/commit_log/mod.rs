@@ -1,6 +1,7 @@
 //! CommitLog tests on real processes: the fixture, the example commands that `quorate up` prints, and kcat while brokers are
 //! killed.
 
+mod admin;
 mod backup;
 mod brokers;
 mod faults;
