@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_stream_sql::Mode;
 use quorate_wire::stream_processor::STATE_BUFFER_BYTES;
 
+use crate::active_node::ActiveNode;
 use crate::metadata::FEATURE_LEVEL;
 
 /// The settings of a member's worker and coordinator.
@@ -33,6 +34,8 @@ pub struct Config {
     /// The feature level at which a new job starts, if all members support it. Tests of upgrades
     /// lower it.
     pub initial_level: u32,
+    /// Where the worker publishes the node that it runs.
+    pub active_node: ActiveNode,
 }
 
 impl Config {
@@ -50,6 +53,7 @@ impl Config {
             file_bytes: 2 << 20,
             min_chain_length: 32,
             initial_level: FEATURE_LEVEL,
+            active_node: ActiveNode::default(),
         }
     }
 

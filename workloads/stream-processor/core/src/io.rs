@@ -20,6 +20,7 @@ use quorate_wire::stream_processor::{CheckpointStatus, JobStatus};
 
 use crate::checkpoint::savepoint::Savepoint;
 use crate::connectors::ConnectorStatus;
+use crate::group_set::GroupSet;
 use crate::message::Report;
 use crate::task::{Task, TaskResult};
 
@@ -154,6 +155,8 @@ pub struct WorkerStatus {
     pub job: Option<JobStatus>,
     /// Number of key groups that the worker runs.
     pub key_groups: u32,
+    /// Those key groups.
+    pub owned: GroupSet,
     /// Number of other key groups that it keeps up to date.
     pub standby_key_groups: u32,
     /// Whether it was asked to drain, and has nothing left that it can hand over.
@@ -175,4 +178,6 @@ pub struct NodeStatus {
     pub rows: u64,
     /// Its output watermark. `None` before the first, and after the end of its input.
     pub watermark_ms: Option<i64>,
+    /// The slot of its state in the local store, if it keeps state.
+    pub slot: Option<u32>,
 }

@@ -5,6 +5,7 @@
 //! `docs/kinds/stream-processor-design.md` describes the protocol.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
+mod active_node;
 mod checkpoint;
 mod config;
 pub mod connectors;
@@ -23,6 +24,7 @@ mod task;
 mod tests;
 mod worker;
 
+pub use active_node::ActiveNode;
 pub use checkpoint::savepoint;
 pub use checkpoint::store::{CheckpointStore, MAX_FILE_BYTES, MemoryCheckpoints};
 pub use config::Config;

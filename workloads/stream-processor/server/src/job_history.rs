@@ -73,7 +73,7 @@ mod tests {
         WorkerStatus {
             nodes: vec![NodeStatus {
                 rows,
-                watermark_ms: None,
+                ..NodeStatus::default()
             }],
             job: Some(JobStatus {
                 last_checkpoint: Some(checkpoint),

@@ -5,6 +5,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backup;
+mod busy_time;
 mod checkpoints;
 mod clients;
 mod coordinator;
@@ -21,6 +22,7 @@ mod registry;
 mod run;
 mod settings;
 mod state;
+mod state_size;
 mod status;
 mod surface;
 mod transport;

@@ -18,6 +18,7 @@ use quorate_stream_processor_core::{Config, Input};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
+use crate::busy_time::BusyTime;
 use crate::checkpoints::{Checkpoints, Directory};
 use crate::clients::Clients;
 use crate::disk_probe::DiskProbe;
@@ -26,6 +27,7 @@ use crate::handle::{Event, Handle};
 use crate::job_metrics::JobMetrics;
 use crate::metrics::RequestMetrics;
 use crate::settings::MemberSettings;
+use crate::state_size::StateSizes;
 use crate::status::StatusReporter;
 use crate::transport::{self, Links};
 use crate::{backup, coordinator, http, state};
@@ -160,6 +162,8 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         worker.clone(),
         view.clone(),
         RequestMetrics::new(&member.registry)?,
+        BusyTime::start(config.active_node.clone())?,
+        StateSizes::new(Arc::clone(&driver.state)),
     );
     member.serve_clients(ClientListener::new(
         client_port,

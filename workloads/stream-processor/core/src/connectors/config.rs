@@ -3,6 +3,8 @@
 use quorate_kafka::partition_for;
 use quorate_kafka_client::{Client, Reactor};
 
+use crate::active_node::ActiveNode;
+
 /// The job's identity and defaults.
 #[derive(Clone, Debug, Default)]
 pub struct ConnectorConfig {
@@ -22,6 +24,8 @@ pub struct ConnectorConfig {
     pub dead_letter_topic: Option<String>,
     /// Call IDs count up from here, and must differ from those of earlier attempts.
     pub first_call_id: u64,
+    /// Where the sources publish which of them decodes records.
+    pub active_node: ActiveNode,
 }
 
 impl ConnectorConfig {

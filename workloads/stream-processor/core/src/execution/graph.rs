@@ -122,7 +122,13 @@ pub fn build(
             queue: MergeQueue::default(),
             row_time: i64::MIN,
             arrival_watermark: i64::MIN,
-            status: NodeStatus::default(),
+            status: NodeStatus {
+                slot: match role {
+                    Role::Stateful(slot) => Some(slot),
+                    _ => None,
+                },
+                ..NodeStatus::default()
+            },
             lateness: (0..node.inputs.len() as u32)
                 .map(|input| Lateness {
                     node: node.id.clone(),

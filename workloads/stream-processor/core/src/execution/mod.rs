@@ -130,6 +130,7 @@ impl Execution {
             exactly_once: job.guarantee == Guarantee::ExactlyOnce,
             dead_letter_topic: job.dead_letter_topic,
             first_call_id,
+            active_node: config.active_node.clone(),
         };
         let mut execution = Self {
             config,
@@ -272,6 +273,7 @@ impl Execution {
         if !self.owned.is_empty() {
             self.run(current).map_err(|error| self.state.cause(error))?;
         }
+        self.config.active_node.clear();
         self.flush();
         self.connectors.poll(now.unix_ms);
         for peer in &mut self.peers {
@@ -308,6 +310,7 @@ impl Execution {
         self.receive_batches()?;
         self.release_rows()?;
         self.advance_watermarks()?;
+        self.config.active_node.clear();
         self.advance_barrier()?;
         self.read_sources()?;
         self.release_rows()

@@ -176,7 +176,9 @@ impl Execution {
             } else {
                 changes.clone()
             };
+            self.config.active_node.set(consumer);
             self.consume(consumer, input, changes)?;
+            self.config.active_node.set(node);
         }
         Ok(())
     }
@@ -293,6 +295,7 @@ impl Execution {
         group: usize,
         output: &'a mut Output,
     ) -> (&'a Operator, Context<'a>) {
+        self.config.active_node.set(node);
         let may_pause = self.has_ordered_output();
         let vertex = &mut self.vertices[node];
         let Role::Stateful(slot) = vertex.role else {
@@ -354,6 +357,7 @@ impl Execution {
         let mut output = Output::default();
         let (operator, context) = self.operator(node, group, &mut output);
         let rows = operator.lookup(key, context.state, limit);
+        self.config.active_node.clear();
         rows.map(Some).map_err(|error| self.state.cause(error))
     }
 }

@@ -35,6 +35,7 @@ impl Worker {
         WorkerStatus {
             job: self.job_status().filter(|_| has_coordinator),
             key_groups: owned.len(),
+            owned,
             standby_key_groups: (self.directive.follow - owned).len(),
             is_drained: self.is_draining && (self.directive.may_stop || !has_coordinator),
             is_backpressured: execution.is_some_and(Execution::are_sources_stopped),

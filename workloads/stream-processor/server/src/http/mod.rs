@@ -20,9 +20,11 @@ use tokio::sync::watch;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
+use crate::busy_time::BusyTime;
 use crate::driver::WorkerView;
 use crate::handle::Handle;
 use crate::metrics::RequestMetrics;
+use crate::state_size::StateSizes;
 
 const MAX_PENDING_REQUESTS: usize = 1024;
 /// The total size of the large responses that clients have not read yet.
@@ -34,6 +36,8 @@ pub struct Api {
     view: watch::Receiver<WorkerView>,
     metrics: RequestMetrics,
     admission: Admission,
+    busy_time: Arc<BusyTime>,
+    state_sizes: Arc<StateSizes>,
 }
 
 impl Api {
@@ -92,6 +96,8 @@ pub fn routes(
     worker: Handle,
     view: watch::Receiver<WorkerView>,
     metrics: RequestMetrics,
+    busy_time: Arc<BusyTime>,
+    state_sizes: Arc<StateSizes>,
 ) -> Router {
     let admission = Admission::new(MAX_PENDING_REQUESTS, MAX_PENDING_BYTES);
     table()
@@ -103,6 +109,8 @@ pub fn routes(
             view,
             metrics,
             admission,
+            busy_time,
+            state_sizes,
         }))
 }
 

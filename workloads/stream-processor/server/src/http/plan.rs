@@ -39,6 +39,13 @@ struct PlanNode {
     rows_per_second: f64,
     /// Its output watermark in Unix milliseconds, if it has one.
     watermark_ms: Option<i64>,
+    /// The share of the last five seconds that the worker spent in it, from 0 to 1.
+    busy_ratio: f64,
+    /// The uncompressed size of its checkpointed state in the key groups that this member runs.
+    /// Null without state, and until it is measured.
+    state_bytes: Option<u64>,
+    /// Whether `stateBytes` is extrapolated from some of those key groups.
+    state_estimated: bool,
 }
 
 /// Returns the running plan, with this member's rates and watermarks.
@@ -53,9 +60,13 @@ pub async fn describe(
     Parameters::of(&uri, &[])?;
     // The driver cannot publish a view while this one is borrowed.
     let view = api.view.borrow().clone();
+    let sizes = api.state_sizes.get(&view.status).await;
     let plan_nodes = view.plan.as_ref().map_or(&[][..], |plan| &plan.nodes);
     let nodes = plan_nodes.iter().enumerate().map(|(index, node)| {
         let status = view.status.nodes.get(index);
+        // A member without key groups may have no node statuses to measure by.
+        let is_empty = node.is_stateful() && view.status.owned.is_empty();
+        let size = status.and_then(|it| sizes.get(&it.slot?));
         let inputs = node.inputs.iter();
         PlanNode {
             id: node.id.clone(),
@@ -64,6 +75,9 @@ pub async fn describe(
             rows: status.map_or(0, |it| it.rows),
             rows_per_second: view.history.rows_per_second(index),
             watermark_ms: status.and_then(|it| it.watermark_ms),
+            busy_ratio: api.busy_time.ratio(index),
+            state_bytes: size.map(|it| it.bytes).or(is_empty.then_some(0)),
+            state_estimated: size.is_some_and(|it| it.is_estimate),
         }
     });
     let checkpoints = view.history.checkpoints.iter().copied();

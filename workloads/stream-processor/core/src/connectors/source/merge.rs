@@ -40,6 +40,7 @@ impl Sources {
         };
         for entry in self.entries.iter_mut().filter(|entry| entry.is_merged) {
             let topic = entry.reader.as_topic().expect("only topics are merged");
+            self.active_node.set(entry.node);
             topic.read_ahead(&entry.source, by, registry, batch, max_bytes);
         }
     }

@@ -21,6 +21,7 @@ use super::config::ConnectorConfig;
 use super::registry::Registry;
 use super::snapshot::{SourceSnapshot, TopicSnapshot};
 use super::status::{ConnectorStatus, Halt};
+use crate::active_node::ActiveNode;
 use crate::planted::planted;
 use datagen::DatagenReader;
 use reader::{PartitionTime, Reader};
@@ -43,6 +44,7 @@ pub(super) struct Sources {
     entries: Vec<Entry>,
     /// The entry that was read last.
     turn: usize,
+    active_node: ActiveNode,
 }
 
 struct Entry {
@@ -115,7 +117,11 @@ impl Sources {
                 }
             }
         }
-        Self { entries, turn: 0 }
+        Self {
+            entries,
+            turn: 0,
+            active_node: config.active_node.clone(),
+        }
     }
 
     pub fn add_group(&mut self, group: u32, snapshot: &SourceSnapshot) {
@@ -185,6 +191,7 @@ impl Sources {
         (0..self.entries.len()).find_map(|_| {
             self.turn = (self.turn + 1) % self.entries.len();
             let entry = &mut self.entries[self.turn];
+            self.active_node.set(entry.node);
             (!entry.is_merged && entry.reader.read(&entry.source, registry, batch))
                 .then_some(entry.node)
         })
