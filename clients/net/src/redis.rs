@@ -5,3 +5,4 @@ mod connection;
 
 pub use cluster::ClusterClient;
 pub use connection::{Connection, Reply};
+pub use quorate_resp::frame::Frame;

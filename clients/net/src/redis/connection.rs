@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use quorate_resp::Version;
 use quorate_resp::frame::{Frame, Scanner};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
@@ -63,8 +63,8 @@ impl Reply {
 
 /// A connection with its queued commands. After a timeout or a failed pipeline, replies may still
 /// be in flight, so open a new one.
-pub struct Connection {
-    stream: TcpStream,
+pub struct Connection<S = TcpStream> {
+    stream: S,
     output: Vec<u8>,
     queued: usize,
     input: Vec<u8>,
@@ -77,12 +77,19 @@ impl Connection {
         let stream = stream.map_err(Into::into).flatten();
         let stream = stream.with_context(|| format!("cannot connect to {address}"))?;
         stream.set_nodelay(true)?;
-        Ok(Self {
+        Ok(Self::new(stream))
+    }
+}
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
+    /// Uses an open stream, such as a port-forward.
+    pub fn new(stream: S) -> Self {
+        Self {
             stream,
             output: Vec::new(),
             queued: 0,
             input: Vec::new(),
-        })
+        }
     }
 
     /// Queues a command.
@@ -96,13 +103,18 @@ impl Connection {
     /// Sends the queued commands and returns their replies without copying, and without a timeout.
     /// A null reply is empty. An error reply or an array fails the call.
     pub async fn flush(&mut self) -> Result<Vec<&[u8]>> {
+        self.flush_frames().await?.into_iter().map(scalar).collect()
+    }
+
+    /// Like [`Self::flush`], but returns replies of any type, including errors.
+    pub async fn flush_frames(&mut self) -> Result<Vec<Frame<'_>>> {
         let count = self.write_queued().await?;
         let (mut replies, mut at) = (Vec::with_capacity(count), 0);
         for _ in 0..count {
             replies.push(self.read_frame(&mut at).await?);
         }
         let frames = replies.into_iter().map(|it| Frame::new(&self.input[it]));
-        frames.map(scalar).collect()
+        Ok(frames.collect())
     }
 
     /// Sends one command, and waits up to a second for its reply.
@@ -120,6 +132,7 @@ impl Connection {
         self.output.clear();
         self.input.clear();
         written?;
+        self.stream.flush().await?;
         Ok(count)
     }
 

@@ -5,11 +5,12 @@ use maud::{Markup, html};
 use quorate_operations::status::member_row::MemberRow;
 use quorate_wire::cache::CacheMemberStatus;
 
+use super::keyspace::is_standalone;
 use crate::kinds::shared::figures::number_cell;
 use crate::kinds::shared::members::role_badge;
 use crate::page::Page;
 use crate::widgets::format::{bytes, count};
-use crate::widgets::{Table, Tone, meter};
+use crate::widgets::{Table, Tone, badge, meter};
 
 /// Evictions are near above this share of the limit.
 const NEARLY_FULL: f64 = 0.9;
@@ -30,7 +31,10 @@ pub(super) fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
         let hit_percent = status.and_then(CacheMemberStatus::hit_percent);
         html! {
             td.nowrap { (row.name) }
-            td { (role_badge(row)) }
+            td {
+                @if row.ready && row.reachable && is_standalone(page) { (badge(Tone::Neutral, "Standalone")) }
+                @else { (role_badge(row)) }
+            }
             td { (status.map_or(html! { "–" }, usage)) }
             (number_cell(status.map(|it| count(it.keys))))
             (number_cell(hit_percent.map(|percent| format!("{percent}%"))))

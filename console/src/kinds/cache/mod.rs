@@ -1,8 +1,11 @@
-//! Cache: the slots of each shard, the members' memory, and the hot keys.
+//! Cache: the slots of each shard, the members' memory, the keys and the hot keys.
 
 mod hot_keys;
+mod keys;
+mod keyspace;
 mod memory;
 mod slots;
+mod value;
 
 use anyhow::Result;
 use maud::{Markup, html};
@@ -22,6 +25,11 @@ pub(super) const VIEW: View = View {
             path: "slots",
             title: "Slots and memory",
             render: |page| Box::pin(slots_and_memory(page)),
+        },
+        Tab {
+            path: "keys",
+            title: "Keys",
+            render: |page| Box::pin(keys::render(page)),
         },
         Tab {
             path: "hot-keys",

@@ -5,6 +5,7 @@ use maud::{Markup, html};
 use quorate_operations::status::member_row::{Lag, MemberRow};
 use serde::Deserialize;
 
+use super::keyspace::is_standalone;
 use crate::kinds::shared::members::Replies;
 use crate::page::Page;
 use crate::widgets::format::{bytes, count};
@@ -38,9 +39,7 @@ struct ShardMember {
 }
 
 pub(super) async fn render(page: &Page, rows: &[MemberRow]) -> Result<Markup> {
-    if page.resource()["spec"]["mode"] != "Cluster"
-        && page.resource()["spec"]["mode"] != "Replicated"
-    {
+    if is_standalone(page) {
         let text =
             "A standalone Cache has no slots. With mode: Cluster, shards divide 16,384 slots.";
         return Ok(empty(text));

@@ -9,7 +9,7 @@ use crate::widgets::format::bytes;
 use crate::widgets::text_block;
 
 const MAX_PREVIEW_BYTES: usize = 120;
-const MAX_BLOCK_BYTES: usize = 64 << 10;
+pub const MAX_BLOCK_BYTES: usize = 64 << 10;
 
 /// Bytes that JSON carries as base64.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Deserialize)]

@@ -163,7 +163,7 @@ fn details(entry: &Entry) -> Markup {
 }
 
 /// Links carry keys in base64, because parameters are text.
-fn bytes_parameter(page: &Page, name: &str) -> Result<Option<Vec<u8>>> {
+pub fn bytes_parameter(page: &Page, name: &str) -> Result<Option<Vec<u8>>> {
     let bytes = page
         .params
         .get(name)
