@@ -63,14 +63,14 @@ test("the console of `quorate up`", async (t) => {
     await page.shows("Its role is Leader", "dialog");
     await page.check("kill-plan");
     await page.select("dialog select", "600");
-    await page.press("Kill", "dialog");
+    await page.press(`Kill ${leader}`, "dialog");
     await page.shows(new RegExp(`^(?!${leader})demo-rcl`), "#leader");
     await page.shows("2 of 3", "#ready");
     assert.ok(Number(await page.text("#term")) > term);
     const leaders = (await page.rows("Members")).filter(([, , role]) => role === "Leader");
     assert.ok(leaders.length === 1 && leaders[0][0] !== leader, String(leaders));
     await page.check("election");
-    await page.press("End it now");
+    await page.press("End this fault");
     await page.shows("3 of 3", "#ready");
     assert.ok(await page.evaluate(() => window.wasNotReloaded));
   });
@@ -80,12 +80,12 @@ test("the console of `quorate up`", async (t) => {
     for (const [member] of followers) {
       await page.press(`Pause ${member}`);
       await page.locator("dialog select").fill("600");
-      await page.press("Pause", "dialog");
+      await page.press(`Pause ${member}`, "dialog");
       await page.shows(`${member} was paused`);
     }
     await page.shows("No quorum: 1 of 3 voters respond");
     for (const left of [1, 0]) {
-      await page.press("End it now");
+      await page.press("End this fault");
       await until(async () => (await page.$$(".fault")).length === left, "the end of a fault");
     }
     await page.shows("3 of 3", "#ready");
@@ -93,16 +93,16 @@ test("the console of `quorate up`", async (t) => {
 
   await t.test("backs up by keyboard alone", async () => {
     await page.goto(link("backups"));
-    await tabTo("Back up");
+    await tabTo("Back up RaftCluster demo");
     await page.keyboard.press("Enter");
     await page.shows("the volume backups", "dialog");
     await page.keyboard.press("Escape");
     await closed();
-    assert.equal(await focused(), "Back up");
+    assert.equal(await focused(), "Back up RaftCluster demo");
     assert.equal((await resource()).metadata.annotations?.["quorate.dev/backup"], undefined);
     await page.keyboard.press("Enter");
     await page.shows("the volume backups", "dialog");
-    await tabTo("Back up");
+    await tabTo("Back up RaftCluster demo");
     await page.keyboard.press("Enter");
     await until(async () => (await page.rows("Backups"))[0][1] === "Good", "a backup");
     await page.check("backups");
@@ -116,10 +116,11 @@ test("the console of `quorate up`", async (t) => {
       ["Retry", "the rollout pauses", "Paused in step"],
       ["Promote", "restarts:", "Healthy:"],
     ]) {
-      await page.press(action, "main");
+      const label = action === "Restart" ? "Restart RaftCluster demo" : `${action} the rollout of demo`;
+      await page.press(label, "main");
       await page.shows(step, "dialog");
       if (action === "Restart") await page.check("restart-plan");
-      await page.press(action, "dialog");
+      await page.press(label, "dialog");
       await closed();
       await page.shows(result);
       if (action === "Restart") await page.check("rollout");
@@ -127,17 +128,17 @@ test("the console of `quorate up`", async (t) => {
   });
 
   await t.test("refuses a plan once the resource has changed, and scales by the next one", async () => {
-    await page.press("Scale");
+    await page.press("Scale RaftCluster demo");
     await page.locator("dialog input[name=size]").fill("5");
     await page.press("Show the plan");
     await page.shows("demo-rcl-4 starts", "dialog");
     await page.check("scale-plan");
     await up.quorate(["apply", "-f", "-"], { input: MANIFESTS[1].replace("backup: {", "backup: {keep: 3, ") });
-    await page.press("Scale to 5");
+    await page.press("Scale demo to 5");
     await page.shows("has changed since this plan was made", "dialog");
     assert.equal((await resource()).spec.members, 3);
     await page.press("Show the new plan");
-    await page.press("Scale to 5");
+    await page.press("Scale demo to 5");
     await page.shows("of 5", "#ready");
   });
 

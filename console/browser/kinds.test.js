@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
+import { connect } from "node:net";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
@@ -37,6 +38,13 @@ test("the view of each kind", async (t) => {
     return rows.find(condition);
   }, `a row of ${table}`);
 
+  /** Presses a button, and then the one that confirms its plan. */
+  async function act(button, confirmation = button) {
+    await page.press(button, "main");
+    await page.press(confirmation, "dialog");
+    await page.shows(`Requested: ${confirmation}.`, "#toast");
+  }
+
   /** Runs `during` while a member's process is stopped. */
   async function whilePaused(pod, during) {
     const pid = Number(await up.quorate(["get", "pod", pod, "-o", "jsonpath={.metadata.annotations['quorate.dev/pid']}"]));
@@ -62,7 +70,7 @@ test("the view of each kind", async (t) => {
     }
   });
 
-  await task("RaftCluster", "finds the leader, and a key on the second page", async () => {
+  await task("RaftCluster", "finds the leader, and a key on the second page, and charts requests", async () => {
     const keys = Array.from({ length: 50 }, (_, index) => [`/kv/user/${index}`, "v"]);
     await send("raftcluster", "PUT", [...keys, ["/kv/user/z%FF", MARKUP], ["/kv/%2Fregistry/secrets/a", "private"]]);
     await open("raftcluster", "replication");
@@ -78,6 +86,14 @@ test("the view of each kind", async (t) => {
     await page.follow("user/z\\xff");
     await page.shows(MARKUP, "pre[aria-label=Value]");
     await page.check("raft-cluster-key");
+
+    await page.follow("Overview");
+    await page.shows("All 0Failed 0", "#traffic");
+    await until(async () => {
+      await send("raftcluster", "PUT", keys.slice(0, 10));
+      return /All [1-9].*Failed 0.*p99 [\d.]+ [µm]?s/.test(await page.text("#traffic"));
+    }, "requests in the charts");
+    await page.check("raft-cluster-traffic");
   });
 
   await task("KvStore", "shows the ranges of each member, and which member is down", async () => {
@@ -94,18 +110,18 @@ test("the view of each kind", async (t) => {
     });
   });
 
-  await task("Cache", "shows the slots and the memory, and finds a hot key", async () => {
+  await task("Cache", "shows the slots and the memory, finds a hot key, and lists the keys of all shards", async () => {
     await open("cache", "slots");
     await row("Shards", ([shard, slots, , , replicas]) => shard === "1" && slots === "8,192" && replicas.endsWith("is in sync"));
     await row("Memory", ([, , memory]) => memory.endsWith("of 64.0 MiB"));
     await page.check("cache-slots");
     await page.follow("Hot keys");
     const get = { get: { key: Buffer.from(MARKUP).toString("base64") } };
-    writeFileSync(join(up.folder, "reads.json"), JSON.stringify({ operations: Array(1000).fill(get) }));
-    const read = (host) => `curl -sSk -u default:${PASSWORD} -d @reads.json https://${host}:7070/cache:batch`;
+    writeFileSync(join(up.folder, "batch.json"), JSON.stringify({ operations: Array(1000).fill(get) }));
+    const batch = (host) => `curl -sSk -u default:${PASSWORD} -d @batch.json https://${host}:7070/cache:batch`;
     // Only the key's primary executes the reads, so each member gets them.
     const hosts = (await up.quorate(["get", "pods", "-l", "app.kubernetes.io/name=cache,app.kubernetes.io/instance=demo", "-o", "jsonpath={.items[*].status.podIP}"])).split(" ");
-    const load = shell(`until [ -e done ]; do ${hosts.map((host) => read(host.trim())).join("; ")}; sleep 0.1; done >/dev/null`);
+    const load = shell(`until [ -e done ]; do ${hosts.map((host) => batch(host.trim())).join("; ")}; sleep 0.1; done >/dev/null`);
     try {
       await row("Hot keys", ([key]) => key === MARKUP);
       await page.check("cache-hot-keys");
@@ -113,6 +129,46 @@ test("the view of each kind", async (t) => {
       writeFileSync(join(up.folder, "done"), "");
       await load;
     }
+
+    const names = Array.from({ length: 200 }, (_, index) => `user:${index}`);
+    const operations = names.map((name) => ({ set: { key: btoa(name), value: btoa(MARKUP) } }));
+    writeFileSync(join(up.folder, "batch.json"), JSON.stringify({ operations }));
+    await shell(hosts.map((host) => batch(host.trim())).join("; "));
+    await page.follow("Keys");
+    const listed = await page.rows("Keys");
+    while (await page.$(".pager a[href]:last-child")) {
+      await page.follow("Next");
+      listed.push(...(await page.rows("Keys")));
+    }
+    assert.deepEqual(listed.map(([key]) => key).sort(), names.sort());
+    assert.equal(new Set(listed.map((cells) => cells[4])).size, 2);
+    await page.type("input[name=match]", "user:19?");
+    await page.follow("Search");
+    assert.equal((await page.rows("Keys")).length, 10);
+    await page.check("cache-keys");
+    await page.follow("user:191");
+    await page.shows(MARKUP, "pre[aria-label=Value]");
+  });
+
+  await t.test("Cache: shows a value of each type, in another database", async () => {
+    const host = await up.quorate(["get", "pod", "sessions-che-0", "-o", "jsonpath={.status.podIP}"]);
+    const values = [
+      ["hash", 'HSET hash name "\\xff"', ["name", "\\xff"]],
+      ["list", "RPUSH list a", ["a"]],
+      ["set", "SADD set a", ["a"]],
+      ["zset", "ZADD zset 1.5 a", ["a", "1.5"]],
+      ["stream", "XADD stream 1-1 item book", ["1-1", "itembook"]],
+    ];
+    const socket = connect(6379, host.trim());
+    socket.write(["SELECT 2", ...values.map(([, command]) => command), "EXPIRE set 9000", "QUIT", ""].join("\r\n"));
+    await socket.toArray();
+    for (const [type, , element] of values) {
+      await page.goto(up.link("caches", "sessions", `keys?db=2&match=${type}`));
+      assert.deepEqual((await page.rows("Keys"))[0].slice(0, 3), [type, type, type === "set" ? "2 h" : "No expiry"]);
+      await page.follow(type);
+      assert.deepEqual(await page.rows("Elements"), [element]);
+    }
+    await page.check("cache-value");
   });
 
   await task("CommitLog", "follows a group's lag to a record that its schema decodes", async () => {
@@ -196,11 +252,12 @@ test("the view of each kind", async (t) => {
     });
   });
 
-  await task("JobQueue", "explains a waiting job, and reads a task's log without its Secret", async () => {
+  await task("JobQueue", "explains a waiting job, reads a log without its Secret, cancels, reruns and triggers", async () => {
     const workflow = {
       name: "nightly",
+      parameters: { region: "eu-west" },
       tasks: [
-        { name: "extract", secrets: ["database"], command: ["sh", "-c", `echo '${MARKUP}' $(cat $QUORATE_SECRETS_DIR/database/login)`] },
+        { name: "extract", secrets: ["database"], command: ["sh", "-c", `echo '${MARKUP}' $(cat $QUORATE_SECRETS_DIR/database/login); printf '\\033[31mred'`] },
         { name: "orders", dependsOn: ["extract"], command: ["true"] },
         { name: "train", dependsOn: ["extract"], resources: { cpu: 2 }, command: ["sleep", "600"] },
         { name: "publish", dependsOn: ["extract", "orders", "train"], command: ["true"] },
@@ -213,6 +270,8 @@ test("the view of each kind", async (t) => {
     await row("Tasks", ([task, state]) => task === "train" && state === "Running");
     await Promise.all([page.waitForNavigation(), page.click("svg a")]);
     await page.shows(`${MARKUP} REDACTED`, "pre[aria-label=Log]");
+    await page.shows(/^red$/, "pre .ansi-1");
+    await page.shows("regioneu-west");
     await page.check("job-queue-workflow");
 
     const waiting = (await up.quorate(["jobs", "submit", "--detach", "--name", "report", "--", "true"])).trim();
@@ -224,6 +283,37 @@ test("the view of each kind", async (t) => {
     await page.check("job-queue-jobs");
     await page.follow(`${waiting} report`);
     await page.shows(/Blocked by(capacity|queue)/);
+    await act(`Cancel job ${waiting}`);
+    await act(`Rerun job ${waiting}`);
+
+    await open("jobqueue", `workflows?workflow=${id}`);
+    await act(`Cancel workflow ${id}`);
+    await page.press("Rerun from orders");
+    await page.shows("all tasks downstream", "dialog");
+    await page.check("job-queue-rerun");
+    await page.press(`Rerun workflow ${id} from orders`, "dialog");
+    await row("Tasks", ([task, state]) => task === "train" && state === "Running");
+    await page.press(`Cancel workflow ${id}`);
+    await page.shows("running jobs are stopped", "dialog");
+    await up.quorate(["jobs", "cancel", id]);
+    await page.shows(`Rerun workflow ${id}`);
+    await page.press(`Cancel workflow ${id}`, "dialog");
+    await page.shows("has changed since this plan was made", "dialog");
+
+    await open("jobqueue", "jobs");
+    await page.type("input[name=name]", "EPOR");
+    await page.follow("Filter");
+    await row("Jobs", (cells) => cells[2] === "Succeeded" && /^[\d.]+ m?s$/.test(cells[6]));
+    assert.deepEqual((await page.rows("Jobs")).map(([job]) => job), [`${waiting} report`]);
+
+    await up.quorate(["jobs", "submit", "--cron", "@every 12h", "--name", "cleanup", "--", "true"]);
+    await page.follow("Schedules");
+    await act("Pause cleanup", "Pause schedule cleanup");
+    await act("Trigger cleanup", "Trigger schedule cleanup");
+    await row("Schedules", ([, , , next, last]) => next === "Paused" && last.startsWith("Succeeded job"));
+    await act("Resume cleanup", "Resume schedule cleanup");
+    await row("Schedules", ([, , , next]) => next.includes("UTC in "));
+    await page.check("job-queue-schedules");
   });
 
   await task("RateLimiter", "finds the most limited key, and a service's limit", async () => {
@@ -244,6 +334,7 @@ test("the view of each kind", async (t) => {
     await open("streamprocessor", "plan");
     await row("Nodes", ([node, , rate, , watermark]) => node === "clicks.source" && Number(rate) > 0 && /^\d{4}-/.test(watermark));
     await row("Nodes", ([node, , , rows]) => node === "counts.sink" && rows !== "0");
+    await row("Nodes", ([node, , , , , busy, state]) => node.endsWith("Stateful") && /^\d+%$/.test(busy) && /^[1-9].*B$/.test(state));
     await page.check("stream-processor-plan");
     await page.follow("Checkpoints");
     await until(async () => (await page.rows("Checkpoints")).length > 1, "two checkpoints");

@@ -169,9 +169,9 @@ pub(crate) fn rollout_buttons(page: &Page) -> Markup {
     plan_buttons(
         page,
         html! {
-            @for (verb, label) in ROLLOUT_VERBS {
+            @for (verb, _) in ROLLOUT_VERBS {
                 @if rollout::command(page.resource_type, page.resource(), verb).is_ok() {
-                    button name="do" value=(verb.name()) { (label) " the rollout" }
+                    button name="do" value=(verb.name()) { (Change::Rollout(verb).title(page)) }
                 }
             }
         },

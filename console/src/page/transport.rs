@@ -54,6 +54,7 @@ impl Page {
             page: self,
             port,
             member: None,
+            max_members: usize::MAX,
             login: if has_password {
                 Login::SharedPassword
             } else {
@@ -115,6 +116,7 @@ pub(crate) struct Http<'a> {
     port: &'a str,
     /// `None` tries each member in turn.
     member: Option<Member>,
+    max_members: usize,
     login: Login,
 }
 
@@ -131,6 +133,12 @@ impl Http<'_> {
 
     pub fn member(mut self, member: &Member) -> Self {
         self.member = Some(member.clone());
+        self
+    }
+
+    /// Tries only the member that responded last, since a write that times out may still apply.
+    pub fn without_failover(mut self) -> Self {
+        self.max_members = 1;
         self
     }
 
@@ -160,7 +168,7 @@ impl Http<'_> {
         members.retain(|member| member.port(self.port).is_some());
         members.sort_by_key(|it| (!it.is_ready, responsive.as_deref() != Some(&it.name)));
         let mut failure = anyhow!("no member serves the {} port yet", self.port);
-        for member in members {
+        for member in members.into_iter().take(self.max_members) {
             match self.send_to(&member, &request).await {
                 Err(error) if matches!(status_of(&error), None | Some(503)) => failure = error,
                 result => {

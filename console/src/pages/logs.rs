@@ -4,15 +4,13 @@ use std::io;
 
 use anyhow::{Context, Result, ensure};
 use maud::{Markup, html};
-use quorate_kind_clients::table::printable;
 use quorate_operations::status::fields::{name, text};
 use quorate_resource_client::{LogOptions, containers};
 use serde_json::Value;
 
 use crate::page::Page;
-use crate::widgets::{
-    Tone, card, empty, filter_form, notice, or_error, select_field, text_block, text_field,
-};
+use crate::widgets::log::log_block;
+use crate::widgets::{Tone, card, empty, filter_form, notice, or_error, select_field, text_field};
 
 const DEFAULT_LINES: usize = 200;
 const MAX_LINES: usize = 5000;
@@ -80,19 +78,13 @@ async fn log(page: &Page, pod: &str) -> Result<Markup> {
         .logs(page.namespace(), pod, &options, sink)
         .await?;
     let (redactor, failures) = &*page.redactor_and_failures().await;
-    // Filtering comes second, or a search could reveal a secret character by character.
-    let log = printable(&redactor.text(&String::from_utf8_lossy(&bytes)));
     let wanted = page.params.get("q").unwrap_or_default();
-    let log = String::from_iter(
-        log.split_inclusive('\n')
-            .filter(|line| line.contains(wanted)),
-    );
+    let log = String::from_utf8_lossy(&bytes);
+    let log = log_block(&format!("Log of {pod}"), &log, wanted, |it| {
+        redactor.text(it)
+    });
     Ok(html! {
         @for failure in failures { (notice(Tone::Warn, format!("Could not read {failure}"))) }
-        @if log.is_empty() {
-            (empty("No lines."))
-        } @else {
-            div.log { (text_block(&format!("Log of {pod}"), &log)) }
-        }
+        @if let Some(log) = log { div.log { (log) } } @else { (empty("No lines.")) }
     })
 }

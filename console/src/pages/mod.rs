@@ -11,3 +11,4 @@ pub(crate) mod resource;
 pub(crate) mod resources;
 pub(crate) mod runbooks;
 mod spec;
+mod traffic;

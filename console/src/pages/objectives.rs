@@ -157,7 +157,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
 /// The dashboard's panels, and the results of its queries in the format of Prometheus' API.
 pub(crate) async fn data(page: &Page, file: &str) -> Response {
     let result = match file {
-        "panels" => panels(page),
+        "panels" => monitored(page).map(|it| it.panels()),
         "query" => query(page, None).await,
         "query_range" => async { query(page, Some(range(page)?)).await }.await,
         _ => return StatusCode::NOT_FOUND.into_response(),
@@ -169,7 +169,7 @@ pub(crate) async fn data(page: &Page, file: &str) -> Response {
     .into_response()
 }
 
-fn panels(page: &Page) -> Result<Value> {
+pub(super) fn monitored(page: &Page) -> Result<MonitoredResource> {
     let platform = if page.context.is_local() {
         Platform::Local
     } else {
@@ -179,7 +179,7 @@ fn panels(page: &Page) -> Result<Value> {
     else {
         bail!("the spec is invalid, so the resource has no dashboard");
     };
-    Ok(monitored.panels())
+    Ok(monitored)
 }
 
 fn range(page: &Page) -> Result<QueryRange> {

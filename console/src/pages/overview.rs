@@ -11,7 +11,7 @@ use quorate_operations::status::member_row::MemberRow;
 use quorate_operations::status::{members::leader, members::term, summary};
 use quorate_wire::Suffrage;
 
-use super::{events, members, objectives};
+use super::{events, members, objectives, traffic};
 use crate::actions;
 use crate::health::Health;
 use crate::page::Page;
@@ -20,10 +20,11 @@ use crate::widgets::{Table, Tone, badge, card, facts, message, meter, notice, or
 const RECENT_EVENTS: usize = 6;
 
 pub(super) async fn render(page: &Page) -> Result<Markup> {
-    let (rows, redactor, alerts, events) = tokio::join!(
+    let (rows, redactor, alerts, traffic, events) = tokio::join!(
         page.statuses(),
         page.redactor(),
         objectives::alerts_if_quick(page),
+        traffic::render(page),
         page.client().events_of(page.resource()),
     );
     let events = events.map(|events| {
@@ -37,6 +38,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
         (actions::active_faults(page))
         (figures(page, rows))
         (rollout(page, rows, &redactor))
+        (traffic)
         (card("Members", members::render(page, &redactor).await?))
         (card("Operations", state(page, rows, &redactor).await))
         (card("Recent events", or_error(events.map_err(Into::into))))

@@ -22,6 +22,25 @@ pub(crate) fn count(number: impl ToString) -> String {
     grouped
 }
 
+/// Events per second.
+pub(crate) fn rate(rate: f64) -> String {
+    match rate {
+        0.0 => "0".into(),
+        ..10.0 => format!("{rate:.1}"),
+        _ => count(rate.round()),
+    }
+}
+
+/// Unlike [`duration`], it resolves fractions of a millisecond.
+pub(crate) fn latency(seconds: f64) -> String {
+    match seconds {
+        0.0 => "0".into(),
+        ..0.001 => format!("{} µs", rate(seconds * 1e6)),
+        ..1.0 => format!("{} ms", rate(seconds * 1e3)),
+        _ => format!("{} s", rate(seconds)),
+    }
+}
+
 pub(crate) fn bytes(size: u64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     match size.checked_ilog(1024) {

@@ -1,6 +1,8 @@
 //! The building blocks of every page. `assets/console.css` styles them.
 
+pub(crate) mod chart;
 pub(crate) mod format;
+pub(crate) mod log;
 mod table;
 
 use maud::{Markup, Render, html};

@@ -42,6 +42,12 @@ impl MonitoredResource {
         })
     }
 
+    /// Its SLOs.
+    #[must_use]
+    pub fn slo(&self) -> &Slo {
+        &self.slo
+    }
+
     /// Its Prometheus recording and alerting rules.
     #[must_use]
     pub fn rules(&self) -> Value {

@@ -25,6 +25,7 @@ serve
 eventually shows "${url}resources" '>fwd</a>'
 eventually shows "$tabs/overview" 'id="leader">fwd-rcl-'
 grep -q 'expires in' page
+eventually shows "$tabs/overview" 'All <b>[0-9]'
 [[ $(<page) != *'value="kill"'* ]]
 shows "$tabs/action?do=kill&member=fwd-rcl-0" 'injects faults only under'
 eventually shows "$tabs/keys" '&lt;b&gt;key'

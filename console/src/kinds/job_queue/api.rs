@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use http::Request;
 use maud::{Markup, html};
 use quorate_kind_clients::job_queue::token;
 use quorate_net_client::http::escape;
@@ -52,6 +53,25 @@ impl<'a> Api<'a> {
 
     pub async fn get(&self, path: &str) -> Result<Value> {
         Ok(serde_json::from_slice(&self.bytes(path).await?)?)
+    }
+
+    /// Posts an empty body to `/api/v1/PATH`.
+    pub async fn post(&self, path: &str, idempotency_key: Option<&str>) -> Result<Value> {
+        let mut request = Request::post(format!("/api/v1/{path}"));
+        if let Some(key) = idempotency_key {
+            request = request.header("idempotency-key", key);
+        }
+        let http = self
+            .page
+            .http("client")
+            .bearer(&self.login.token)
+            .without_failover();
+        match http.send(request.body(Bytes::new())?).await {
+            Err(error) if matches!(status_of(&error), None | Some(500..)) => {
+                Err(error.context("the action may or may not have been carried out"))
+            }
+            response => Ok(serde_json::from_slice(response?.body())?),
+        }
     }
 
     /// A page of jobs or workflows, newest first, and the links to other pages. `filters` are the

@@ -4,14 +4,15 @@ use anyhow::Result;
 use maud::{Markup, html};
 use quorate_kind_clients::job_queue::show::cell;
 use quorate_kind_clients::redactor::Redactor;
-use quorate_kind_clients::table::printable;
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
 use super::api::Api;
-use super::state::{state_badge, time, waits};
+use super::run_actions::Run;
+use super::state::{elapsed, state_badge, time, waits};
 use crate::page::Page;
-use crate::widgets::{Table, card, empty, facts, or_error, text_block};
+use crate::widgets::log::log_block;
+use crate::widgets::{Table, card, empty, facts, or_error};
 
 const MAX_LOG_BYTES: usize = 64 << 10;
 
@@ -28,7 +29,7 @@ pub async fn render(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
         @if let Some(explanation) = explanation {
             (card(&format!("Why job {id} waits"), explain(&explanation, &redactor)))
         }
-        (card(&title, details(page, &job, &redactor)))
+        (card(&title, html! { (Run::Job.button(page, &job)) (details(page, &job, &redactor)) }))
         (card(&format!("Log of job {id}"), or_error(log(page, api, &job).await)))
         @if !items(&job["pastAttempts"]).is_empty() {
             (card("Finished attempts", attempts(page, &job, &redactor)?))
@@ -101,6 +102,7 @@ fn details(page: &Page, job: &Value, redactor: &Redactor) -> Markup {
         ("Submitted", time(&job["submittedAt"])),
         ("Started", time(&job["startedAt"])),
         ("Finished", time(&job["finishedAt"])),
+        ("Duration", html! { (elapsed(job, "startedAt")) }),
     ])
 }
 
@@ -129,15 +131,16 @@ async fn tenant_redactor(page: &Page, tenant: &Value) -> Result<Redactor> {
 async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Markup> {
     let id = job["id"].to_string();
     let log = api.bytes(&format!("jobs/{id}/logs")).await?;
-    if log.is_empty() {
-        return Ok(empty("The job has written nothing."));
-    }
     let end = last_lines(&log);
-    let mut shown = String::from_utf8_lossy(end).into_owned();
+    let redactor = page.redactor().await;
     let tenant_redactor = tenant_redactor(page, &job["tenant"]).await;
-    if let Ok(redactor) = &tenant_redactor {
-        shown = redactor.text(&shown);
-    }
+    let mask = |text: &str| match &tenant_redactor {
+        Ok(tenant) => redactor.text(&tenant.text(text)),
+        Err(_) => redactor.text(text),
+    };
+    let Some(shown) = log_block("Log", &String::from_utf8_lossy(end), "", mask) else {
+        return Ok(empty("The job has written nothing."));
+    };
     Ok(html! {
         @if end.len() < log.len() {
             p.muted { "This is the end of the log. " code { "quorate jobs logs " (id) } " prints all of it." }
@@ -145,7 +148,7 @@ async fn log(page: &Page, api: &Api<'_>, job: &Value) -> Result<Markup> {
         @if let Err(error) = tenant_redactor {
             p.muted { "The values of the tenant's Secrets are not masked: " (error) }
         }
-        (text_block("Log", &printable(&page.redactor().await.text(&shown))))
+        div.log { (shown) }
     })
 }
 
@@ -165,6 +168,7 @@ fn attempts(page: &Page, job: &Value, redactor: &Redactor) -> Result<Markup> {
         .column("Node")
         .column("Started")
         .column("Finished")
+        .number("Duration")
         .column("Outcome")
         .column("Message");
     table.paged(
@@ -177,6 +181,7 @@ fn attempts(page: &Page, job: &Value, redactor: &Redactor) -> Result<Markup> {
                 td.nowrap { (text(&attempt["node"])) }
                 td.nowrap { (time(&attempt["startedAt"])) }
                 td.nowrap { (time(&attempt["finishedAt"])) }
+                td.num { (elapsed(attempt, "startedAt")) }
                 td { (cell(&attempt["outcome"])) }
                 td { (redactor.text(text(&attempt["message"]))) }
             }

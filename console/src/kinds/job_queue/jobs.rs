@@ -10,7 +10,9 @@ use serde_json::Value;
 
 use super::api::Api;
 use super::job::{self, resources};
-use super::state::{filter_fields, state_badge, time, waits};
+use super::run_actions::Run;
+use super::state::{elapsed, filter_fields, state_badge, time, waits};
+use crate::kinds::shared::data::preview;
 use crate::page::Page;
 use crate::params::link;
 use crate::widgets::{Table, card, filter_form, hidden_field, text_field};
@@ -29,7 +31,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
             (job::render(page, &api, id).await?)
         });
     }
-    let filters = ["state", "tenant", "queue", "workflow"];
+    let filters = ["name", "state", "tenant", "queue", "workflow"];
     let (jobs, pager) = api.list("jobs", &filters).await?;
     let tenants = api.get("tenants").await?;
     let pending = items(&tenants["items"]).iter();
@@ -49,11 +51,16 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
         .column("Reason")
         .column("Resources")
         .column("Submitted")
+        .number("Duration")
+        .number("Actions")
         .if_empty("No job matches.");
     let rows = jobs.iter().zip(reasons).map(|(job, reason)| {
         let id = job["id"].to_string();
         html! {
-            td { a href=(link(&[("job", &id)])) { (id) " " (text(&job["name"])) } }
+            td {
+                a href=(link(&[("job", &id)])) { (id) " " (text(&job["name"])) }
+                @if let Some(item) = job["item"].as_str() { div.muted { (preview(redactor.text(item).as_bytes())) } }
+            }
             td.nowrap { (text(&job["tenant"])) "/" (text(&job["queue"])) }
             td { (state_badge(job)) }
             td {
@@ -64,6 +71,8 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
             }
             td { (resources(&job["resources"])) }
             td.nowrap { (time(&job["submittedAt"])) }
+            td.num { (elapsed(job, "startedAt")) }
+            td.num { (Run::Job.button(page, job)) }
         }
     });
     let workflow = page.params.get("workflow");

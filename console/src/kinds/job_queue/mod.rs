@@ -1,8 +1,11 @@
-//! JobQueue: the tenants' shares, the jobs and why they wait, and workflows as graphs.
+//! JobQueue: the tenants' shares, the jobs and why they wait, workflows as graphs, and schedules.
 
 mod api;
 mod job;
 mod jobs;
+mod run_actions;
+mod schedule_actions;
+mod schedules;
 mod state;
 mod tenants;
 mod workflows;
@@ -27,6 +30,17 @@ pub(super) const VIEW: View = View {
             title: "Workflows",
             render: |page| Box::pin(workflows::render(page)),
         },
+        Tab {
+            path: "schedules",
+            title: "Schedules",
+            render: |page| Box::pin(schedules::render(page)),
+        },
     ],
-    actions: &[],
+    actions: &[
+        run_actions::CANCEL,
+        run_actions::RERUN,
+        schedule_actions::TRIGGER,
+        schedule_actions::PAUSE,
+        schedule_actions::RESUME,
+    ],
 };

@@ -1,13 +1,14 @@
 //! The states and times of jobs, tasks and workflows.
 
+use jiff::Timestamp;
 use maud::{Markup, html};
 use quorate_operations::status::fields::text;
 use serde_json::Value;
 
 use super::api::tenant_names;
 use crate::page::Page;
-use crate::widgets::format::ago;
-use crate::widgets::{Tone, badge, select_field};
+use crate::widgets::format::{ago, count, duration};
+use crate::widgets::{Tone, badge, select_field, text_field};
 
 const STATES: [(&str, Tone); 9] = [
     ("Pending", Tone::Warn),
@@ -44,7 +45,27 @@ pub fn time(value: &Value) -> Markup {
     html! { @if let Ok(time) = text(value).parse() { (ago(time)) } }
 }
 
-/// The form fields that select a state and a tenant.
+/// The time from the field `start` to the end, or until now. Empty before the start.
+pub fn elapsed(document: &Value, start: &str) -> String {
+    let parse = |field: &str| text(&document[field]).parse::<Timestamp>().ok();
+    // A job that waits for a retry still has the start of its last attempt.
+    let is_stopped = start == "startedAt" && waits(document);
+    let Some(start) = parse(start).filter(|_| !is_stopped) else {
+        return String::new();
+    };
+    let end = parse("finishedAt").unwrap_or_else(Timestamp::now);
+    // This machine's clock may be behind the scheduler's.
+    duration(end.max(start).duration_since(start).unsigned_abs())
+}
+
+/// Such as `1 Running, 2 Succeeded`.
+pub fn job_counts(document: &Value) -> String {
+    let counts = document["jobCounts"].as_object().into_iter().flatten();
+    let counts = counts.filter(|(_, jobs)| **jobs != 0);
+    Vec::from_iter(counts.map(|(state, jobs)| format!("{} {state}", count(jobs)))).join(", ")
+}
+
+/// The form fields that select a name, a state and a tenant.
 pub fn filter_fields(page: &Page) -> Markup {
     let select = |label, name, values: Vec<&str>| {
         let options = [("", "All")]
@@ -53,6 +74,7 @@ pub fn filter_fields(page: &Page) -> Markup {
         select_field(label, name, page.params.get(name), options)
     };
     html! {
+        (text_field("Name contains", "name", page.params.get("name")))
         (select("State", "state", STATES.map(|(state, _)| state).to_vec()))
         (select("Tenant", "tenant", tenant_names(page).collect()))
     }

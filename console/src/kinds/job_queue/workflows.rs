@@ -9,12 +9,13 @@ use serde_json::Value;
 
 use super::api::Api;
 use super::job;
-use super::state::{filter_fields, state_badge, time, tone};
+use super::run_actions::{Run, rerun_from_button};
+use super::state::{elapsed, filter_fields, job_counts, state_badge, time, tone};
 use crate::kinds::shared::graph::{self, Node};
 use crate::page::Page;
 use crate::params::link;
 use crate::widgets::format::count;
-use crate::widgets::{Paging, Table, card, filter_form, or_error, stats};
+use crate::widgets::{Paging, Table, card, facts, filter_form, or_error, stats};
 
 /// Of a larger workflow, the graph has the tasks on the table's page.
 const MAX_DRAWN_TASKS: usize = 200;
@@ -29,13 +30,15 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
 }
 
 async fn list(page: &Page, api: &Api<'_>) -> Result<Markup> {
-    let (workflows, pager) = api.list("workflows", &["state", "tenant"]).await?;
+    let (workflows, pager) = api.list("workflows", &["name", "state", "tenant"]).await?;
     let table = Table::new("Workflows")
         .column("Workflow")
         .column("Tenant")
         .column("State")
         .column("Jobs")
         .column("Submitted")
+        .number("Duration")
+        .number("Actions")
         .if_empty("No workflow matches.");
     let rows = workflows.iter().map(|workflow| {
         let id = workflow["id"].to_string();
@@ -45,17 +48,12 @@ async fn list(page: &Page, api: &Api<'_>) -> Result<Markup> {
             td { (state_badge(workflow)) }
             td { (job_counts(workflow)) }
             td.nowrap { (time(&workflow["submittedAt"])) }
+            td.num { (elapsed(workflow, "submittedAt")) }
+            td.num { (Run::Workflow.button(page, workflow)) }
         }
     });
     let content = html! { (filter_form("Filter", filter_fields(page))) (table.rows(rows)) (pager) };
     Ok(html! { (api.scope_notice()) (card("Workflows", content)) })
-}
-
-/// Such as `1 Running, 2 Succeeded`.
-fn job_counts(document: &Value) -> String {
-    let counts = document["jobCounts"].as_object().into_iter().flatten();
-    let counts = counts.filter(|(_, jobs)| **jobs != 0);
-    Vec::from_iter(counts.map(|(state, jobs)| format!("{} {state}", count(jobs)))).join(", ")
 }
 
 async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
@@ -72,13 +70,16 @@ async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
         ("State", state_badge(&workflow)),
         ("Tenant", html! { (text(&workflow["tenant"])) }),
         ("Submitted", time(&workflow["submittedAt"])),
+        ("Duration", html! { (elapsed(&workflow, "submittedAt")) }),
     ]);
     let overview = html! {
+        (Run::Workflow.button(page, &workflow))
         p.toolbar {
             a href="?" { "All workflows" }
             a href=(page.tab_link("jobs", &[("workflow", &id.to_string())])) { "Its jobs" }
         }
         (summary)
+        (parameters(page, &workflow).await)
         (graph::draw("Graph of the tasks", &nodes(page, drawn)))
         p.muted {
             "Select a task to see its log."
@@ -89,12 +90,23 @@ async fn workflow(page: &Page, api: &Api<'_>, id: u64) -> Result<Markup> {
         Some(job) => or_error(job::render(page, api, job).await),
         None => html! {},
     };
-    let task_table = html! { (task_table(page, listed).await) (paging.links("Tasks")) };
+    let task_table = html! { (task_table(page, &workflow, listed).await) (paging.links("Tasks")) };
     Ok(html! {
         (card(&format!("Workflow {id} {}", text(&workflow["name"])), overview))
         (selected)
         (card("Tasks", task_table))
     })
+}
+
+async fn parameters(page: &Page, workflow: &Value) -> Markup {
+    let mut parameters = workflow["parameters"].clone();
+    page.redactor().await.document(&mut parameters);
+    html! {
+        @if let Some(all) = parameters.as_object().filter(|it| !it.is_empty()) {
+            h3 { "Parameters" }
+            (facts(all.iter().map(|(name, value)| (name.as_str(), html! { span.mono { (text(value)) } }))))
+        }
+    }
 }
 
 /// Selects a task's job. Of several, the first that failed is the most interesting.
@@ -129,14 +141,15 @@ fn nodes(page: &Page, tasks: &[Value]) -> Vec<Node> {
     nodes.collect()
 }
 
-async fn task_table(page: &Page, tasks: &[Value]) -> Markup {
+async fn task_table(page: &Page, workflow: &Value, tasks: &[Value]) -> Markup {
     let redactor = page.redactor().await;
     let table = Table::new("Tasks")
         .column("Task")
         .column("State")
         .column("Jobs")
         .column("Depends on")
-        .column("Message");
+        .column("Message")
+        .number("Actions");
     table.rows(tasks.iter().map(|task| {
         let all = items(&task["dependsOn"]);
         let (named, rest) = all.split_at(all.len().min(MAX_NAMED_DEPENDENCIES));
@@ -149,6 +162,7 @@ async fn task_table(page: &Page, tasks: &[Value]) -> Markup {
                 @if !rest.is_empty() { " and " (count(rest.len())) " more" }
             }
             td { (redactor.text(text(&task["message"]))) }
+            td.num { (rerun_from_button(page, workflow, text(&task["name"]))) }
         }
     }))
 }

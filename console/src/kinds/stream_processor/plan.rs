@@ -1,4 +1,4 @@
-//! The job's state, and its plan with the rate and the watermark of each node.
+//! The job's state, and its plan with the rate, busy time, state size and watermark of each node.
 
 use anyhow::Result;
 use jiff::Timestamp;
@@ -12,8 +12,11 @@ use crate::kinds::shared::figures::{number_cell, problem_count};
 use crate::kinds::shared::graph::{self, Node};
 use crate::kinds::shared::members::Replies;
 use crate::page::Page;
-use crate::widgets::format::count;
-use crate::widgets::{Table, Tone, badge, card, empty, notice, stats, text_block};
+use crate::widgets::format::{bytes, count, rate};
+use crate::widgets::{Table, Tone, badge, card, empty, meter, notice, stats, text_block};
+
+/// All nodes of a member share one thread, so a node above this share is its bottleneck.
+const HIGH_BUSY_RATIO: f64 = 0.5;
 
 pub(super) async fn render(page: &Page) -> Result<Markup> {
     let (rows, redactor) = (page.statuses().await, page.redactor().await);
@@ -46,11 +49,22 @@ fn watermark(unix_ms: Option<i64>) -> Option<String> {
     Some(time.strftime("%F %T").to_string())
 }
 
-fn rate(node: &PlanNode) -> String {
-    match node.rows_per_second {
-        0.0 => "0".into(),
-        rate @ ..10.0 => format!("{rate:.1}"),
-        rate => count(rate.round()),
+fn busy(ratio: f64) -> String {
+    format!("{:.0}%", ratio * 100.0)
+}
+
+fn state_size(node: &PlanNode) -> Option<String> {
+    let sign = if node.state_estimated { "≈" } else { "" };
+    Some(format!("{sign}{}", bytes(node.state_bytes?)))
+}
+
+fn node_tone(node: &PlanNode) -> Tone {
+    if node.busy_ratio.is_some_and(|it| it > HIGH_BUSY_RATIO) {
+        Tone::Warn
+    } else if node.stateful {
+        Tone::Info
+    } else {
+        Tone::Neutral
     }
 }
 
@@ -96,15 +110,12 @@ fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<M
     let drawn = nodes.iter().map(|node| Node {
         title: node.id.clone(),
         lines: Vec::from_iter(
-            [format!("{} rows/s", rate(node))]
+            [format!("{} rows/s", rate(node.rows_per_second))]
                 .into_iter()
-                .chain(watermark(node.watermark_ms)),
+                .chain(node.busy_ratio.map(|it| busy(it) + " busy"))
+                .chain(state_size(node).map(|it| it + " of state")),
         ),
-        tone: if node.stateful {
-            Tone::Info
-        } else {
-            Tone::Neutral
-        },
+        tone: node_tone(node),
         href: None,
         inputs: node.inputs.iter().filter_map(index_of).collect(),
     });
@@ -113,19 +124,26 @@ fn plan(page: &Page, reports: &Replies<Report>, redactor: &Redactor) -> Result<M
         .column("Reads from")
         .number("Rows/s")
         .number("Rows in this attempt")
-        .number("Watermark (UTC)");
+        .number("Watermark (UTC)")
+        .column("Busy")
+        .number("State");
     let table = table.paged(&page.params, "page", &nodes, |node| {
         html! {
             td { span.mono { (node.id) } @if node.stateful { " " (badge(Tone::Info, "Stateful")) } }
             td.mono { (node.inputs.join(", ")) }
-            td.num { (rate(node)) }
+            td.num { (rate(node.rows_per_second)) }
             td.num { (count(node.rows)) }
             (number_cell(watermark(node.watermark_ms)))
+            td { (node.busy_ratio.map_or(html! { "–" }, |it| meter(it, node_tone(node), busy(it)))) }
+            (number_cell(state_size(node)))
         }
     })?;
     Ok(html! {
         (graph::draw("Graph of the plan", &Vec::from_iter(drawn)))
-        p.muted { "Each node has its output rate and its watermark. Blue ones keep state." }
+        p.muted {
+            "Busy is a node's share of the last five seconds on its busiest member. "
+            "State is its size at the last checkpoint."
+        }
         (table)
         details {
             summary { "What each node computes" }

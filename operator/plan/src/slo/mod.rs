@@ -124,6 +124,11 @@ impl Slo {
         Self { options, ..self }
     }
 
+    /// The classes of requests that its objectives cover.
+    pub fn classes(&self) -> &[RequestClass] {
+        &self.classes
+    }
+
     /// The recording and alerting rules.
     pub fn rules(&self) -> Rules {
         let (soon, late) = (windows(Severity::Page), windows(Severity::Ticket));

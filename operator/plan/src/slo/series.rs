@@ -101,12 +101,12 @@ impl Series {
     }
 
     /// The metric name.
-    pub(super) fn metric(&self) -> &str {
+    pub fn metric(&self) -> &str {
         &self.metric
     }
 
     /// The label restrictions.
-    pub(super) fn labels(&self) -> impl Iterator<Item = &(&'static str, Vec<String>)> {
+    pub fn labels(&self) -> impl Iterator<Item = &(&'static str, Vec<String>)> {
         self.labels.iter()
     }
 

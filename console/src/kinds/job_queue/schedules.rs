@@ -1,0 +1,87 @@
+//! The cron jobs, with the next and the last run of each.
+
+use std::time::Duration;
+
+use anyhow::Result;
+use futures::{StreamExt, stream};
+use jiff::Timestamp;
+use maud::{Markup, html};
+use quorate_operations::status::fields::{items, text};
+use serde_json::Value;
+
+use super::api::Api;
+use super::schedule_actions::buttons;
+use super::state::{state_badge, time};
+use crate::page::{Page, status_of};
+use crate::widgets::format::duration;
+use crate::widgets::{Paging, Table, Tone, badge, card, error_box};
+
+const MAX_CONCURRENT_READS: usize = 4;
+
+pub(super) async fn render(page: &Page) -> Result<Markup> {
+    page.refresh_every(Duration::from_secs(2));
+    let api = Api::new(page).await?;
+    let crons = api.get("crons").await?;
+    let crons = items(&crons["items"]);
+    let paging = Paging::new(&page.params, "page", crons.len())?;
+    let redactor = page.redactor().await;
+    let rows = stream::iter(&crons[paging.range()]).map(async |cron| {
+        let spec = &cron["spec"];
+        html! {
+            td { (text(&cron["name"])) }
+            td { (text(&cron["tenant"])) }
+            td {
+                span.mono.nowrap { (text(&spec["schedule"])) } " "
+                span.muted { (spec["timeZone"].as_str().unwrap_or("UTC")) }
+            }
+            td.nowrap { (next_run(cron)) }
+            td {
+                (last_run(page, &api, cron).await)
+                div.muted { (redactor.text(text(&cron["message"]))) }
+            }
+            td.num { (buttons(page, cron)) }
+        }
+    });
+    let rows: Vec<_> = rows.buffered(MAX_CONCURRENT_READS).collect().await;
+    let table = Table::new("Schedules")
+        .column("Name")
+        .column("Tenant")
+        .column("Schedule")
+        .column("Next run")
+        .column("Last run")
+        .number("Actions")
+        .if_empty("There are no schedules. `quorate jobs submit --cron` creates one.");
+    let content = html! { (table.rows(rows)) (paging.links("Schedules")) };
+    Ok(html! { (api.scope_notice()) (card("Schedules", content)) })
+}
+
+fn next_run(cron: &Value) -> Markup {
+    if cron["spec"]["paused"] == true {
+        return badge(Tone::Warn, "Paused");
+    }
+    let Ok(next) = text(&cron["nextAt"]).parse::<Timestamp>() else {
+        return html! { "Never" };
+    };
+    let left = next
+        .duration_since(Timestamp::now().min(next))
+        .unsigned_abs();
+    html! { (next.strftime("%F %T UTC").to_string()) " " span.muted { "in " (duration(left)) } }
+}
+
+async fn last_run(page: &Page, api: &Api<'_>, cron: &Value) -> Markup {
+    let runs = [("lastJob", "job"), ("lastWorkflow", "workflow")].into_iter();
+    let runs = runs.filter_map(|(field, noun)| Some((cron[field].as_u64()?, noun)));
+    let Some((id, noun)) = runs.max() else {
+        return html! { span.muted { "None yet" } };
+    };
+    let link = page.tab_link(&format!("{noun}s"), &[(noun, &id.to_string())]);
+    match api.get(&format!("{noun}s/{id}")).await {
+        Ok(run) => html! {
+            div.chips { (state_badge(&run)) " " a href=(link) { (noun) " " (id) } " " (time(&run["submittedAt"])) }
+        },
+        Err(error) if status_of(&error) == Some(404) => html! {
+            span.muted { (noun) " " (id) ", no longer in the history" }
+        },
+        Err(error) => error_box(&error),
+    }
+}
