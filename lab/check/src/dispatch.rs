@@ -8,9 +8,10 @@ use quorate_history::{CheckResult, Checker, History, Operation};
 use crate::budget::{Budget, Exhausted, Meter};
 use crate::ordering::Guarantee::{Causal, MonotonicReads, ReadYourWrites};
 use crate::select::{count, repeated_final_reads};
+use crate::transactions::Isolation;
 use crate::{
     bank, command, convergence, counter, jobs, linearizable, lock, log, mixed_levels, ordering,
-    pipeline, queue, rate, serializable, set, watch,
+    pipeline, queue, rate, set, transactions, watch,
 };
 
 /// Checks a history. An operation that the checker cannot interpret is an error.
@@ -47,7 +48,6 @@ fn unsupported_workload(history: &History) -> Option<String> {
     let workload = history.operations.iter().find_map(|operation| {
         let mut steps = operation.value.as_array()?.iter();
         steps.find_map(|step| match (operation.f.as_str(), step[0].as_str()?) {
-            ("txn", "w") => Some("Elle's rw-register"),
             ("txn", "read" | "write") => Some("Knossos's multi-register"),
             ("txn" | "send" | "poll", "send" | "poll") => Some("Jepsen's and Maelstrom's Kafka"),
             _ => None,
@@ -64,6 +64,7 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
     let name = checker.name();
     let guarantees =
         |guarantees: &[_]| ordering::check_guarantees(name, guarantees, history, meter);
+    let isolation = |level| transactions::check(name, level, history, meter);
     match checker {
         Checker::Linearizable => linearizable::check(history, meter),
         Checker::MixedLevels => mixed_levels::check(history, meter),
@@ -73,8 +74,10 @@ fn dispatch(checker: &Checker, history: &History, meter: &Meter) -> Result<Check
         Checker::ReadYourWrites => guarantees(&[ReadYourWrites]),
         Checker::MonotonicReads => guarantees(&[MonotonicReads]),
         Checker::Convergence => convergence::check(history, meter),
-        Checker::Serializable => serializable::check(name, false, history, meter),
-        Checker::StrictSerializable => serializable::check(name, true, history, meter),
+        Checker::ReadCommitted => isolation(Isolation::ReadCommitted),
+        Checker::SnapshotIsolation => isolation(Isolation::Snapshot),
+        Checker::Serializable => isolation(Isolation::Serializable),
+        Checker::StrictSerializable => isolation(Isolation::StrictSerializable),
         Checker::Counter => counter::check(name, false, history, meter),
         Checker::EventualCounter => counter::check(name, true, history, meter),
         Checker::Set => set::check(history, meter),

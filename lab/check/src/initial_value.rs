@@ -50,7 +50,14 @@ pub fn run_from(
     ))
 }
 
+fn steps(transaction: &Value) -> impl Iterator<Item = &Value> {
+    transaction.as_array().into_iter().flatten()
+}
+
 fn is_register_operation(operation: &Operation) -> bool {
+    if operation.f == "txn" {
+        return steps(&operation.value).all(|step| step[0] == "r" || step[0] == "w");
+    }
     matches!(
         operation.f.as_str(),
         "read" | "get" | "write" | "put" | "cas" | "delete"
@@ -62,13 +69,22 @@ fn may_start_at_zero(history: &History) -> bool {
     let operations = || history.operations.iter();
     let observed = || {
         let successful = operations().filter(|o| o.is_ok());
-        successful.filter_map(|o| match o.f.as_str() {
+        let transactions = operations().filter(|o| o.f == "txn");
+        let reads = transactions
+            .flat_map(|o| steps(&o.result))
+            .filter(|step| step[0] == "r");
+        let plain = successful.filter_map(|o| match o.f.as_str() {
             "read" | "get" => Some(&o.result),
             "cas" if o.result != false => Some(&o.value[0]),
             _ => None,
-        })
+        });
+        plain.chain(reads.map(|step| &step[2]))
     };
+    // A transaction never writes the initial value, because values are unique.
+    let writes_zero =
+        |o: &Operation| o.f == "txn" && steps(&o.value).any(|step| step[0] == "w" && step[2] == 0);
     operations().all(is_register_operation)
+        && !operations().any(writes_zero)
         && observed().any(|value| *value == 0)
         && (operations().any(|o| o.f == "delete") || !observed().any(Value::is_null))
 }
@@ -88,7 +104,7 @@ fn run_exchanged(
         .position(|o| !is_register_operation(o))
     {
         bail!(
-            "an initial value needs a history of plain registers, but this has {}",
+            "an initial value needs a history of registers, but this has {}",
             history.cite(index)
         );
     }
@@ -127,6 +143,12 @@ fn exchange(operation: &mut Operation, initial: &Value) {
             .as_array_mut()
             .into_iter()
             .flatten()
+            .for_each(swap),
+        "txn" => [&mut operation.value, &mut operation.result]
+            .into_iter()
+            .filter_map(Value::as_array_mut)
+            .flatten()
+            .filter_map(|step| step.get_mut(2))
             .for_each(swap),
         "delete" => {
             operation.f = "write".into();

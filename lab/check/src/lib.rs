@@ -26,11 +26,11 @@ mod pipeline;
 mod queue;
 mod rate;
 mod select;
-mod serializable;
 mod set;
 mod synthetic;
 #[cfg(test)]
 mod test_history;
+mod transactions;
 mod watch;
 
 pub use budget::{Budget, Exhausted};

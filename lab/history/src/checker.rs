@@ -25,6 +25,10 @@ pub enum Checker {
     MonotonicReads,
     /// All nodes return the same values in the end. Measures the lag.
     Convergence,
+    /// Transactions read only committed data, and have no cycle of writes and their reads.
+    ReadCommitted,
+    /// Each transaction reads one snapshot, and concurrent ones write different keys.
+    SnapshotIsolation,
     /// Transactions have no dependency cycle.
     Serializable,
     /// Transactions have no cycle of dependencies and real-time order.

@@ -12,10 +12,11 @@ use crate::{duration, size};
 /// The file to check, the checkers and their budget.
 #[derive(Clone, Debug, Args)]
 pub struct CheckArgs {
-    /// The history: JSON Lines, Jepsen's EDN or Jepsen's log lines. `-` is standard input.
+    /// The history: JSON Lines, Elle's JSON, or Jepsen's history.edn, history.txt or log lines.
+    /// `-` is standard input.
     pub file: PathBuf,
-    /// The checkers, such as linearizable, sequential, causal, session, convergence or
-    /// serializable. By default the operations select one.
+    /// The checkers, such as linearizable, sequential, causal, read-committed, snapshot-isolation
+    /// or serializable. By default the operations select one.
     #[arg(long = "checker", value_name = "NAME", value_delimiter = ',')]
     pub checkers: Vec<Checker>,
     /// Your own checker, as a shell command. It reads JSON Lines from standard input or from the

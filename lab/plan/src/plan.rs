@@ -167,7 +167,10 @@ fn applies(checker: &Checker, workload: WorkloadName) -> bool {
         | Checker::Session
         | Checker::ReadYourWrites
         | Checker::MonotonicReads => matches!(workload, Register | Set),
-        Checker::Serializable | Checker::StrictSerializable => workload == ListAppend,
+        Checker::ReadCommitted
+        | Checker::SnapshotIsolation
+        | Checker::Serializable
+        | Checker::StrictSerializable => workload == ListAppend,
         Checker::Counter | Checker::EventualCounter => workload == Counter,
         Checker::MixedLevels => workload == Mixed,
         Checker::Set => workload == Set,

@@ -12,6 +12,7 @@ pub fn history(text: &str) -> History {
         let words: Vec<&str> = line.split_whitespace().collect();
         let json: Value = words[3]
             .replace("[a,", r#"["append","#)
+            .replace("[w,", r#"["w","#)
             .replace("[r,", r#"["r","#)
             .parse()
             .unwrap();
@@ -79,6 +80,25 @@ serializable torn-append 0 txn - [[a,1,1],[a,1,2]]; 1 txn - [[r,1,[2]]]
 serializable incompatible-order 0 txn - [[a,1,1],[r,1,[1]]]; 1 txn - [[a,1,2],[r,1,[2]]]
 serializable valid 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
 *strict-serializable G-single-realtime 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]]]
+read-committed valid 0 txn - [[a,1,1]]; 1 txn - [[r,1,[]],[r,1,[1]]]
+read-committed G0 0 txn - [[a,1,1],[a,2,1]]; 1 txn - [[a,1,2],[a,2,2]]; 2 txn - [[r,1,[1,2]],[r,2,[2,1]]]
+read-committed valid 0 txn - [[r,1,null],[w,1,1]]; 1 txn - [[r,1,null],[w,1,2]]
+read-committed G1a 0 txn - [[w,1,1]] fail; 1 txn - [[r,1,1]]
+read-committed G1b 0 txn - [[w,1,1],[w,1,2]]; 1 txn - [[r,1,1]]
+read-committed G1c 0 txn - [[w,1,1],[r,2,1]]; 1 txn - [[w,2,1],[r,1,1]]
+read-committed internal 0 txn - [[w,1,1],[r,1,null]]
+read-committed internal 0 txn - [[r,1,1],[w,1,1]]
+read-committed garbage-read 0 txn - [[r,1,1]]
+snapshot-isolation valid 0 txn - [[r,1,[]],[a,2,1]]; 1 txn - [[r,2,[]],[a,1,1]]
+snapshot-isolation valid 0 txn - [[r,1,null],[w,2,1]]; 1 txn - [[r,2,null],[w,1,1]]
+snapshot-isolation G-single 0 txn - [[r,1,[]],[a,2,1],[a,3,1]]; 1 txn - [[r,2,[]],[a,1,1],[a,3,2]]
+snapshot-isolation G-single 0 txn - [[r,1,[]],[a,1,1]]; 1 txn - [[r,1,[]],[a,1,2]]
+snapshot-isolation lost-update 0 txn - [[r,1,null],[w,1,1]]; 1 txn - [[r,1,null],[w,1,2]]
+snapshot-isolation G-single 0 txn - [[w,1,1],[w,2,1]]; 1 txn - [[w,1,2],[w,2,2]]; 2 txn - [[r,1,1],[r,2,2]]
+snapshot-isolation G-nonadjacent 0 txn - [[w,1,1]]; 1 txn - [[w,2,1]]; 2 txn - [[r,1,1],[r,2,null]]; 3 txn - [[r,1,null],[r,2,1]]
+serializable G2-item 0 txn - [[r,1,null],[w,2,1]]; 1 txn - [[r,2,null],[w,1,1]]
+serializable valid 0 txn - [[w,1,1]]; 0 txn - [[w,1,2]]; 1 txn - [[r,1,1]]
+*strict-serializable G-single-realtime 0 txn - [[w,1,1]]; 0 txn - [[w,1,2]]; 1 txn - [[r,1,1]]
 *counter valid 0 add x 5; 0 add x -2 info; 1 read x 5; 1 read x 3
 counter counter-too-low 0 add x 5; 1 read x 0
 counter counter-too-high 0 add x 5 fail; 1 read x 5; 0 add x 5
@@ -227,9 +247,22 @@ fn a_register_may_start_at_any_value() {
 }
 
 #[test]
+fn the_registers_of_transactions_may_start_at_zero() {
+    let history = history("0 txn - [[r,1,0],[w,1,1]]; 1 txn - [[r,1,1],[r,2,0]]");
+    for (initial, expected) in [(Some(Value::from(0)), ": valid: "), (None, ": unknown: ")] {
+        let result = run_from(
+            initial.as_ref(),
+            &Checker::Serializable,
+            &history,
+            &Budget::default(),
+        );
+        assert!(result.unwrap().to_string().contains(expected));
+    }
+}
+
+#[test]
 fn a_workload_without_a_checker_is_named() {
     for (steps, name) in [
-        (r#"[["r",1,2],["w",1,2]]"#, "rw-register"),
         (r#"[["read","x",1]]"#, "multi-register"),
         (r#"[["send",1,2]]"#, "Kafka"),
     ] {

@@ -18,6 +18,7 @@ enum Workload {
     Mutex,
     Sets,
     Lists,
+    Registers,
 }
 use Workload::*;
 
@@ -53,6 +54,8 @@ fn execute(store: &mut Store, o: &Operation) -> Value {
                 let list = store.entry(step[1].to_string()).or_default();
                 if step[0] == "r" {
                     step[2] = list.clone()
+                } else if step[0] == "w" {
+                    *list = step[2].clone()
                 } else {
                     push(list, &step[2])
                 }
@@ -72,12 +75,13 @@ fn request(
 ) -> (&'static str, Value) {
     let text = json!(["a", "b", "ab", "é"][rng.usize(..4)]);
     match (workload, rng.u8(..8)) {
-        (Lists, _) => {
+        (Lists | Registers, _) => {
+            let write = if workload == Lists { "append" } else { "w" };
             let steps = (0..rng.u64(1..4)).map(|step| {
                 if rng.bool() {
                     json!(["r", rng.u8(..2), null])
                 } else {
-                    json!(["append", rng.u8(..2), 10 * serial + step])
+                    json!([write, rng.u8(..2), 10 * serial + step])
                 }
             });
             ("txn", steps.collect())
@@ -104,14 +108,15 @@ fn generate(workload: Workload, seed: u64) -> Vec<Operation> {
     let mut clocks = vec![0; processes];
     let mut versions = vec![Store::new()];
     let mut operations = Vec::new();
-    for serial in 0..rng.u64(4..if workload == Lists { 7 } else { 11 }) {
+    let has_transactions = matches!(workload, Lists | Registers);
+    for serial in 0..rng.u64(4..if has_transactions { 7 } else { 11 }) {
         let version = if rng.u8(..3) == 0 {
             rng.usize(..versions.len())
         } else {
             versions.len() - 1
         };
         let mut store = versions[version].clone();
-        let key = if workload == Lists {
+        let key = if has_transactions {
             String::new()
         } else {
             rng.u8(..keys).to_string()
@@ -303,8 +308,46 @@ fn causal_and_session() {
 
 #[test]
 fn serializable() {
-    compare(Checker::Serializable, &[Lists], |all| {
+    compare(Checker::Serializable, &[Lists, Registers], |all| {
         is_ordered(all, |_, _| false)
     });
-    compare(Checker::StrictSerializable, &[Lists], is_linearizable);
+    compare(
+        Checker::StrictSerializable,
+        &[Lists, Registers],
+        is_linearizable,
+    );
+}
+
+/// Whether the transactions in `left` can commit after `states`. Each reads an earlier state, and
+/// no key that it writes has changed since then.
+fn has_snapshots(left: &[&Operation], states: &[Store]) -> bool {
+    let current = states.last().unwrap();
+    let can_be_next = |next: usize| {
+        let mut rest = left.to_vec();
+        let o = rest.remove(next);
+        let is_snapshot = |state: &Store| {
+            let mut writes = o.value.as_array().unwrap().iter().filter(|it| it[0] != "r");
+            let is_unchanged = writes.all(|step| {
+                let [then, now] = [state, current].map(|it| it.get(&step[1].to_string()));
+                then.unwrap_or(&Value::Null) == now.unwrap_or(&Value::Null)
+            });
+            is_unchanged && execute(&mut state.clone(), o) == o.result
+        };
+        let can_commit = match o.outcome {
+            Outcome::Ok => states.iter().any(is_snapshot),
+            Outcome::Info => true,
+            Outcome::Fail => false,
+        };
+        let mut committed = current.clone();
+        execute(&mut committed, o);
+        can_commit && has_snapshots(&rest, &[states, &[committed]].concat())
+    };
+    !left.iter().any(|o| o.is_ok()) || (0..left.len()).any(can_be_next)
+}
+
+#[test]
+fn snapshot_isolation() {
+    compare(Checker::SnapshotIsolation, &[Lists, Registers], |all| {
+        has_snapshots(&Vec::from_iter(all), &[Store::new()])
+    });
 }

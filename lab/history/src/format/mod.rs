@@ -1,12 +1,14 @@
-//! History files: our JSON Lines, Jepsen's EDN and Jepsen's log lines.
+//! History files: our JSON Lines, and Jepsen's events as EDN, JSON or columns.
 
+mod columns;
 mod edn;
 mod events;
+mod json;
 mod literals;
+mod maps;
 mod numbers;
 #[cfg(test)]
 mod tests;
-mod unsupported;
 
 use std::io::{self, BufRead, BufWriter, Read, Write};
 
@@ -30,22 +32,25 @@ impl History {
             text.remove(0);
         }
         while text.trim().is_empty() && input.read_line(&mut text)? > 0 {}
-        let start = text.trim_start();
-        if start
-            .strip_prefix('{')
-            .is_some_and(|rest| rest.trim_start().starts_with('"'))
-        {
+        if json::is_lab_line(&text) {
             return read_jsonl(text.as_bytes().chain(input));
         }
-        let is_log = start.starts_with("INFO");
+        let first_line = text.trim_start();
+        let is_log =
+            !first_line.starts_with(['{', '[', '(', '#', ';']) && first_line.contains("jepsen.");
+        let is_plain_log = first_line.starts_with("INFO") && first_line.contains("jepsen.util - ");
         input.read_to_string(&mut text)?;
-        if let Some(format) = unsupported::format_of(&text) {
-            Err(unsupported::error(format))
+        if json::opens_object(text.trim_start().strip_prefix('[').unwrap_or(&text)) {
+            maps::read(&text, json::next_value)
+        } else if columns::opens_event(&text) {
+            columns::read_txt(&text)
+        } else if is_plain_log {
+            columns::read_log(&text)
         } else if is_log {
-            edn::read_log(&text)
+            bail!("a jepsen.log with timestamps is not supported; use the history.edn beside it")
         } else {
             text = literals::normalize(&text);
-            edn::read_maps(&text)
+            maps::read(&text, edn::next_value)
         }
     }
 
@@ -109,9 +114,6 @@ fn add_line(history: &mut History, line: &str) -> Result<()> {
             history.operations.push(operation);
         }
         Err(_) if line.trim().is_empty() => {}
-        Err(_) if has("type") && !has("outcome") && !has("fault") => {
-            return Err(unsupported::error(unsupported::JSON_EVENTS));
-        }
         Err(_) if has("fault") => {
             let fault: FaultRecord = serde_json::from_str(line).map_err(reword)?;
             ensure!(fault.started <= fault.ended, "`ended` is before `started`");

@@ -70,6 +70,8 @@ fn a_malformed_line_is_an_error_with_its_number() {
     let json = r#"{"process":0,"f":"read","invoked":1,"returned":2,"outcome":"ok"}"#;
     let edn = "{:process 0 :type :invoke :f :read}";
     let log = "INFO  jepsen.util - 0 :invoke :read nil";
+    let event = r#"{"process":0,"type":"invoke","f":"read"}"#;
+    let txt = "0 :invoke :read nil";
     for (first, second) in [
         (json, "garbage"),
         (json, &json.replace(":1", ":3")),
@@ -82,6 +84,11 @@ fn a_malformed_line_is_an_error_with_its_number() {
         (edn, &("[".repeat(500) + &"]".repeat(500))),
         ("[", edn),
         ("[]", edn),
+        (event, event),
+        (event, r#"{"process":0,"#),
+        ("[", event),
+        (txt, "garbage"),
+        (txt, "0 :ok :read"),
         (log, "garbage"),
         (log, "INFO  jepsen.util - 0 :ok :read"),
         (log, "INFO  jepsen.util - 0 :done :read 1"),
@@ -162,20 +169,43 @@ fn a_completion_may_supply_the_written_value_and_the_final_mark() {
 }
 
 #[test]
-fn an_unsupported_format_is_named() {
-    let event = r#"{"type":"invoke","f":"txn","value":[],"process":0}"#;
-    for (text, name) in [
-        (&*format!("[{event}]"), "Elle's JSON"),
-        (&format!("[\n  {event}\n]"), "a JSON array"),
-        (event, "Elle's JSON"),
-        ("{\n  \"process\": 0\n}", "several lines"),
-        ("0\t:invoke\t:read\tnil", "history.txt"),
-        (":nemesis\t:info\t:start\tnil", "history.txt"),
-        (
-            "2020-01-01 10:00:00,1{GMT}\tINFO\t[jepsen worker 0] jepsen.util: 0\t:invoke\t:read\tnil",
-            "timestamps",
-        ),
+fn events_are_the_same_in_edn_json_and_history_txt() {
+    let read = |text: &str| History::read(text.as_bytes()).unwrap();
+    let edn = "{:process :nemesis :type :info :f :start}
+        {:process 0 :type :invoke :f :txn :value [[:r :x nil]]}
+        {:process 0 :type :ok :f :txn :value [[:r :x 1]]}";
+    let json = [
+        r#"{"process":"nemesis","type":"info","f":"start","unused":1e30}"#,
+        r#"{"process":0,"type":"invoke","value":[["r","x",null]]}"#,
+        r#"{"process":0,"type":"ok","value":[["r","x",1.0]]}"#,
+    ];
+    let txt = ":nemesis\t:info\t:start\tnil
+        0\t:invoke\t:txn\t[[:r :x nil]]\r
+        0\t:ok\t:txn\t[[:r :x 1N]]";
+    for text in [
+        format!("[{}]", json.join(",")),
+        format!("[\n{}\n]\n", json.join(",\n")),
+        json.join("\n"),
+        json.join("\n").replace(',', ",\n"),
+        txt.to_owned(),
     ] {
-        assert!(error(text).contains(name), "{text}: {}", error(text));
+        assert_eq!(read(&text), read(edn), "{text}");
     }
+}
+
+#[test]
+fn an_error_in_history_txt_may_span_lines() {
+    let text = "0 :invoke :cas [1 2]
+        0 :fail :cas [1 2] [:aborted ERROR: \"deadlock
+          Hint: retry]
+        0 :invoke :cas [1 3]
+        0 :fail :cas [1 3]";
+    assert_eq!(labels(text), ["cas [1,2], failed", "cas [1,3], failed"]);
+}
+
+#[test]
+fn an_unsupported_format_is_named() {
+    assert!(error(&format!("[{JSON_READ}]")).contains("one operation on each line"));
+    let log = "2020-01-01 10:00:00,1{GMT}\tINFO\t[worker 0] jepsen.util: 0\t:invoke\t:read\tnil";
+    assert!(error(log).contains("timestamps"));
 }
