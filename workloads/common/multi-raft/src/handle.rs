@@ -16,6 +16,7 @@ use tracing::{Instrument, Span};
 use crate::budget::{Permit, RequestBudget};
 use crate::events::{Callback, Event, Events};
 use crate::fatal::Fatal;
+use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::spans::{WriteTimes, outcome};
 use crate::status::GroupsStatus;
@@ -86,6 +87,7 @@ pub struct Handle {
     pub(crate) status: watch::Receiver<Arc<GroupsStatus>>,
     pub(crate) machine: Arc<dyn StateMachine>,
     pub(crate) options: Arc<Options>,
+    pub(crate) metrics: Arc<Metrics>,
     pub(crate) origin: Instant,
     pub(crate) stopped: CancellationToken,
     /// The latest write of this process, while it exports spans.
@@ -93,6 +95,11 @@ pub struct Handle {
 }
 
 impl Handle {
+    /// The collectors of the groups.
+    pub fn metrics(&self) -> &Metrics {
+        &self.metrics
+    }
+
     /// Sends a request to a group. Returns `Reply::Refused(Busy)` if the pending limits are reached, and `Reply::Unknown`
     /// if the member stops first. At debug level, a span is recorded here and on the committing member, as part of the
     /// client's trace ([`trace::current`]) if there is one.

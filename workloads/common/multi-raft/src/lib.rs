@@ -40,6 +40,7 @@ pub use access::{GroupAccess, GroupHandle};
 pub use fatal::{EXIT_CODE, Fatal};
 pub use handle::Handle;
 pub use import::retire_survivor;
+pub use metrics::Metrics as GroupMetrics;
 pub use options::{Options, TransportLimits};
 pub use start::{Disks, Running, StartError, start};
 pub use status::{GroupsStatus, parse_id};

@@ -1,18 +1,20 @@
 //! Prometheus metrics of the Raft groups, in seconds and bytes. Label cardinality is bounded by the number of members.
 
-use prometheus::{Error, Histogram, IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
-use quorate_server_base::metrics::{Registrar, Registry};
+use prometheus::{
+    Error, Histogram, HistogramOpts, HistogramVec, IntCounter, IntCounterVec, IntGauge, IntGaugeVec,
+};
+use quorate_server_base::metrics::{Registrar, Registry, register};
 
-/// The collectors.
+/// The collectors. A workload may also export the public ones under other names.
 #[derive(Debug)]
-pub(crate) struct Metrics {
+pub struct Metrics {
     pub(crate) requests: IntCounterVec,
     pub(crate) request_seconds: Histogram,
     pub(crate) commit_seconds: Histogram,
     pub(crate) apply_seconds: Histogram,
-    pub(crate) apply_batch_seconds: Histogram,
+    pub apply_batch_seconds: Histogram,
     pub(crate) flush_seconds: Histogram,
-    pub(crate) fsync_seconds: Histogram,
+    pub fsync_seconds: Histogram,
     pub(crate) fsync_rounds: Histogram,
     pub(crate) rounds: IntCounter,
     pub(crate) log_rounds: IntCounter,
@@ -21,7 +23,7 @@ pub(crate) struct Metrics {
     pub(crate) groups: IntGauge,
     pub(crate) groups_led: IntGauge,
     pub(crate) lag: IntGaugeVec,
-    pub(crate) leader_changes: IntCounter,
+    pub leader_changes: IntCounter,
     /// The same values as `degraded`, under the released name `ailing`.
     pub(crate) degraded_alias: IntGaugeVec,
     pub(crate) degraded: IntGaugeVec,
@@ -36,23 +38,34 @@ pub(crate) struct Metrics {
     pub(crate) snapshots_sent: IntCounter,
     pub(crate) snapshots_received: IntCounter,
     sent: IntCounterVec,
-    dropped: IntCounterVec,
+    pub dropped: IntCounterVec,
+    pub sent_bytes: IntCounterVec,
+    pub received_bytes: IntCounterVec,
+    pub round_trip_seconds: HistogramVec,
 }
 
 /// The counters of one peer.
 #[derive(Clone, Debug)]
 pub(crate) struct PeerMetrics {
     pub(crate) sent: IntCounter,
+    pub(crate) sent_bytes: IntCounter,
+    /// Of all peers, so that only a probed one has a series.
+    pub(crate) round_trip_seconds: HistogramVec,
     pub(crate) dropped: IntCounter,
     pub(crate) connections: IntCounter,
 }
 
 impl Metrics {
     /// Registers all of them.
-    pub(crate) fn new(registry: &Registry) -> Result<Self, Error> {
+    pub fn new(registry: &Registry) -> Result<Self, Error> {
         let add = Registrar::new(registry, "quorate_group");
         // From 50 us to 13 s.
         let seconds = |name, help| add.histogram(name, help, 50e-6, 19);
+        let round_trip = HistogramOpts::new(
+            "quorate_group_peer_round_trip_seconds",
+            "Round-trip time of probes, by peer",
+        )
+        .buckets(prometheus::exponential_buckets(100e-6, 2.0, 16)?);
         Ok(Self {
             requests: add.counters(
                 "requests_total",
@@ -128,6 +141,17 @@ impl Metrics {
                 "Messages sent, by peer",
                 &["peer"],
             )?,
+            sent_bytes: add.counters(
+                "peer_sent_bytes_total",
+                "Size of the messages sent, by peer",
+                &["peer"],
+            )?,
+            received_bytes: add.counters(
+                "peer_received_bytes_total",
+                "Size of the messages received, by peer",
+                &["peer"],
+            )?,
+            round_trip_seconds: register(registry, HistogramVec::new(round_trip, &["peer"]))?,
             dropped: add.counters(
                 "peer_messages_dropped_total",
                 "Messages dropped unsent, by peer",
@@ -140,6 +164,8 @@ impl Metrics {
     pub(crate) fn peer(&self, name: &str) -> PeerMetrics {
         PeerMetrics {
             sent: self.sent.with_label_values(&[name]),
+            sent_bytes: self.sent_bytes.with_label_values(&[name]),
+            round_trip_seconds: self.round_trip_seconds.clone(),
             dropped: self.dropped.with_label_values(&[name]),
             connections: self.connections.clone(),
         }

@@ -28,6 +28,8 @@ pub struct Options {
     pub free_space: Option<watch::Receiver<FreeSpace>>,
     /// How long after a write new requests may wait to form a batch, while several others are in flight.
     pub batch_delay: Duration,
+    /// How often the round-trip time to each connected peer is measured, if at all.
+    pub probe_interval: Option<Duration>,
     /// Limits of the peer connections.
     pub transport: TransportLimits,
 }
@@ -47,6 +49,7 @@ impl Options {
             tls: None,
             free_space: None,
             batch_delay: Duration::ZERO,
+            probe_interval: None,
             transport: TransportLimits::default(),
         }
     }

@@ -166,11 +166,12 @@ pub async fn start(
     let supervisor = tokio::spawn(supervise(
         parts,
         events.clone(),
-        metrics,
+        Arc::clone(&metrics),
         stopped.clone().drop_guard(),
     ));
     let handle = Handle {
         last_write: Arc::default(),
+        metrics,
         calls,
         events,
         budget,

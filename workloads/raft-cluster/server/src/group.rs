@@ -27,6 +27,9 @@ const ROW_CACHE_BYTES: usize = 8 << 20;
 /// Only gRPC calls gain from the delay. It makes writes to `/kv` about 5% slower.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
 
+/// etcd's alert takes the 99th percentile of five minutes, so a single slow probe does not count.
+const PROBE_INTERVAL: Duration = Duration::from_secs(1);
+
 const WRITE_BUFFER_BYTES: usize = 8 << 20;
 /// Each truncation of the Raft log flushes a small table, and each L0 compaction rewrites the level
 /// below. So L0 collects more tables, and that level stays small. Tables end where the row type
@@ -94,6 +97,7 @@ pub async fn start(
     }
     let options = Options {
         free_space: Some(volume.free_space()),
+        probe_interval: settings.etcd_port.map(|_| PROBE_INTERVAL),
         ..options(member, settings, build, fd_budget)
     };
     let disks = data.disks.clone();

@@ -59,6 +59,10 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
             replica.clone(),
         )?;
     }
+    if etcd_port.is_some() {
+        let reserve_bytes = settings.free_space_reserve_bytes;
+        etcd::export_member_metrics(&member, &handle, storage.clone(), reserve_bytes)?;
+    }
     let group_status = || GroupStatusSource {
         info: member.info.clone(),
         group: GROUP,

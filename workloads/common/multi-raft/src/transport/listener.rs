@@ -229,10 +229,15 @@ impl PeerListener {
         member_address: MemberAddress,
         mut stream: Streaming<FromSender>,
     ) -> Result<(), Status> {
+        let received_bytes = self
+            .metrics
+            .received_bytes
+            .with_label_values(&[&member_address.name]);
         while let Some(item) = stream.message().await? {
             let Some(from_sender::Kind::Frame(frame)) = item.kind else {
                 return Err(Status::invalid_argument("only frames may follow a hello"));
             };
+            received_bytes.inc_by(frame.message_bytes());
             let messages = decode(frame)?;
             self.metrics.received.inc_by(messages.len() as u64);
             let delivery = Delivery {

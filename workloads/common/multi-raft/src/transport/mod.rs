@@ -5,6 +5,7 @@ mod guard;
 pub(crate) mod listener;
 pub(crate) mod outbox;
 pub(crate) mod peers;
+mod probe;
 pub(crate) mod proto;
 pub(crate) mod sender;
 #[cfg(test)]

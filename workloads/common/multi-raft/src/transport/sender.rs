@@ -16,6 +16,7 @@ use tokio_stream::Stream;
 use tonic::{Status, Streaming};
 
 use super::outbox::{Outbox, Outgoing, refuse_unsent};
+use super::probe;
 use super::proto::peer_client::PeerClient;
 use super::proto::{self, FromReceiver, FromSender, from_receiver, from_sender, refusal::Reason};
 use crate::events::{Event, Events};
@@ -150,6 +151,19 @@ impl PeerSender {
                 address: member_address.address.clone(),
                 source,
             })?;
+        let probes = self.options.probe_interval.map(|interval| {
+            let seconds = self
+                .metrics
+                .round_trip_seconds
+                .with_label_values(&[&member_address.name]);
+            probe::run(sender.clone(), origin.clone(), interval, seconds)
+        });
+        let probes = async {
+            match probes {
+                Some(probes) => probes.await,
+                None => std::future::pending().await,
+            }
+        };
         let service = tower::service_fn(move |request| {
             let mut sender = sender.clone();
             async move { sender.send_request(request).await }
@@ -163,6 +177,7 @@ impl PeerSender {
                 Err(Disconnect::Lost(ended.err().map_or_else(|| "closed by the peer".into(), |error| error.to_string())))
             }
             parting = self.deliver(client, number, &member_address, welcomed) => parting,
+            () = probes => unreachable!("probes run until they are dropped"),
         }
     }
 
@@ -326,8 +341,10 @@ impl Stream for Frames {
         }
         this.metrics.sent.inc_by(this.batch.len() as u64);
         let messages = this.batch.drain(..).map(envelope).collect();
+        let frame = proto::Frame { messages };
+        this.metrics.sent_bytes.inc_by(frame.message_bytes());
         Poll::Ready(Some(FromSender {
-            kind: Some(from_sender::Kind::Frame(proto::Frame { messages })),
+            kind: Some(from_sender::Kind::Frame(frame)),
         }))
     }
 }

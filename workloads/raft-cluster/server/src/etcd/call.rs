@@ -176,12 +176,14 @@ impl Call {
     /// Commits an authorized operation, and waits until this member has applied it.
     pub async fn propose(&self, op: Op) -> Result<(Option<ResponseHeader>, Output)> {
         let (request, started) = (mark_if(self.knew_users, op.into()), Instant::now());
+        let mut proposal = self.server.metrics.start_proposal();
         loop {
             match self.server.group.request(request.clone()).await {
                 Reply::Outcome {
                     outcome: Outcome::Response(bytes),
                     ..
                 } => {
+                    proposal.commit();
                     let response = OpResponse::from_bytes(bytes)
                         .map_err(|error| Error::other(Code::Internal, error))?;
                     return Ok((

@@ -1,17 +1,20 @@
 //! Admits a call, runs its method's handler and records the result.
 
 use std::sync::atomic::Ordering::Relaxed;
+use std::task::{Poll, ready};
 use std::time::Instant;
 
-use futures::{FutureExt, StreamExt};
+use futures::{FutureExt, StreamExt, TryStreamExt};
 use http::StatusCode;
+use prometheus::IntCounter;
 use quorate_etcd_proto::EtcdError;
 use quorate_server_base::trace::{Span, SpanKind};
 use tonic::Code;
 
-use super::call::{Call, Input, Response};
+use super::call::{Call, Chunks, Input, Response};
 use super::error::{Error, Result};
 use super::methods::{Handler, Kind, Method, Needs};
+use super::metrics::CallGuard;
 
 impl Call {
     /// Runs a method, and records its metrics and its span.
@@ -21,6 +24,9 @@ impl Call {
         input: impl Future<Output = Result<Input>>,
     ) -> Result<Response> {
         let (server, started) = (self.server.clone(), Instant::now());
+        let guard = server
+            .metrics
+            .start_call(method.labels(), method.kind == Kind::Unary);
         let mut span = Span::start(self.trace, &method.path[1..], SpanKind::Server);
         let result = span.scope(Box::pin(self.admit(method, input))).await;
         let error = result.as_ref().err();
@@ -33,9 +39,6 @@ impl Call {
         if status.is_server_error() {
             span.fail(status);
         }
-        server
-            .metrics
-            .count(method.names(), method.kind.grpc_type(), code);
         if method.kind == Kind::Unary {
             // As on the HTTP API, overload and a full disk count against the availability objective.
             let status = if code == Some(Code::ResourceExhausted) {
@@ -51,7 +54,7 @@ impl Call {
                 started.elapsed(),
             );
         }
-        result
+        measure_response(result, guard, &server.metrics.sent_bytes)
     }
 
     async fn admit(
@@ -69,7 +72,7 @@ impl Call {
             .clone()
             .try_acquire_owned()
             .or(Err(EtcdError::TooManyRequests))?;
-        let input = input.await?;
+        let input = measure_input(input.await?, &self.server.metrics.received_bytes);
         if self.token.is_some()
             || method.needs == Needs::Root
             || !self.server.is_initialized.load(Relaxed)
@@ -98,10 +101,60 @@ impl Call {
             move |cx| {
                 let _held = &permit;
                 match interrupted.poll_unpin(cx) {
-                    std::task::Poll::Ready(error) => Some(Err(error)).into(),
-                    std::task::Poll::Pending => chunks.poll_next_unpin(cx),
+                    Poll::Ready(error) => Some(Err(error)).into(),
+                    Poll::Pending => chunks.poll_next_unpin(cx),
                 }
             },
         ))))
     }
+}
+
+fn measure_input(input: Input, bytes: &IntCounter) -> Input {
+    match input {
+        Input::Message(message) => {
+            bytes.inc_by(message.len() as u64);
+            Input::Message(message)
+        }
+        Input::Stream(messages) => Input::Stream(count_bytes(messages, bytes)),
+    }
+}
+
+/// Counts a response's bytes, and ends the call with its last chunk.
+fn measure_response(
+    result: Result<Response>,
+    mut guard: CallGuard,
+    bytes: &IntCounter,
+) -> Result<Response> {
+    let response = result.inspect_err(|error| guard.end(error.0.code()))?;
+    Ok(match response {
+        Response::Message(message) => {
+            bytes.inc_by(message.len() as u64);
+            guard.end(Code::Ok);
+            Response::Message(message)
+        }
+        Response::Range(head, entries) => {
+            bytes.inc_by(head.len() as u64);
+            Response::Range(head, guarded(count_bytes(entries, bytes), guard))
+        }
+        Response::Stream(chunks) => Response::Stream(guarded(count_bytes(chunks, bytes), guard)),
+    })
+}
+
+fn count_bytes(chunks: Chunks, bytes: &IntCounter) -> Chunks {
+    let bytes = bytes.clone();
+    chunks
+        .inspect_ok(move |chunk| bytes.inc_by(chunk.len() as u64))
+        .boxed()
+}
+
+fn guarded(mut chunks: Chunks, mut guard: CallGuard) -> Chunks {
+    Box::pin(futures::stream::poll_fn(move |cx| {
+        let next = ready!(chunks.poll_next_unpin(cx));
+        match &next {
+            Some(Ok(_)) => {}
+            Some(Err(error)) => guard.end(error.0.code()),
+            None => guard.end(Code::Ok),
+        }
+        Poll::Ready(next)
+    }))
 }

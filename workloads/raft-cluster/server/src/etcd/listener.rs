@@ -72,6 +72,9 @@ pub fn serve(
     max_connections: usize,
     readiness: GroupStatusSource,
 ) -> anyhow::Result<CancellationToken> {
+    for method in METHODS {
+        server.metrics.initialize(method.labels());
+    }
     let mut tls = member.info.tls.clone();
     let client_tls = match &server.settings.etcd_client_ca_file {
         Some(file) => Some(ClientTls {

@@ -7,6 +7,7 @@ use quorate_grpc::unary::prefixed;
 
 use super::call::{Call, Chunks, Response};
 use super::error::Result;
+use super::metrics::MethodLabels;
 use super::{auth, cluster, election, kv, lease, maintenance, range, snapshot, watch};
 
 pub struct Method {
@@ -48,6 +49,11 @@ impl Method {
         self.path[1..]
             .split_once('/')
             .expect("a gRPC path has two parts")
+    }
+
+    pub fn labels(&self) -> MethodLabels {
+        let (service, name) = self.names();
+        [name, service, self.kind.grpc_type()]
     }
 }
 

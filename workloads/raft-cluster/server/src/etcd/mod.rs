@@ -19,16 +19,21 @@ mod large_delete;
 mod lease;
 mod listener;
 mod maintenance;
+mod member_metrics;
 mod methods;
+mod metric_alias;
 mod metrics;
 mod range;
 mod server;
 mod snapshot;
 mod watch;
 
+use quorate_multi_raft::GroupMetrics;
+use quorate_server_base::metrics::Registry;
 use quorate_server_base::surface::Surface;
 
 pub use self::listener::serve;
+pub use self::member_metrics::export_member_metrics;
 pub use self::server::Server;
 
 /// The release of etcd whose API is served. Clients enable features by it.
@@ -37,6 +42,7 @@ const VERSION: &str = "3.6.0";
 /// Adds the routes and metrics to `surface`.
 pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     metrics::Metrics::new(&surface.registry)?;
+    member_metrics::MemberMetrics::new(&surface.registry, &GroupMetrics::new(&Registry::new())?)?;
     quorate_grpc::tools::describe(surface);
     surface.routes(gateway::table()?);
     for method in methods::METHODS {
