@@ -27,7 +27,7 @@ pub struct CheckArgs {
     #[arg(long, value_name = "JSON", allow_negative_numbers = true, value_parser = json)]
     pub initial_value: Option<Value>,
     /// The time for reading and checking. After it the verdict is `unknown`.
-    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse)]
+    #[arg(long, value_name = "DURATION", default_value = "60s", value_parser = duration::parse_flag)]
     pub time_limit: Duration,
     /// The memory for the history and the checkers. Beyond it the verdict is `unknown`.
     #[arg(long, value_name = "SIZE", default_value = "2Gi", value_parser = size::parse)]

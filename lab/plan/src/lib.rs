@@ -16,6 +16,7 @@ mod selector;
 pub mod size;
 mod target;
 mod workload;
+mod yaml;
 
 pub use args::{
     CompareArgs, DEMO_SUBCOMMAND, DemoArgs, EXIT_ERROR, ExampleArgs, LabArgs, LabCommand, RunArgs,
@@ -32,3 +33,4 @@ pub use schedule::{Nodes, Step, schedule};
 pub use selector::Selector;
 pub use target::{Protocol, Target};
 pub use workload::*;
+pub use yaml::Outline;

@@ -99,7 +99,7 @@ impl Parameters {
     pub fn finish(self) -> Result<()> {
         match self.unread.keys().next() {
             Some(name) => bail!(
-                "unknown field `{name}`, expected one of {}",
+                "{name}: unknown field `{name}`, expected one of {}",
                 self.known.join(", ")
             ),
             None => Ok(()),

@@ -2,17 +2,17 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, ensure};
 use quorate_history::Checker;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use serde_saphyr::UserMessageFormatter;
 
 use crate::expect::Expect;
 use crate::fault::FaultAction;
 use crate::nemesis::{FaultSpec, Nemesis};
 use crate::target::Target;
 use crate::workload::{Workload, WorkloadName};
+use crate::yaml;
 
 const MAX_CONCURRENCY: usize = 1000;
 
@@ -65,26 +65,27 @@ fn default_rate() -> u32 {
 }
 
 impl Plan {
-    /// Parses and validates YAML. An error names the field.
+    /// Parses and validates YAML. Each line of an error starts with a field or a position.
     pub fn parse(text: &str) -> Result<Self> {
-        let mut document: Value = serde_saphyr::from_str(text).map_err(|error| {
-            anyhow!(
-                "it is not YAML: {}",
-                error.render_with_formatter(&UserMessageFormatter)
-            )
-        })?;
+        let mut document: Value = yaml::parse(text)?;
         ensure!(
             document.is_object(),
-            "a plan is a map with at least `target` and `workload`"
+            "1:1: a plan is a map with at least `target` and `workload`"
         );
         for (field, key) in [("target", "kind"), ("workload", "type")] {
+            // Serde would take a list for the fields in their order.
+            ensure!(
+                !document[field].is_array(),
+                "{field}: must be a name or a map, not a list"
+            );
             if let Some(name) = document.get_mut(field).filter(|value| value.is_string()) {
                 *name = json!({ key: name.take() });
             }
         }
         stringify_commands(&mut document)?;
-        let plan: Self =
-            serde_path_to_error::deserialize(document).map_err(|error| anyhow!("{error}"))?;
+        let errors = field_errors(&document);
+        ensure!(errors.is_empty(), "{}", errors.join("\n"));
+        let plan: Self = serde_json::from_value(document)?;
         plan.validate()?;
         Ok(plan)
     }
@@ -127,6 +128,37 @@ impl Plan {
     pub fn actions(&self) -> Vec<FaultAction> {
         self.faults().map(|fault| fault.action.clone()).collect()
     }
+}
+
+/// The first error of each field, and of each entry of a list. Serde stops at one error, so each
+/// is parsed as part of an otherwise valid plan.
+fn field_errors(document: &Value) -> Vec<String> {
+    let error = |field: &str, value: Value| {
+        let mut plan = json!({ "target": { "kind": "" }, "workload": { "type": "set" } });
+        plan[field] = value;
+        let parsed: Result<Plan, _> = serde_path_to_error::deserialize(plan);
+        parsed.err().map(|error| error.to_string())
+    };
+    let mut errors = Vec::new();
+    for (field, value) in document.as_object().into_iter().flatten() {
+        match (field.as_str(), value) {
+            ("nemeses" | "checkers", Value::Array(entries)) => {
+                for (index, entry) in entries.iter().enumerate() {
+                    let error = error(field, json!([entry]));
+                    errors.extend(error.map(|it| it.replacen("[0]", &format!("[{index}]"), 1)));
+                }
+            }
+            _ => errors.extend(error(field, value.clone())),
+        }
+    }
+    for (field, example) in [("target", "RaftCluster"), ("workload", "register")] {
+        if document.get(field).is_none() {
+            errors.push(format!(
+                "{field}: is missing; add a line such as `{field}: {example}`"
+            ));
+        }
+    }
+    errors
 }
 
 /// YAML reads `6379` as a number and `{port}` as a map, but arguments and variables are text.

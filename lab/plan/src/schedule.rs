@@ -209,7 +209,7 @@ mod tests {
             ("{fault: scale, nodes: one}", "unknown field `nodes`"),
             (
                 "{combine: [{fault: kill, duration: 1s}]}",
-                "combine[0]: unknown field",
+                "combine[0]: duration: unknown field",
             ),
             ("{combine: []}", "at least one fault"),
             ("{fault: kill, duration: 5}", "write it as 300ms"),

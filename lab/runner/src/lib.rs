@@ -8,6 +8,7 @@ mod compare;
 mod demo;
 mod host;
 mod output;
+mod plan_errors;
 mod run;
 mod simulate;
 mod source;

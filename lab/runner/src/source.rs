@@ -9,6 +9,7 @@ use quorate_kind_clients::table::lines;
 use quorate_lab_plan::{ExampleArgs, Plan};
 
 use crate::output::print;
+use crate::plan_errors::explain;
 
 /// The name and text of each plan in examples/lab.
 pub(crate) const BUILT_IN: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/plans.rs"));
@@ -37,7 +38,7 @@ impl PlanSource {
                 read(file).with_context(|| format!("cannot read {argument}"))?
             }
         };
-        let plan = Plan::parse(&text).with_context(|| format!("the plan {argument}"))?;
+        let plan = Plan::parse(&text).map_err(|error| explain(argument, &text, &error))?;
         let stem = path.file_stem().filter(|_| argument != "-");
         let name = stem.map_or_else(|| "plan".to_owned(), |stem| stem.display().to_string());
         Ok(Self { name, text, plan })

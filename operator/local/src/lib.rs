@@ -77,5 +77,6 @@ pub use rows::{MemberRow, ResourceRow, member_rows, resource_row, resource_rows}
 pub use schema::Schemas;
 pub use state_dir::{StateDir, StateDirError, UpLock, default_state_dir};
 pub use store::{ObjectKey, Store, StoreError};
+pub use suggest::nearest;
 pub use unsupervised::stop_unsupervised;
 pub use up::{Options, Up};

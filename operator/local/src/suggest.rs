@@ -17,7 +17,7 @@ const SIZE_FIELDS: [&str; 8] = [
 ];
 
 /// The value whose name is closest to `name`, if at most a quarter of it differs.
-fn nearest<'a, T>(name: &str, known: impl Iterator<Item = (&'a str, T)>) -> Option<T> {
+pub fn nearest<'a, T>(name: &str, known: impl Iterator<Item = (&'a str, T)>) -> Option<T> {
     let name = name.to_lowercase();
     let close = known.filter_map(|(other, value)| {
         let distance = strsim::osa_distance(&name, &other.to_lowercase());

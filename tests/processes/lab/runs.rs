@@ -143,15 +143,19 @@ fn errors_exit_with_3_before_anything_starts() {
             &[],
             "names a Secret",
         ),
-        ("target: [", &[], "not YAML"),
+        ("target: [", &[], "invalid YAML"),
         ("{target: Raft, workload: set}", &[], "RaftCluster"),
         ("{target: RaftCluster, workload: rate}", &[], "workload"),
         (
             &small("rate: 1").replace("members", "membrs"),
             &[],
-            "membrs",
+            ":1: target.spec.membrs: unknown field; did you mean `members`?",
         ),
-        (&small("nemesis: [kill]"), &[], "unknown field `nemesis`"),
+        (
+            &small("nemesis: [kill]"),
+            &[],
+            ":1: nemesis: unknown field; did you mean `nemeses`?",
+        ),
         (&small("concurrency: 0"), &[], "concurrency"),
         (
             &small("nemeses: [scale]"),

@@ -1,7 +1,7 @@
 //! The resource that a plan's target describes.
 
 use anyhow::{Context, Result, ensure};
-use quorate_local::{ResourceType, desired_object, resource_types};
+use quorate_local::{ResourceType, Schemas, desired_object, resource_types};
 use serde_json::{Value, json};
 
 /// The name of the resource on the private local host. Kubernetes gets a unique suffix.
@@ -72,8 +72,24 @@ impl Manifest {
             .collect()
     }
 
+    /// The unknown fields and wrong types, with the plan's `field` in place of `spec`.
+    fn field_errors(&self, field: &str) -> Vec<String> {
+        let errors = Schemas::default().errors(&self.document);
+        errors
+            .iter()
+            .map(|error| error.replacen("spec", field, 1))
+            .collect()
+    }
+
     /// Validates the spec as the API server would, and fills in its defaults.
     pub fn admitted_spec(&self) -> Result<Value> {
+        let mut errors = self.field_errors("target.spec");
+        errors.extend(
+            self.dependency
+                .iter()
+                .flat_map(|it| it.field_errors("target.dependency")),
+        );
+        ensure!(errors.is_empty(), "{}", errors.join("\n"));
         if let Some(dependency) = &self.dependency {
             desired_object(resource_types(), &dependency.document, None)
                 .context("target.dependency")?;

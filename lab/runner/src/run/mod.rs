@@ -32,6 +32,7 @@ use self::folder::OutputFolder;
 use self::interrupt::Interrupt;
 use crate::host::HostArgs;
 use crate::output::{print, print_results, progress, warn};
+use crate::plan_errors::explain;
 use crate::simulate::simulate;
 use crate::source::{PlanSource, built_in};
 
@@ -48,8 +49,9 @@ pub(crate) async fn run(host: &HostArgs, args: &RunArgs) -> Result<Verdict> {
         .seed
         .or(plan.seed)
         .unwrap_or_else(|| fastrand::u32(..).into());
-    let mut config = admission::admit(&plan, seed, host, args)?;
-    let steps = schedule(&plan, seed)?;
+    let in_plan = |error: anyhow::Error| explain(&args.plan, &text, &error);
+    let mut config = admission::admit(&plan, seed, host, args).map_err(in_plan)?;
+    let steps = schedule(&plan, seed).map_err(in_plan)?;
     let folder = OutputFolder::create(args.out.as_deref(), &name)?;
     let source = if Path::new(&args.plan).is_file() || built_in(&args.plan).is_some() {
         args.plan.clone()
@@ -60,7 +62,7 @@ pub(crate) async fn run(host: &HostArgs, args: &RunArgs) -> Result<Verdict> {
     progress(&command);
 
     let mut recording = if args.sim {
-        let simulated = simulate(&plan, seed)?;
+        let simulated = simulate(&plan, seed).map_err(in_plan)?;
         Recording {
             history: simulated.history,
             results: vec![simulated.invariants],
