@@ -746,7 +746,7 @@ pub const PARTS: &[Part] = &[
     },
     Part {
         name: "etcd",
-        about: "the tests of Kubernetes' storage and of etcd's clients, Patroni, imports, and the etcd plans under every fault",
+        about: "the tests of Kubernetes' storage and of etcd's clients, Patroni, imports, etcd's alerts, and the etcd plans under every fault",
         steps: &[
             BINARIES,
             VARIANTS,

@@ -12,6 +12,13 @@ etcd)
   go -C "$module" build -o "$PWD/etcdctl" go.etcd.io/etcd/etcdctl/v3
   ./etcd --version | grep -F "$version"
   ;;
+etcd-mixin)
+  mixin=$(go mod download -json "go.etcd.io/etcd/v3@v$version" | jq -r .Dir)/contrib/mixin
+  # This variant of the dashboard needs no Grafana library.
+  render() { jsonnet -J "$mixin" -e "((import 'mixin.libsonnet') + {_config+:: {grafana7x: true}}).$1"; }
+  render prometheusAlerts >alerts.json
+  render grafanaDashboards >dashboard.json
+  ;;
 etcdctl | etcdctl-and-coredns)
   apt-get download -qq etcd-client
   dpkg-deb -x etcd-client_*.deb package

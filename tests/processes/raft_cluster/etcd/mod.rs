@@ -123,6 +123,12 @@ fn a_running_etcd_is_imported() -> Result<()> {
 
 #[test]
 #[ignore = "builds tools, and needs root: make soak PART=etcd"]
+fn etcds_alerts_fire_and_its_dashboard_has_values() -> Result<()> {
+    scenario("etcd-mixin-3.6.8", "alerts.sh")
+}
+
+#[test]
+#[ignore = "builds tools, and needs root: make soak PART=etcd"]
 fn space_returns_and_the_alarm_clears_itself() -> Result<()> {
     scenario(ETCD, "space.sh")
 }
