@@ -73,6 +73,7 @@ reasons! {
     pub(crate) DISK_STALLED = "DiskStalled",
     pub DRIFT_REPAIRED = "DriftRepaired",
     pub(crate) FILE_STORE_FAILING = "FileStoreFailing",
+    pub(crate) FILES_LOST = "FilesLost",
     pub(crate) FOREIGN_CLAIM = "ForeignClaim",
     pub FOREIGN_OBJECT = "ForeignObject",
     pub FORMING = "Forming",

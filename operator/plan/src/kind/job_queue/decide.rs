@@ -101,6 +101,8 @@ where
         &mut status.common,
     );
     status::mention_cordoned(&mut status);
+    let lost = status::mention_lost_files(&group.view().observed_members, old, &mut status);
+    result.step.events.splice(..0, lost);
     pool::build_decision(&member_sets, result, status, degraded_event)
 }
 

@@ -160,3 +160,28 @@ pub(super) fn mention_cordoned(status: &mut JobQueueStatus) {
         ready.message += &format!("; cordoned workers: {count}");
     }
 }
+
+/// Adds the files that no scheduler has to `Ready`, and returns an event if that is news. No repair
+/// is possible, so `Degraded` would hide other causes until their jobs have left the history.
+pub(super) fn mention_lost_files(
+    schedulers: &ObservedMembers<'_>,
+    old: Option<&JobQueueStatus>,
+    status: &mut JobQueueStatus,
+) -> Option<Event> {
+    let reason = Reason::FILES_LOST;
+    let statuses = schedulers.members.values().filter_map(|it| it.status);
+    let mut problems = statuses.flat_map(|it| &it.problems);
+    let message = problems
+        .find(|it| it.code == reason.name())?
+        .message
+        .clone();
+    let mut conditions = status.common.conditions.iter_mut();
+    conditions.find(|it| it.type_ == "Ready")?.message += &format!("; {message}");
+    let mut earlier = old.into_iter().flat_map(|old| &old.common.conditions);
+    let is_known = earlier.any(|it| it.message.contains(&message));
+    (!is_known).then_some(Event {
+        warning: true,
+        reason,
+        message,
+    })
+}

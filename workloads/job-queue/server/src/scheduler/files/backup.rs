@@ -90,6 +90,8 @@ fn export_file(files: &FileStore, object: &Object, sink: Sink<'_>) -> Result<()>
                 name = object.name,
                 "the backup omits a deleted or lost file"
             );
+            // The sweep tells the two apart, and shows a loss in the status.
+            files.repair_now.notify_one();
             return Ok(());
         }
         Err(error) => bail!("{}", error.problem.detail),

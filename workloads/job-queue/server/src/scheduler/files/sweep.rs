@@ -16,6 +16,8 @@ use super::directory::{Directory, Reservation, Volume, ignore_missing};
 use super::responses::{Result, failed, full, unexpected_reply, write_error};
 use super::store::{Backend, FileStore, PROBLEM_CODE};
 
+/// The operator shows this problem in the status of the resource.
+const LOST_PROBLEM_CODE: &str = "FilesLost";
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 /// Longer, because listing a bucket costs money.
@@ -83,7 +85,29 @@ impl FileStore {
                 result = result.and(self.repair_from(&peer, &mut missing).await);
             }
         }
-        if missing.is_empty() { Ok(()) } else { result }
+        if !missing.is_empty() {
+            // A peer that did not answer may have them.
+            result?;
+        }
+        if matches!(self.backend, Backend::Replicated) {
+            self.report_lost(missing.into_keys().collect()).await?;
+        }
+        Ok(())
+    }
+
+    /// Shows in the status which of these objects, which no peer has, are lost.
+    async fn report_lost(&self, mut names: Vec<String>) -> Result<()> {
+        if !names.is_empty() {
+            // An object may have been uploaded or evicted between the listings.
+            let missing = self.missing_copies().await?;
+            names.retain(|name| missing.contains_key(name));
+        }
+        let count = names.len();
+        let message = names
+            .first()
+            .map(|first| format!("lost job files, which backups omit: {count}, such as {first}"));
+        self.peers.handle.set_problem(LOST_PROBLEM_CODE, message);
+        Ok(())
     }
 
     async fn repair_from(
@@ -107,6 +131,8 @@ impl FileStore {
             else {
                 BackgroundTask::FileMaintenance
                     .failed(format_args!("no room for this scheduler's copy of {name}"));
+                // The peer has it, so it is not lost.
+                missing.remove(&name);
                 continue;
             };
             let content = chunks::verified(self.peers.read(peer, &object, 0).await?, object.blob);
