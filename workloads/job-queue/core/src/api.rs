@@ -4,7 +4,7 @@ use utoipa::ToSchema;
 
 use crate::delivery::DeliveryResult;
 use crate::job::JobState;
-use crate::spec::{CronSpec, JobSpec, Trigger, WorkflowSpec};
+use crate::spec::{Backfill, CronSpec, JobSpec, Trigger, WorkflowSpec};
 use crate::storage::Journal;
 
 /// Who makes a request.
@@ -63,6 +63,8 @@ pub enum NodeVerb {
 pub struct Filter {
     /// Only this state.
     pub state: Option<JobState>,
+    /// Only names that contain this text, in any case.
+    pub name: Option<String>,
     /// Only jobs of this queue.
     pub queue: Option<String>,
     /// Only jobs of this workflow.
@@ -73,6 +75,17 @@ pub struct Filter {
     pub since: Option<u64>,
     /// The size of the page.
     pub limit: usize,
+}
+
+impl Filter {
+    pub(crate) fn matches_name(&self, name: &str) -> bool {
+        let text = self.name.as_deref().unwrap_or("").as_bytes();
+        text.is_empty()
+            || name
+                .as_bytes()
+                .windows(text.len())
+                .any(|part| part.eq_ignore_ascii_case(text))
+    }
 }
 
 /// A request. The response is a JSON document. The strings of submissions are idempotency keys.
@@ -93,6 +106,7 @@ pub enum Request {
     DeleteCron(String),
     PauseCron(String, bool),
     TriggerCron(String, Trigger, Option<String>),
+    BackfillCron(String, Backfill, Option<String>),
     ListCrons,
     ListTenants,
     ListQueues,
@@ -117,6 +131,7 @@ impl Request {
             | Self::AddTasks(..)
             | Self::RerunWorkflowFrom(..)
             | Self::PutCron(..)
+            | Self::BackfillCron(..)
             | Self::TriggerCron(..) => true,
             Self::ChangeJob(_, verb) | Self::ChangeWorkflow(_, verb) => *verb == Verb::Rerun,
             Self::GetJob(_)

@@ -8,7 +8,7 @@ use utoipa::ToSchema;
 use crate::files::AttemptFiles;
 use crate::pods::{ExternalPod, PodState};
 use crate::scheduler::{JobId, Millis, Requirements};
-use crate::spec::{JobSpec, is_default};
+use crate::spec::{JobSpec, Predecessor, is_default};
 pub use crate::task::Task;
 
 /// Workflows take their IDs from the sequence of job IDs.
@@ -253,6 +253,20 @@ impl Job {
 
     pub(crate) fn is_schedulable(&self) -> bool {
         self.shown_state() == JobState::Pending && self.retry_at.is_none()
+    }
+
+    /// Its item, if it is part of a fan-out.
+    pub(crate) fn item(&self) -> Option<&str> {
+        self.task.as_ref()?.item.as_deref()
+    }
+
+    /// Its `after`, unless it has had an attempt.
+    pub(crate) fn predecessors(&self) -> &[Predecessor] {
+        if self.attempt == 0 {
+            &self.spec.after
+        } else {
+            &[]
+        }
     }
 
     pub(crate) fn is_external(&self) -> bool {

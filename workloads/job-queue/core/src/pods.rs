@@ -3,7 +3,7 @@
 //! A Pod is bound only after its UID is committed as that of a rank. A deposed leader can therefore create a Pod too many, but
 //! cannot start it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -108,6 +108,9 @@ pub struct PodSync {
     pub nodes: Option<Vec<Node>>,
     /// All groups of waiting Pods, and all unfinished batch/v1 Jobs.
     pub groups: Vec<PodGroup>,
+    /// The UIDs of all unfinished batch/v1 Jobs, even those without a valid group. `None` while
+    /// they cannot be listed.
+    pub batch_job_uids: Option<BTreeSet<String>>,
     /// Pods that the backend has created, including placeholders.
     pub created: Vec<(ProcessId, CreatedPod)>,
     /// Pods that it could not create, including placeholders.
@@ -131,6 +134,8 @@ pub struct PodPlan {
     pub placeholders: Vec<Placeholder>,
     /// What each pending [`ExternalPod`] waits for, by UID.
     pub waits: BTreeMap<String, Wait>,
+    /// The jobs of the batch/v1 Jobs that a user has suspended, by UID.
+    pub held: BTreeMap<String, JobId>,
     /// Whether the feature level allows gated Pods and batch/v1 Jobs.
     pub may_delegate: bool,
 }

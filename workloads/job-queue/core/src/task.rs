@@ -19,6 +19,9 @@ pub struct Task {
     /// The task whose output lists the items. Until it has finished, one job without an item
     /// stands for the fan-out.
     pub items_from: Option<String>,
+    /// The fan-out whose items this task has too. Until they are known, one job stands for them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub follows: Option<String>,
     /// This job's item of a fan-out.
     pub item: Option<String>,
     /// The most items that are pending or running at once.
@@ -27,10 +30,20 @@ pub struct Task {
     /// How many items may fail while the task still succeeds.
     #[serde(default, skip_serializing_if = "is_default")]
     pub tolerated_failures: usize,
+    /// Whether the remaining items are cancelled once more have failed than are tolerated.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub fail_fast: bool,
     /// Whether the workflow continues if the task fails.
     #[serde(default, skip_serializing_if = "is_default")]
     pub allow_failure: bool,
     /// For a waiting job: only a parallelism limit keeps it waiting.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_throttled: bool,
+}
+
+impl Task {
+    /// Whether its items come from another task, and so may differ in a rerun.
+    pub(crate) fn derives_items(&self) -> bool {
+        self.items_from.is_some() || self.follows.is_some()
+    }
 }

@@ -155,6 +155,7 @@ impl Backend<'_> {
                 .iter()
                 .filter_map(|(_, group)| group.clone().ok()),
         );
+        sync.batch_job_uids = self.batch_jobs.unfinished_uids();
         self.plan = self.scheduler.sync_pods(sync).await;
         let Some(plan) = &mut self.plan else {
             return Ok(());

@@ -85,6 +85,13 @@ impl BatchJobs {
         self.caches.values().find_map(Cache::error)
     }
 
+    /// The UIDs of the Jobs that have not ended. `None` if the list may be incomplete.
+    pub fn unfinished_uids(&self) -> Option<BTreeSet<String>> {
+        let unfinished = self.jobs.iter().filter(|(_, job)| job_exit(job).is_none());
+        let uids = unfinished.map(|(uid, _)| uid.clone());
+        self.error().is_none().then(|| uids.collect())
+    }
+
     /// Oldest first.
     pub async fn candidates(&mut self, client: &Client, policy: &Policy) -> Vec<Candidate> {
         let mut candidates = Vec::new();
@@ -143,7 +150,10 @@ impl BatchJobs {
                 if is_suspended(job)
                     && patch(client, job, json!({ "spec": { "suspend": false } })).await?
                 {
-                    let note = format!("admitted as job {}", assignment.id.job);
+                    let id = assignment.id.job;
+                    let note = format!(
+                        "admitted as job {id}; `kubectl quorate jobs suspend {id}` holds it"
+                    );
                     publish(client, job, EventType::Normal, "Admitted", &note).await;
                 }
                 None

@@ -25,6 +25,10 @@ pub(crate) fn waiting_reason(
         Ok(group) => group,
         Err(message) => return ("NotQueued", message.clone()),
     };
+    if let Some(id) = plan.held.get(&group.pods[0].uid) {
+        let message = format!("it is held; `kubectl quorate jobs resume {id}` queues it again");
+        return ("NotQueued", message);
+    }
     let reason = match plan.waits.get(&group.pods[0].uid) {
         Some(Wait::Capacity) => "Unschedulable",
         Some(Wait::Quota) => "WaitingForQuota",

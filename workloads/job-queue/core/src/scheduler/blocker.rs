@@ -25,7 +25,7 @@ pub enum Blocker {
     Preemption,
     /// Its queue is not configured, or the scheduler has not reached it there.
     Queue,
-    /// A task that it depends on has not finished.
+    /// A task, job or workflow that it depends on has not finished.
     Dependency,
     /// It waits for its next retry.
     Backoff,

@@ -34,6 +34,9 @@ pub struct CronSpec {
     /// Parameters that hold the scheduled time, as `strftime` formats such as `%Y-%m-%d`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub time_parameters: BTreeMap<String, String>,
+    /// Shifts the time in `timeParameters`. With `-1d`, a run gets the previous day.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub time_offset: Option<String>,
     /// The job, unless there is a workflow.
     #[serde(default, skip_serializing_if = "is_default")]
     pub job: Option<JobSpec>,
@@ -62,6 +65,23 @@ pub struct Trigger {
     pub parameters: BTreeMap<String, String>,
 }
 
+/// The runs of a cron job for a past period.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Backfill {
+    /// The first date or time that `timeParameters` hold, in the cron job's time zone.
+    #[schema(example = "2026-01-01")]
+    pub from: String,
+    /// The last one. A date includes its whole day.
+    #[schema(example = "2026-01-07")]
+    pub to: String,
+    /// The most runs at once. The default is 1.
+    pub parallelism: Option<usize>,
+    /// Overrides the workflow's `parameters`.
+    #[serde(default)]
+    pub parameters: BTreeMap<String, String>,
+}
+
 impl CronSpec {
     pub(crate) fn parse_schedule(&self) -> Result<Schedule> {
         let schedule = Schedule::parse(&self.schedule, self.time_zone.as_deref())?;
@@ -70,7 +90,15 @@ impl CronSpec {
             "timeZone",
             "has no effect on @every; use a cron expression",
         )?;
-        Ok(schedule)
+        let Some(offset) = &self.time_offset else {
+            return Ok(schedule);
+        };
+        require(
+            !self.time_parameters.is_empty(),
+            "timeOffset",
+            "has no effect without timeParameters",
+        )?;
+        schedule.with_offset(offset)
     }
 
     pub(crate) fn parse_workflow(&self) -> Result<Option<WorkflowSpec>> {

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use utoipa::openapi::schema::{Object, SchemaType, Type};
 
+use super::dependency::Predecessor;
 use super::webhook::WebhookSpec;
 use crate::error::{Result, require};
 use crate::resources::{Resources, WHOLE_GPU};
@@ -101,6 +102,9 @@ pub struct JobSpec {
     /// The webhooks that are called when it has finished.
     #[serde(skip_serializing_if = "is_default")]
     pub webhooks: Vec<WebhookSpec>,
+    /// Earlier jobs and workflows that must finish first. A task has `dependsOn` instead.
+    #[serde(skip_serializing_if = "is_default")]
+    pub after: Vec<Predecessor>,
 }
 
 /// One key of a Secret.

@@ -5,11 +5,13 @@
 //! Any other schedule runs a skipped local time at the moment of the change, and a repeated local
 //! time only on the first pass.
 
+use std::ops::Range;
+
 use chrono::DateTime;
 use croner::Cron;
 use croner::parser::CronParser;
 use jiff::tz::TimeZone;
-use jiff::{SignedDuration, Timestamp};
+use jiff::{SignedDuration, Span, Timestamp, civil};
 
 use crate::error::{Error, Result, require};
 use crate::scheduler::Millis;
@@ -20,6 +22,8 @@ const DAY: i64 = 86_400;
 pub(crate) struct Schedule {
     times: Times,
     zone: TimeZone,
+    /// Added to a scheduled time before it is formatted. Its days are calendar days.
+    offset: Span,
 }
 
 enum Times {
@@ -67,7 +71,53 @@ impl Schedule {
         Ok(Self {
             times: Times::parse(text).map_err(|message| Error::invalid("schedule", message))?,
             zone: zone.map_or(Ok(TimeZone::UTC), time_zone)?,
+            offset: Span::new(),
         })
+    }
+
+    /// Months and years are refused, because [`Self::period`] could not undo them at a month's end.
+    pub fn with_offset(self, text: &str) -> Result<Self> {
+        let offset = text.parse::<Span>().ok();
+        let offset = offset.filter(|it| it.get_years() == 0 && it.get_months() == 0);
+        let offset = offset.ok_or_else(|| {
+            Error::invalid(
+                "timeOffset",
+                "must be a duration such as -1d or -1h30m, without months or years",
+            )
+        })?;
+        Ok(Self { offset, ..self })
+    }
+
+    /// The period whose scheduled times, with the offset, are from `from` to `to` inclusive.
+    pub fn period(&self, from: &str, to: &str) -> Result<Range<Millis>> {
+        let bound = |field, text, extra| {
+            self.unshifted(text, extra).ok_or_else(|| {
+                Error::invalid(
+                    field,
+                    "must be a date or time since 1970, such as 2027-01-31 or 2027-01-31T06:00",
+                )
+            })
+        };
+        let is_date = !to.contains(['T', 't', ' ']);
+        let length = if is_date {
+            Span::new().days(1)
+        } else {
+            Span::new().seconds(1)
+        };
+        Ok(bound("from", from, Span::new())?..bound("to", to, length)?)
+    }
+
+    fn unshifted(&self, text: &str, extra: Span) -> Option<Millis> {
+        let zone = self.zone.clone();
+        let time = match text.parse::<Timestamp>() {
+            Ok(time) => time.to_zoned(zone).checked_add(extra),
+            Err(_) => {
+                let local = text.parse::<civil::DateTime>().ok()?;
+                local.checked_add(extra).ok()?.to_zoned(zone)
+            }
+        };
+        let time = time.ok()?.checked_sub(self.offset).ok()?;
+        time.timestamp().as_millisecond().try_into().ok()
     }
 
     pub fn is_interval(&self) -> bool {
@@ -98,10 +148,10 @@ impl Schedule {
         latest
     }
 
-    /// Formats a time in the schedule's zone, as `strftime` does.
+    /// Formats a time with the offset in the schedule's zone, as `strftime` does.
     pub fn format(&self, format: &str, at: Millis) -> std::result::Result<String, jiff::Error> {
         let at = Timestamp::from_millisecond(at.cast_signed())?.to_zoned(self.zone.clone());
-        jiff::fmt::strtime::format(format, &at)
+        jiff::fmt::strtime::format(format, &at.checked_add(self.offset)?)
     }
 
     /// Searches the periods between the zone's transitions, in each of which the offset is fixed.

@@ -8,23 +8,9 @@ use serde_json::{Map, Value};
 use utoipa::openapi::{RefOr, Schema};
 use utoipa::{PartialSchema, ToSchema};
 
+use super::dependency::{Condition, MAX_DEPENDENCIES};
 use super::job::{JobSpec, MAX_OUTPUT_BYTES, is_default};
 use crate::error::{Error, Result, require};
-
-const MAX_DEPENDENCIES: usize = 256;
-
-/// When a task runs, once its dependencies have finished.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum Condition {
-    /// If all of them succeeded.
-    #[default]
-    Succeeded,
-    /// If one of them failed, or did not run because of a failure.
-    Failed,
-    /// In any case.
-    Always,
-}
 
 /// The fields of a job, and its place in the DAG.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +19,7 @@ pub struct TaskSpec {
     /// Its name is the task's name.
     #[serde(flatten)]
     pub job: JobSpec,
-    /// The tasks that must finish first. It includes `items_from`.
+    /// The tasks that must finish first. It includes `items_from` and `follows`.
     pub depends_on: BTreeSet<String>,
     /// The condition on their outcomes.
     pub when: Condition,
@@ -41,12 +27,18 @@ pub struct TaskSpec {
     pub items: Option<Vec<String>>,
     /// Fan-out: one job for each line of this task's output, or each element if it is a JSON array.
     pub items_from: Option<String>,
+    /// Fan-out: one job for each item of this task. Each waits only for its own item.
+    #[serde(skip_serializing_if = "is_default")]
+    pub follows: Option<String>,
     /// The most items that are pending or running at once.
     #[serde(skip_serializing_if = "is_default")]
     pub parallelism: Option<usize>,
     /// How many items may fail while the task still succeeds.
     #[serde(skip_serializing_if = "is_default")]
     pub tolerated_failures: usize,
+    /// Whether the remaining items are cancelled once more have failed than are tolerated.
+    #[serde(skip_serializing_if = "is_default")]
+    pub fail_fast: bool,
     /// Whether the workflow continues if the task fails.
     #[serde(skip_serializing_if = "is_default")]
     pub allow_failure: bool,
@@ -85,6 +77,8 @@ impl TryFrom<Map<String, Value>> for TaskSpec {
             when: take(&mut fields, "when")?,
             items: items.map(|items| items.into_iter().map(text).collect()),
             items_from: take(&mut fields, "itemsFrom")?,
+            follows: take(&mut fields, "follows")?,
+            fail_fast: take(&mut fields, "failFast")?,
             parallelism: take(&mut fields, "parallelism")?,
             tolerated_failures: take(&mut fields, "toleratedFailures")?,
             allow_failure: take(&mut fields, "allowFailure")?,
@@ -93,6 +87,7 @@ impl TryFrom<Map<String, Value>> for TaskSpec {
                 .map_err(|error| error.to_string())?,
         };
         task.depends_on.extend(task.items_from.clone());
+        task.depends_on.extend(task.follows.clone());
         Ok(task)
     }
 }
@@ -107,11 +102,14 @@ impl PartialSchema for TaskSpec {
         };
         task.description = Some("A job, and its place in the workflow.".into());
         task.required.push("name".into());
+        task.properties.remove("after");
         task.properties.extend([
             ("dependsOn".into(), Vec::<String>::schema()),
             ("when".into(), Condition::schema()),
             ("items".into(), Vec::<String>::schema()),
             ("itemsFrom".into(), String::schema()),
+            ("follows".into(), String::schema()),
+            ("failFast".into(), bool::schema()),
             ("parallelism".into(), usize::schema()),
             ("toleratedFailures".into(), usize::schema()),
             ("allowFailure".into(), bool::schema()),
@@ -159,8 +157,22 @@ impl TaskSpec {
         parse_field("defaults", &overlay(defaults, &self.written).into())
     }
 
+    pub(crate) fn is_fan_out(&self) -> bool {
+        self.items.is_some() || self.items_from.is_some() || self.follows.is_some()
+    }
+
     fn check_fan_out_limits(&self) -> Result<()> {
-        let is_fan_out = self.items.is_some() || self.items_from.is_some();
+        let is_fan_out = self.is_fan_out();
+        require(
+            is_fan_out || !self.fail_fast,
+            "failFast",
+            "needs items, itemsFrom or follows",
+        )?;
+        require(
+            !(self.fail_fast && self.allow_failure),
+            "failFast",
+            "cannot be combined with allowFailure, because a cancelled item fails the workflow",
+        )?;
         require(
             self.parallelism != Some(0),
             "parallelism",
@@ -169,12 +181,12 @@ impl TaskSpec {
         require(
             is_fan_out || self.parallelism.is_none(),
             "parallelism",
-            "needs items or itemsFrom",
+            "needs items, itemsFrom or follows",
         )?;
         require(
             is_fan_out || self.tolerated_failures == 0,
             "toleratedFailures",
-            "needs items or itemsFrom; use allowFailure for a single job",
+            "needs items, itemsFrom or follows; use allowFailure for a single job",
         )
     }
 
@@ -184,6 +196,23 @@ impl TaskSpec {
 
     pub(super) fn check(&self, exists: impl Fn(&str) -> bool) -> Result<()> {
         self.check_fan_out_limits()?;
+        require(
+            self.job.after.is_empty(),
+            "after",
+            "set it on the workflow; a task has dependsOn",
+        )?;
+        if let Some(name) = &self.follows {
+            require(
+                exists(name),
+                "follows",
+                format_args!("there is no task {name:?}"),
+            )?;
+            require(
+                self.items.is_none() && self.items_from.is_none(),
+                "follows",
+                format_args!("takes the items of {name}; remove items and itemsFrom"),
+            )?;
+        }
         require(
             self.depends_on.len() <= MAX_DEPENDENCIES,
             "dependsOn",

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use utoipa::ToSchema;
 
+use super::dependency::Predecessor;
 use super::job::{JobSpec, check_name, is_default};
 use super::task::{TaskSpec, parse_field};
 use super::webhook::WebhookSpec;
@@ -41,6 +42,9 @@ pub struct WorkflowSpec {
     /// The webhooks to call when the workflow has finished.
     #[serde(default, skip_serializing_if = "is_default")]
     pub webhooks: Vec<WebhookSpec>,
+    /// Earlier jobs and workflows that must finish before any task starts.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub after: Vec<Predecessor>,
 }
 
 /// The variable in which jobs get a parameter.
@@ -91,6 +95,14 @@ impl WorkflowSpec {
         .find_map(|(field, is_used)| is_used.then_some(field))
     }
 
+    /// A task field in use that needs feature level 3.
+    pub(crate) fn level_3_field(&self) -> Option<&'static str> {
+        self.tasks.iter().find_map(|task| {
+            let follows = task.follows.as_ref().map(|_| "follows");
+            follows.or(task.fail_fast.then_some("failFast"))
+        })
+    }
+
     /// The bytes of the parameters and defaults, which count against the tenant's limit.
     pub(crate) fn settings_size(&self) -> usize {
         let parameters = self
@@ -115,6 +127,11 @@ impl WorkflowSpec {
             format_args!("may have at most {MAX_DEFAULTS_BYTES} bytes as JSON"),
         )?;
         let job: JobSpec = parse_field("defaults", &defaults)?;
+        require(
+            job.after.is_empty(),
+            "defaults.after",
+            "set it on the workflow instead",
+        )?;
         require(
             job.name.is_empty(),
             "defaults.name",

@@ -16,6 +16,7 @@ const MAX_BACKOFF: Millis = 600_000;
 impl State {
     /// Runs a scheduling round and applies its plan, if anything has changed since the last one.
     pub fn schedule(&mut self, seed: u64) {
+        self.release_successors();
         if !std::mem::take(&mut self.needs_round) {
             return;
         }

@@ -12,8 +12,8 @@ use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job};
 use crate::scheduler::Millis;
 use crate::spec::{
-    ConcurrencyPolicy, CronSpec, Parameters, Trigger, WorkflowSpec, check_name, check_parameters,
-    parameter_variable,
+    ConcurrencyPolicy, Condition, CronSpec, Parameters, Predecessor, Trigger, WorkflowSpec,
+    check_name, check_parameters, parameter_variable,
 };
 
 const MAX_CRONS_PER_TENANT: usize = 1000;
@@ -21,9 +21,18 @@ const MAX_CRONS_PER_TENANT: usize = 1000;
 const MAX_WORKFLOW_BYTES_PER_TENANT: usize = 16 << 20;
 
 /// What one run submits.
-enum Run {
+pub(super) enum Run {
     Job(Box<Job>),
     Workflow(WorkflowSpec),
+}
+
+impl Run {
+    pub fn after_mut(&mut self) -> &mut Vec<Predecessor> {
+        match self {
+            Self::Job(job) => &mut job.spec.after,
+            Self::Workflow(spec) => &mut spec.after,
+        }
+    }
 }
 
 impl State {
@@ -42,6 +51,9 @@ impl State {
         if let Some(field) = spec.level_2_field() {
             self.require_level_2(field)?;
         }
+        if spec.time_offset.is_some() {
+            self.require_level(3, "timeOffset")?;
+        }
         let old = self.cron(tenant, name).ok();
         let paused = spec.paused.or(old.and_then(|old| old.spec.paused));
         spec.paused = paused.filter(|is_paused| *is_paused);
@@ -56,10 +68,17 @@ impl State {
             next_at: due.or(next_at).filter(|_| spec.paused.is_none()),
             last_job: old.and_then(|old| old.last_job),
             last_workflow: old.and_then(|old| old.last_workflow),
+            last_backfill: old.and_then(|old| old.last_backfill),
             spec,
             message: String::new(),
         };
-        if let Run::Workflow(workflow) = self.prepare_run(&cron, self.now, Parameters::new())? {
+        let mut run = self.prepare_run(&cron, self.now, Parameters::new())?;
+        require(
+            run.after_mut().is_empty(),
+            "after",
+            "does not apply to a cron job",
+        )?;
+        if let Run::Workflow(workflow) = run {
             self.admit_workflow(tenant, &workflow)
                 .map_err(|error| error.within("workflow"))?;
         }
@@ -89,12 +108,12 @@ impl State {
         )))
     }
 
-    fn cron(&self, tenant: &str, name: &str) -> Result<&Cron> {
+    pub(super) fn cron(&self, tenant: &str, name: &str) -> Result<&Cron> {
         let cron = self.rows.crons.get(&format!("{tenant}/{name}"));
         cron.ok_or_else(|| Error::NotFound(format!("cron job {name:?}")))
     }
 
-    fn save_cron(&mut self, cron: Cron) {
+    pub(super) fn save_cron(&mut self, cron: Cron) {
         let key = format!("{}/{}", cron.tenant, cron.name);
         self.changed_rows.insert(RowKey::Cron(key.clone()));
         self.rows.crons.insert(key, cron);
@@ -186,7 +205,12 @@ impl State {
         finished_at.is_none().then(|| format!("{kind} {id}"))
     }
 
-    fn prepare_run(&mut self, cron: &Cron, at: Millis, overrides: Parameters) -> Result<Run> {
+    pub(super) fn prepare_run(
+        &mut self,
+        cron: &Cron,
+        at: Millis,
+        overrides: Parameters,
+    ) -> Result<Run> {
         let workflow = cron.spec.parse_workflow()?;
         let mut parameters: Parameters = workflow
             .iter()
@@ -223,9 +247,37 @@ impl State {
         Ok(Run::Job(job.into()))
     }
 
+    /// Makes a run wait for an earlier one, whatever its outcome. `None` if that one is over.
+    pub(super) fn queue_behind(&self, id: u64) -> Option<Predecessor> {
+        let earlier = Predecessor {
+            id,
+            when: Condition::Always,
+        };
+        self.unfinished_predecessor(&[earlier]).map(|_| earlier)
+    }
+
     fn start_run(
         &mut self,
         cron: &mut Cron,
+        mut run: Run,
+        idempotency: Option<Idempotency>,
+    ) -> Result<u64> {
+        if cron.spec.concurrency_policy == ConcurrencyPolicy::Forbid {
+            // Skipping the run would let a backfill open a new gap.
+            run.after_mut()
+                .extend(cron.last_backfill.and_then(|id| self.queue_behind(id)));
+        }
+        let is_job = matches!(run, Run::Job(_));
+        let id = self.submit_run(cron, run, idempotency)?;
+        cron.last_job = is_job.then_some(id);
+        cron.last_workflow = (!is_job).then_some(id);
+        cron.message.clear();
+        Ok(id)
+    }
+
+    pub(super) fn submit_run(
+        &mut self,
+        cron: &Cron,
         run: Run,
         idempotency: Option<Idempotency>,
     ) -> Result<u64> {
@@ -235,16 +287,13 @@ impl State {
                     idempotency,
                     ..*job
                 })?;
-                (cron.last_job, cron.last_workflow) = (Some(id), None);
                 ("jobs", id)
             }
             Run::Workflow(spec) => {
                 let id = self.submit_workflow(&cron.tenant, spec, idempotency)?;
-                (cron.last_job, cron.last_workflow) = (None, Some(id));
                 ("workflows", id)
             }
         };
-        cron.message.clear();
         let actor = format!("crons/{}", cron.name);
         self.audit(&cron.tenant, &actor, "submit", format!("{collection}/{id}"));
         Ok(id)

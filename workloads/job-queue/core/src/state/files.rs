@@ -213,6 +213,12 @@ impl State {
             Requester::Attempt(token) => self.job(token.job),
         };
         let is_dependency = |job: &Job| {
+            if let Some(item) = self
+                .followed_item(own)
+                .filter(|it| it.spec.name == job.spec.name)
+            {
+                return item.id == job.id;
+            }
             let tasks = own.task.as_ref().zip(job.task.as_ref());
             tasks.is_some_and(|(own, task)| {
                 own.workflow == task.workflow && own.depends_on.contains(&job.spec.name)
@@ -300,6 +306,17 @@ impl State {
         }
         for (first, jobs) in self.dependencies_with_outputs(job) {
             let folder = format!("{INPUTS_FOLDER}/{}", first.spec.name);
+            if let Some(item) = self.followed_item(job).filter(|it| jobs.contains(&it.id)) {
+                let archives = item
+                    .declared_archives()
+                    .filter(|_| item.state == JobState::Succeeded);
+                list.dependencies.push(DependencyOutputs {
+                    job: item.id,
+                    folder,
+                    archives: archives.cloned().collect(),
+                });
+                continue;
+            }
             // The folder exists even if no job has succeeded.
             list.dependencies.push(DependencyOutputs {
                 job: first.id,
@@ -320,20 +337,11 @@ impl State {
                 });
             }
         }
-        if let Some(task) = &job.task {
-            let large = self
-                .text_inputs(job)
-                .into_iter()
-                .filter(|input| !input.is_in_environment);
-            list.texts = large
-                .map(|input| {
-                    (
-                        input.task.to_owned(),
-                        self.task_output(task.workflow, input.task),
-                    )
-                })
-                .collect();
-        }
+        let inputs = self.text_inputs(job).into_iter();
+        list.texts = inputs
+            .filter(|input| !input.is_in_environment)
+            .map(|input| (input.task.to_owned(), self.input_text(job, input.task)))
+            .collect();
         Ok(list)
     }
 }

@@ -101,6 +101,10 @@ pub(super) struct TaskIndex {
     pub states: StateCounts,
     pub dependencies: BTreeSet<String>,
     pub dependents: BTreeSet<String>,
+    /// The dependency that it follows item by item.
+    pub follows: Option<String>,
+    /// The dependents that follow it item by item.
+    pub followers: BTreeSet<String>,
     /// The jobs whose output is passed on: those that succeeded and wrote one.
     pub jobs_with_output: BTreeSet<JobId>,
     pub output_bytes: usize,
@@ -129,14 +133,45 @@ impl TaskIndex {
         self.states.summary()
     }
 
-    /// Whether each job has succeeded or failed. A cancellation is never tolerated.
+    /// Whether each job has succeeded, failed or been skipped. A cancellation is never tolerated.
     fn has_only_run(&self) -> bool {
         let mut states = self.states.0.keys();
-        states.all(|state| matches!(state, JobState::Succeeded | JobState::Failed))
+        states.all(|state| {
+            matches!(
+                state,
+                JobState::Succeeded | JobState::Failed | JobState::Skipped
+            )
+        })
     }
 
     pub fn fails_workflow(&self) -> bool {
         self.state().is_failure() && !(self.allow_failure && self.has_only_run())
+    }
+
+    /// Whether the items that have failed so far leave the workflow intact.
+    pub fn tolerates_failed_items(&self) -> bool {
+        self.allow_failure || self.failed_items <= self.tolerated_failures
+    }
+
+    /// Whether it has finished in a way that does not imply that its dependencies have.
+    fn may_have_ended_early(&self) -> bool {
+        let state = self.state();
+        state == JobState::Cancelled || (self.follows.is_some() && state.is_finished())
+    }
+
+    /// The position of one of its jobs, from 0. The jobs after the first have consecutive IDs.
+    pub fn position(&self, job: JobId) -> u64 {
+        let second = self.jobs.iter().nth(1);
+        second.map_or(0, |second| (job + 1).saturating_sub(*second))
+    }
+
+    /// The inverse of [`Self::position`].
+    pub fn job_at(&self, position: u64) -> Option<JobId> {
+        let id = match position.checked_sub(1) {
+            None => *self.jobs.first()?,
+            Some(offset) => self.jobs.iter().nth(1)? + offset,
+        };
+        self.jobs.get(&id).copied()
     }
 
     pub fn jobs_in(&self, state: JobState) -> impl Iterator<Item = JobId> {
@@ -197,10 +232,14 @@ impl Graph {
         // Edges are never removed.
         if index.dependencies.is_empty() {
             index.dependencies.clone_from(&task.depends_on);
+            index.follows.clone_from(&task.follows);
             for dependency in &task.depends_on {
                 let index = self.tasks.entry(dependency.clone()).or_default();
                 index.dependents.insert(name.clone());
                 index.lists_items |= task.items_from.as_ref() == Some(dependency);
+                if task.follows.as_ref() == Some(dependency) {
+                    index.followers.insert(name.clone());
+                }
             }
         }
     }
@@ -208,8 +247,22 @@ impl Graph {
     /// The unfinished tasks that a task waits for. A task can be cancelled before its turn, so its
     /// dependents also wait for its dependencies.
     pub fn blockers(&self, name: &str) -> impl Iterator<Item = &String> {
-        self.walk(&self.tasks[name].dependencies, |task| {
-            (task.state() == JobState::Cancelled).then_some(&task.dependencies)
+        self.unfinished(&self.tasks[name].dependencies)
+    }
+
+    /// Like [`Self::blockers`], without the task that it follows.
+    pub fn shared_blockers(&self, name: &str) -> impl Iterator<Item = &String> {
+        let task = &self.tasks[name];
+        let names = task.dependencies.iter();
+        self.unfinished(names.filter(move |it| Some(*it) != task.follows.as_ref()))
+    }
+
+    fn unfinished<'a>(
+        &'a self,
+        names: impl IntoIterator<Item = &'a String>,
+    ) -> impl Iterator<Item = &'a String> {
+        self.walk(names, |task| {
+            task.may_have_ended_early().then_some(&task.dependencies)
         })
         .filter(|name| !self.tasks[*name].state().is_finished())
     }
@@ -220,7 +273,7 @@ impl Graph {
             return BTreeSet::new();
         }
         self.walk(&self.tasks[name].dependents, |task| {
-            (task.state() == JobState::Cancelled).then_some(&task.dependents)
+            task.may_have_ended_early().then_some(&task.dependents)
         })
         .cloned()
         .collect()

@@ -23,6 +23,15 @@ pub(super) struct TenantIndex {
     pub size: Size,
     pub jobs_with_logs: BTreeSet<JobId>,
     pub log_bytes: usize,
+    /// Pairs of a predecessor and a job or workflow that names it in `after` and has not started.
+    pub successors: BTreeSet<(u64, u64)>,
+}
+
+impl TenantIndex {
+    pub fn successors_of(&self, id: u64) -> impl Iterator<Item = u64> {
+        let pairs = self.successors.range((id, 0)..=(id, u64::MAX));
+        pairs.map(|(_, successor)| *successor)
+    }
 }
 
 impl State {
@@ -110,7 +119,11 @@ impl State {
         if let Some((key, digest)) = workflow.idempotency.clone() {
             change.map(&mut tenant.idempotency, key, (id, digest));
         }
+        for predecessor in &workflow.after {
+            change.set(&mut tenant.successors, (predecessor.id, id));
+        }
         if let Some(at) = workflow.finished_at {
+            self.woken.extend(tenant.successors_of(id));
             change.set(&mut tenant.history, (at, id));
             change.size(&mut tenant.history_size, self.graphs[&id].size);
         }
@@ -128,10 +141,14 @@ impl State {
         if let Some((key, digest)) = job.idempotency.clone() {
             change.map(&mut tenant.idempotency, key, (job.id, digest));
         }
+        for predecessor in job.predecessors() {
+            change.set(&mut tenant.successors, (predecessor.id, job.id));
+        }
         if let Some(task) = &job.task {
             let graph = self.graphs.entry(task.workflow).or_default();
             graph.index(job, task, size, change);
         } else if let Some(at) = job.finished_at {
+            self.woken.extend(tenant.successors_of(job.id));
             change.set(&mut tenant.history, (at, job.id));
             change.size(&mut tenant.history_size, size);
         }

@@ -20,6 +20,14 @@ pub(super) fn digest(bytes: &[u8]) -> String {
     format!("{:x}", Sha256::digest(bytes))
 }
 
+fn initial_state(job: &Job) -> JobState {
+    if job.predecessors().is_empty() {
+        JobState::Pending
+    } else {
+        JobState::Waiting
+    }
+}
+
 /// Whether a submission was seen before.
 pub(super) enum Submission {
     New(Option<Idempotency>),
@@ -70,6 +78,7 @@ impl State {
         spec.complete(&self.policy, config)?;
         self.check_webhooks(tenant, &spec.webhooks)?;
         self.check_input_archive(tenant, &spec)?;
+        self.check_predecessors(tenant, &spec.after)?;
         let job = Job {
             tenant: tenant.into(),
             namespace: config.namespace.clone().filter(|_| spec.image.is_some()),
@@ -118,15 +127,26 @@ impl State {
             },
         )?;
         let id = self.next_id();
-        self.insert(Box::new(Job { id, ..job }));
+        let state = initial_state(&job);
+        self.insert(Box::new(Job { id, state, ..job }));
+        self.release_successor(id);
         Ok(id)
     }
 
     pub(super) fn change_job(&mut self, id: JobId, verb: Verb) -> Result<()> {
         let job = self.job(id);
         let conflict = |why: &str| Err(Error::Conflict(format!("cannot {verb} job {id}: {why}")));
+        if job.is_batch_job() && verb == Verb::Suspend {
+            // A scheduler of release 4 would refuse to resume it.
+            self.require_level(3, "suspend")?;
+        }
         match verb {
-            _ if job.is_external() => {
+            Verb::Cancel | Verb::Rerun if job.is_batch_job() => {
+                return conflict(
+                    "it stands for a Kubernetes Job; delete that, or suspend this job",
+                );
+            }
+            _ if job.is_external() && !job.is_batch_job() => {
                 return conflict(
                     "it stands for Pods that another client owns; change or delete those",
                 );
@@ -143,7 +163,8 @@ impl State {
                         bytes: job.size,
                     },
                 )?;
-                self.reset(id, JobState::Pending);
+                self.reset(id, initial_state(job));
+                self.release_successor(id);
             }
             _ if job.state.is_finished() || verb == Verb::Rerun => {
                 return conflict(&format!("its state is {}", job.shown_state()));

@@ -6,12 +6,15 @@
 //! - A job has at most one lease. Its resources are released, and its usage is recorded, in the batch that ends the lease.
 //! - A request is validated completely before it changes anything.
 //! - Below feature level 2, no row or field is written that release 3 cannot read.
+//!   Likewise for level 3 and release 4.
 
 mod attempts;
+mod backfill;
 mod billing;
 mod cordons;
 mod crons;
 mod describe;
+mod fan_outs;
 mod files;
 mod graph;
 mod health;
@@ -23,8 +26,10 @@ mod logs;
 mod nodes;
 mod overview;
 mod pods;
+mod predecessors;
 mod renewals;
 mod requests;
+mod reruns;
 mod rollout;
 mod rows;
 mod task_inputs;
@@ -82,6 +87,8 @@ pub struct State {
     external_pods: BTreeMap<String, JobId>,
     files: FileIndex,
 
+    /// The jobs and workflows with a predecessor that has just finished. Empty after each batch.
+    woken: BTreeSet<u64>,
     /// Whether a round could decide something new.
     needs_round: bool,
     /// The nodes whose assignments may have changed.
@@ -135,12 +142,18 @@ impl State {
 
     /// Refuses a feature while a rollback to release 3 is possible.
     pub(crate) fn require_level_2(&self, field: &str) -> Result<()> {
-        if self.is_level_2() {
+        self.require_level(2, field)
+    }
+
+    fn require_level(&self, level: u32, field: &str) -> Result<()> {
+        if self.level >= level {
             return Ok(());
         }
         Err(Error::invalid(
             field,
-            "needs feature level 2; wait until all schedulers and workers are upgraded",
+            format!(
+                "needs feature level {level}; wait until all schedulers and workers are upgraded"
+            ),
         ))
     }
 

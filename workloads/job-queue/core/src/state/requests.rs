@@ -101,6 +101,9 @@ impl State {
             Request::TriggerCron(name, trigger, key) => {
                 self.trigger_cron(cron_owner(caller)?, &actor, &name, trigger, key)?
             }
+            Request::BackfillCron(name, backfill, key) => {
+                self.backfill_cron(cron_owner(caller)?, &actor, &name, &backfill, key)?
+            }
             Request::ListCrons => {
                 json!({ "items": Value::from_iter(self.rows.crons.values().filter(|cron| caller.sees(&cron.tenant)).map(cron_document)) })
             }
@@ -173,6 +176,7 @@ impl State {
     fn list_jobs(&self, caller: &Caller, filter: &Filter) -> Value {
         let matches = |job: &&Job| {
             caller.sees(&job.tenant)
+                && filter.matches_name(&job.spec.name)
                 && filter.state.is_none_or(|state| state == job.shown_state())
                 && filter
                     .queue
@@ -221,6 +225,7 @@ impl State {
             .rev();
         let mut found = older.filter(|(id, workflow)| {
             caller.sees(&workflow.tenant)
+                && filter.matches_name(&workflow.name)
                 && filter
                     .state
                     .is_none_or(|state| state == self.workflow_state(**id))

@@ -185,6 +185,8 @@ impl Rows {
 impl State {
     /// The changes since the last call.
     pub fn take_batch(&mut self) -> Batch {
+        // The next leader could not tell that a predecessor has just finished.
+        self.release_successors();
         let mut writes = std::mem::take(&mut self.writes);
         writes.extend(
             std::mem::take(&mut self.changed_rows)

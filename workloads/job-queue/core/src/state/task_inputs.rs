@@ -2,7 +2,8 @@
 
 use super::State;
 use super::jobs::MAX_TENANT_BYTES;
-use crate::job::{Job, WorkflowId};
+use super::task_release::task_of;
+use crate::job::{Job, JobState, WorkflowId};
 use crate::spec::{MAX_OUTPUT_BYTES, input_variable, parameter_variable};
 
 /// The limit on the outputs in a task's environment. Linux allows 128 KiB in a variable.
@@ -41,6 +42,24 @@ impl State {
         Vec::from_iter(self.job_outputs(id, name)).join("\n")
     }
 
+    /// The output of the job's own item, if it follows this task.
+    fn item_output(&self, job: &Job, name: &str) -> Option<&str> {
+        let item = self.followed_item(job).filter(|it| it.spec.name == name)?;
+        Some(if item.state == JobState::Succeeded {
+            item.output.as_str()
+        } else {
+            ""
+        })
+    }
+
+    /// The output of a dependency, as this job gets it.
+    pub(super) fn input_text(&self, job: &Job, name: &str) -> String {
+        match self.item_output(job, name) {
+            Some(output) => output.to_owned(),
+            None => self.task_output(task_of(job).workflow, name),
+        }
+    }
+
     /// The limit on a job's text output. The jobs of a task that lists items share a larger one.
     pub(super) fn max_output_bytes(&self, job: &Job) -> usize {
         let Some(task) = &job.task else {
@@ -56,12 +75,10 @@ impl State {
         }
     }
 
-    /// The position of a job's item, from 0. A task's jobs after the first have consecutive IDs.
+    /// The position of a job's item, from 0.
     pub(super) fn item_index(&self, job: &Job) -> Option<u64> {
         let task = job.task.as_ref().filter(|task| task.item.is_some())?;
-        let jobs = &self.graphs[&task.workflow].tasks[&job.spec.name].jobs;
-        let second = jobs.iter().nth(1);
-        Some(second.map_or(0, |second| (job.id + 1).saturating_sub(*second)))
+        Some(self.graphs[&task.workflow].tasks[&job.spec.name].position(job.id))
     }
 
     /// The outputs that a job gets. Those that its command names go into the environment first,
@@ -78,7 +95,11 @@ impl State {
             source.output_bytes > short && !names_input(job, name)
         });
         let names = task.depends_on.iter().filter(|it| Some(*it) != long_list);
-        let mut inputs: Vec<_> = names.map(|name| (name, tasks[name].output_bytes)).collect();
+        let size = |name: &str| {
+            self.item_output(job, name)
+                .map_or(tasks[name].output_bytes, str::len)
+        };
+        let mut inputs: Vec<_> = names.map(|name| (name, size(name))).collect();
         if inputs.iter().map(|(_, bytes)| bytes).sum::<usize>() > MAX_INPUT_BYTES {
             inputs.sort_by_cached_key(|(name, bytes)| (!names_input(job, name), *bytes));
         }
@@ -137,7 +158,7 @@ impl State {
         }
         for input in self.text_inputs(job) {
             if input.is_in_environment {
-                let output = self.task_output(task.workflow, input.task);
+                let output = self.input_text(job, input.task);
                 env.push((input_variable(input.task), output));
             }
         }

@@ -36,6 +36,11 @@ impl State {
         tasks.sort_by_key(|(_, task)| task.jobs.first());
         let mut document = self.workflow_summary(id);
         document["parameters"] = json!(self.rows.workflows[&id].parameters);
+        if let Some(waiting) = self.explain_predecessors(&self.rows.workflows[&id].after)
+            && !self.workflow_state(id).is_finished()
+        {
+            document["message"] = waiting.message.into();
+        }
         document["tasks"] = tasks
             .into_iter()
             .filter_map(|(_, index)| self.task_document(index))
@@ -75,7 +80,22 @@ impl State {
 
     /// A start is expected only once all unfinished dependencies run.
     pub(super) fn explain_waiting(&self, job: &Job) -> Option<Explanation> {
-        let task = job.task.as_ref()?;
+        let Some(task) = &job.task else {
+            return self.explain_predecessors(job.predecessors());
+        };
+        if let Some(waiting) = self.explain_predecessors(&self.rows.workflows[&task.workflow].after)
+        {
+            return Some(waiting);
+        }
+        if let Some(item) = self.followed_item(job).filter(|it| !it.state.is_finished()) {
+            let name = &item.spec.name;
+            let state = item.shown_state();
+            return Some(Explanation {
+                blocker: Some(Blocker::Dependency),
+                message: format!("it waits for its item in {name}: job {} ({state})", item.id),
+                ..Explanation::default()
+            });
+        }
         let graph = &self.graphs[&task.workflow];
         if task.is_throttled {
             let (scope, limit) = match graph.tasks[&job.spec.name].reached_limit() {

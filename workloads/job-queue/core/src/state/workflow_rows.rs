@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 use crate::job::{Idempotency, WorkflowId};
 use crate::scheduler::{JobId, Millis};
-use crate::spec::{CronSpec, Parameters, WebhookSpec, is_default};
+use crate::spec::{CronSpec, Parameters, Predecessor, WebhookSpec, is_default};
 
 /// A workflow. Its tasks are the jobs that name it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +27,9 @@ pub(super) struct Workflow {
     pub parallelism: Option<usize>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub webhooks: Vec<WebhookSpec>,
+    /// Empty once the workflow has started.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub after: Vec<Predecessor>,
 }
 
 impl Workflow {
@@ -47,6 +50,9 @@ pub(super) struct Cron {
     pub last_job: Option<JobId>,
     #[serde(default, skip_serializing_if = "is_default")]
     pub last_workflow: Option<WorkflowId>,
+    /// The last run of the latest backfill.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_backfill: Option<u64>,
     /// Why the last run submitted nothing.
     pub message: String,
 }

@@ -1,10 +1,10 @@
-//! Requests about workflows: submission, added tasks, cancellation, suspension and reruns.
+//! Requests about workflows: submission, added tasks, cancellation and suspension.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::State;
 use super::graph::{Size, TaskIndex};
-use super::task_release::{set_task, with_item};
+use super::task_release::{set_task, task_of, with_item};
 use super::workflow_rows::Workflow;
 use crate::api::Verb;
 use crate::error::{Error, Result, require};
@@ -21,10 +21,7 @@ impl State {
         spec: WorkflowSpec,
         idempotency: Option<Idempotency>,
     ) -> Result<WorkflowId> {
-        let (mut jobs, mut size) = self.admit_workflow(tenant, &spec)?;
-        // Only jobs have a size, so the first one accounts for the workflow's row.
-        jobs[0].size += spec.settings_size();
-        size.bytes += spec.settings_size();
+        let (jobs, size) = self.admit_workflow(tenant, &spec)?;
         self.check_limits(tenant, size)?;
         let id = self.next_id();
         let workflow = Workflow {
@@ -36,10 +33,12 @@ impl State {
             defaults: spec.defaults,
             parallelism: spec.parallelism,
             webhooks: spec.webhooks,
+            after: spec.after,
             ..Workflow::default()
         };
         self.set_workflow(id, Some(workflow));
         self.insert_tasks(id, jobs);
+        self.release_successor(id);
         Ok(id)
     }
 
@@ -50,7 +49,13 @@ impl State {
         spec: &WorkflowSpec,
     ) -> Result<(Vec<Job>, Size)> {
         self.check_webhooks(tenant, &spec.webhooks)?;
-        self.admit_tasks(tenant, self.rows.counters.last_id + 1, spec)
+        self.check_predecessors(tenant, &spec.after)?;
+        let (mut jobs, mut size) =
+            self.admit_tasks(tenant, self.rows.counters.last_id + 1, spec)?;
+        // Only jobs have a size, so the first one accounts for the workflow's row.
+        jobs[0].size += spec.settings_size();
+        size.bytes += spec.settings_size();
+        Ok((jobs, size))
     }
 
     pub(super) fn add_tasks(&mut self, id: WorkflowId, mut spec: WorkflowSpec) -> Result<()> {
@@ -71,6 +76,11 @@ impl State {
         require_same("parameters", &spec.parameters, &workflow.parameters)?;
         require_same("parallelism", &spec.parallelism, &workflow.parallelism)?;
         require_same("webhooks", &spec.webhooks, &workflow.webhooks)?;
+        require(
+            spec.after.is_empty(),
+            "after",
+            "applies only to a new workflow",
+        )?;
         spec.defaults = overlay(&workflow.defaults, &spec.defaults);
         let (jobs, size) = self.admit_tasks(&workflow.tenant, id, &spec)?;
         self.check_limits(&workflow.tenant, size)?;
@@ -89,6 +99,9 @@ impl State {
         if let Some(field) = spec.level_2_field() {
             self.require_level_2(field)?;
         }
+        if let Some(field) = spec.level_3_field() {
+            self.require_level(3, field)?;
+        }
         let new = spec
             .tasks
             .iter()
@@ -99,6 +112,7 @@ impl State {
         };
         self.check_workflow_size(id, size)?;
         spec.check(|name| self.find_task(id, name).is_some())?;
+        let followed_items = self.followed_items(id, spec)?;
         let mut jobs = Vec::new();
         for (position, task) in spec.tasks.iter().enumerate() {
             let name = &task.job.name;
@@ -115,6 +129,10 @@ impl State {
                 continue;
             }
             size.bytes += job.size * task.job_count();
+            if let Some(items) = followed_items.get(name.as_str()) {
+                size.jobs += items.jobs - 1;
+                size.bytes += job.size * (items.jobs - 1) + items.bytes;
+            }
             self.check_workflow_size(id, size)?;
             match &task.items {
                 Some(items) => jobs.extend(items.iter().map(|item| with_item(&job, item))),
@@ -122,6 +140,53 @@ impl State {
             }
         }
         Ok((jobs, size))
+    }
+
+    /// Checks that each `follows` names a fan-out. Returns the size of each follower's items if the
+    /// spec lists them, so that the limits refuse the request instead of failing the task.
+    fn followed_items<'a>(
+        &self,
+        id: WorkflowId,
+        spec: &'a WorkflowSpec,
+    ) -> Result<BTreeMap<&'a str, Size>> {
+        let tasks: BTreeMap<_, _> = spec.tasks.iter().map(|it| (&it.job.name, it)).collect();
+        let mut followers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+        let mut listed = Vec::new();
+        for task in &spec.tasks {
+            let name = task.job.name.as_str();
+            if let Some(items) = &task.items {
+                let bytes = items.iter().map(String::len).sum();
+                listed.push((
+                    name,
+                    Size {
+                        jobs: items.len(),
+                        bytes,
+                    },
+                ));
+            }
+            let Some(source) = &task.follows else {
+                continue;
+            };
+            let existing = self.find_task(id, source).and_then(|it| it.job_at(0));
+            let is_fan_out = match existing.map(|first| task_of(self.job(first))) {
+                Some(first) => first.item.is_some() || first.derives_items(),
+                None => tasks[source].is_fan_out(),
+            };
+            require(
+                is_fan_out,
+                &format!("tasks[{name}].follows"),
+                format_args!("task {source} has no items; use dependsOn"),
+            )?;
+            followers.entry(source).or_default().push(name);
+        }
+        let mut sizes = BTreeMap::new();
+        while let Some((source, size)) = listed.pop() {
+            for follower in followers.remove(source).into_iter().flatten() {
+                sizes.insert(follower, size);
+                listed.push((follower, size));
+            }
+        }
+        Ok(sizes)
     }
 
     fn find_task(&self, id: WorkflowId, name: &str) -> Option<&TaskIndex> {
@@ -136,7 +201,7 @@ impl State {
         });
         let items = jobs().filter_map(|job| job.task.as_ref()?.item.as_ref());
         (&first.spec, &first.task) == (&job.spec, &job.task)
-            && (spec.items_from.is_some() || items.eq(spec.items.iter().flatten()))
+            && (task_of(job).derives_items() || items.eq(spec.items.iter().flatten()))
     }
 
     pub(super) fn check_workflow_size(&self, id: WorkflowId, more: Size) -> Result<()> {
@@ -219,80 +284,11 @@ impl State {
         Ok(())
     }
 
-    /// Runs the failed jobs again, the task `from`, and all tasks downstream of either. With `from`,
-    /// tolerated failures stand.
-    pub(super) fn rerun_workflow(&mut self, id: WorkflowId, from: Option<&str>) -> Result<()> {
-        let (graph, state) = (&self.graphs[&id], self.workflow_state(id));
-        let from = from.map(str::to_owned);
-        if let Some(name) = &from {
-            require(
-                graph.tasks.contains_key(name),
-                "from",
-                format_args!("there is no task {name:?}"),
-            )?;
-        }
-        let mut failed = graph.failed_tasks.clone();
-        if from.is_none() {
-            let tasks = graph
-                .tasks
-                .iter()
-                .filter(|(_, task)| task.states.summary().is_failure());
-            failed.extend(tasks.map(|(name, _)| name.clone()));
-        }
-        if !state.is_finished() || (failed.is_empty() && from.is_none()) {
-            return Err(Error::Conflict(format!(
-                "cannot rerun workflow {id}: its state is {state}"
-            )));
-        }
-        let workflow = Workflow {
-            finished_at: None,
-            is_cancelled: false,
-            ..self.rows.workflows[&id].clone()
-        };
-        self.check_limits(&workflow.tenant, graph.size)?;
-        let dependents = failed.iter().flat_map(|name| &graph.tasks[name].dependents);
-        let restarted: BTreeSet<_> = graph
-            .walk(dependents.chain(&from), |task| Some(&task.dependents))
-            .cloned()
-            .collect();
-        self.set_workflow(id, Some(workflow));
-        let names = &failed | &restarted;
-        for name in &names {
-            self.reset_task(id, name, restarted.contains(name));
-        }
-        self.advance(id, names);
-        Ok(())
-    }
-
-    /// Makes the failed jobs of a task wait again, or all of them if it restarts.
-    fn reset_task(&mut self, id: WorkflowId, name: &str, restarts: bool) {
-        let jobs = self.graphs[&id].tasks[name].jobs.clone();
-        for (position, job) in jobs.into_iter().enumerate() {
-            let Job { state, task, .. } = self.job(job);
-            let lists_items_again =
-                restarts && task.as_ref().is_some_and(|task| task.items_from.is_some());
-            if lists_items_again && position > 0 {
-                self.delete_job(job);
-            } else if restarts || state.is_failure() {
-                self.reset(job, JobState::Waiting);
-                self.update(job, |job| {
-                    // Its inputs may change, so its progress and results no longer count. It may
-                    // end without an attempt that replaces them, as an empty fan-out does.
-                    if restarts {
-                        (job.checkpoint, job.files) = (None, Vec::new());
-                    }
-                    set_task(job, |task| {
-                        task.is_throttled = false;
-                        task.item.take_if(|_| lists_items_again);
-                    });
-                });
-            }
-        }
-    }
-
     pub(super) fn workflow_state(&self, id: WorkflowId) -> JobState {
         let (workflow, graph) = (&self.rows.workflows[&id], &self.graphs[&id]);
         match graph.states.summary() {
+            // It has not started, so no task has an outcome of its own.
+            state if !workflow.after.is_empty() => state,
             state if state.is_finished() && graph.failed_tasks.is_empty() => JobState::Succeeded,
             state if state.is_finished() && workflow.is_cancelled => JobState::Cancelled,
             state if state.is_finished() => JobState::Failed,
@@ -312,6 +308,8 @@ fn into_task(mut job: Job, workflow: WorkflowId, spec: &TaskSpec) -> Job {
         depends_on: spec.depends_on.clone(),
         when: spec.when,
         items_from: spec.items_from.clone(),
+        follows: spec.follows.clone(),
+        fail_fast: spec.fail_fast,
         parallelism: spec.parallelism,
         tolerated_failures: spec.tolerated_failures,
         allow_failure: spec.allow_failure,

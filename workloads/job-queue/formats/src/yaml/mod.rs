@@ -51,7 +51,7 @@ impl Place {
             (_, "resources" | "replicas" | "retries" | "parallelism" | "toleratedFailures") => {
                 Self::Typed
             }
-            (_, "allowFailure" | "paused") => Self::Typed,
+            (_, "allowFailure" | "failFast" | "paused" | "id") => Self::Typed,
             _ if key.ends_with("Seconds") => Self::Typed,
             _ => Self::Field,
         }

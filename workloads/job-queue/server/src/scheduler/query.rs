@@ -31,7 +31,7 @@ fn is_submission(uri: &Uri) -> bool {
     let segments: Vec<_> = uri.path().split('/').skip(3).collect();
     matches!(
         segments[..],
-        ["jobs" | "workflows"] | ["crons", _, "trigger"]
+        ["jobs" | "workflows"] | ["crons", _, "trigger" | "backfill"]
     )
 }
 
@@ -47,7 +47,7 @@ impl Query {
         if request.headers().contains_key(IDEMPOTENCY_KEY) && !is_submission(request.uri()) {
             return Err(bad_request(
                 "Idempotency-Key",
-                "applies only to the submission of a job or a workflow, and to a trigger",
+                "applies only to the submission of a job or a workflow, a trigger and a backfill",
             ));
         }
         let parameters = Parameters::of(request.uri(), &[known, &["tenant"]].concat())?;
@@ -115,6 +115,7 @@ impl Query {
                 "state",
                 "a state such as Pending, Running, Succeeded or Failed",
             )?,
+            name: self.get("name", "text")?,
             queue: self.get("queue", "a name")?,
             workflow: self.number("workflow")?,
             before: self.number("before")?,

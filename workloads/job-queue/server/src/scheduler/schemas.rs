@@ -43,6 +43,8 @@ pub struct Watch {
 #[into_params(parameter_in = Query)]
 pub struct ListQuery {
     state: Option<JobState>,
+    /// Only names that contain this text, in any case.
+    name: Option<String>,
     /// Only lower IDs.
     before: Option<u64>,
     #[param(minimum = 1, maximum = 1000)]
@@ -177,6 +179,8 @@ pub struct Workflow {
     tasks: Option<Vec<Task>>,
     /// Absent in lists.
     parameters: Option<BTreeMap<String, String>>,
+    /// What it waits for, before it has started. Absent in lists.
+    message: Option<String>,
 }
 
 #[derive(Deserialize, ToSchema)]
@@ -221,7 +225,25 @@ pub struct Cron {
     next_at: Option<String>,
     last_job: Option<u64>,
     last_workflow: Option<u64>,
+    /// The last run of the latest backfill.
+    last_backfill: Option<u64>,
     message: String,
+}
+
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub struct BackfillRun {
+    /// The ID of the job or workflow.
+    id: u64,
+    #[schema(format = DateTime)]
+    scheduled_at: String,
+    /// The values of `timeParameters`.
+    parameters: BTreeMap<String, String>,
+}
+
+#[derive(ToSchema)]
+pub struct BackfillRunList {
+    items: Vec<BackfillRun>,
 }
 
 /// A tenant or a queue.

@@ -11,11 +11,34 @@ impl Job {
     pub(crate) fn is_batch_job(&self) -> bool {
         self.pod_state.as_ref().is_some_and(|it| it.is_batch_job)
     }
+
+    fn set_group(&mut self, group: &PodGroup) {
+        self.spec = JobSpec {
+            name: group.name.clone(),
+            queue: group.queue.clone(),
+            resources: group.pods[0].requirements.resources.clone(),
+            replicas: Some(group.pods.len() as u32),
+            ..JobSpec::default()
+        };
+        self.size = serde_json::to_vec(&group.pods).map_or(0, |json| json.len());
+        self.priority = group.priority;
+        self.pods.clone_from(&group.pods);
+        self.pod_state = group.is_batch_job.then(|| {
+            Box::new(PodState {
+                is_batch_job: true,
+                ..PodState::default()
+            })
+        });
+    }
 }
 
 impl State {
     /// Gives each new group a job, and cancels pending jobs whose group has changed or is gone.
-    pub(super) fn set_pod_groups(&mut self, mut groups: Vec<PodGroup>) {
+    pub(super) fn set_pod_groups(
+        &mut self,
+        mut groups: Vec<PodGroup>,
+        batch_job_uids: Option<&BTreeSet<String>>,
+    ) {
         if !self.is_level_2() {
             groups.retain(|group| !group.pods.iter().any(|pod| pod.requirements.is_delegated));
         }
@@ -25,6 +48,11 @@ impl State {
             .copied()
             .filter(|id| self.job(*id).lease.is_none())
             .collect();
+        // A replacement would not be suspended, so a held job stays until its Job is surely gone.
+        outdated.retain(|id| {
+            let job = self.job(*id);
+            !job.is_suspended || batch_job_uids.is_some_and(|uids| !uids.contains(&job.pods[0].uid))
+        });
         for group in &groups {
             let job = group
                 .pods
@@ -34,6 +62,8 @@ impl State {
             let Some(job) = job else { continue };
             if job.pods == group.pods && job.spec.queue == group.queue {
                 outdated.remove(&job.id);
+            } else if job.shown_state() == JobState::Suspended {
+                self.update(job.id, |job| job.set_group(group));
             } else if group.is_batch_job && group.pods.len() > job.pods.len() {
                 self.stop(
                     job.id,
@@ -54,34 +84,19 @@ impl State {
                 .pods
                 .iter()
                 .all(|pod| !self.external_pods.contains_key(&pod.uid));
-            let Some(first) = group.pods.first().filter(|_| is_new) else {
+            if !is_new || group.pods.is_empty() {
                 continue;
-            };
-            let job = Job {
-                spec: JobSpec {
-                    name: group.name,
-                    queue: group.queue,
-                    resources: first.requirements.resources.clone(),
-                    replicas: Some(group.pods.len() as u32),
-                    ..JobSpec::default()
-                },
+            }
+            let mut job = Job {
                 namespace: self
                     .policy
                     .tenant(&group.tenant)
                     .and_then(|tenant| tenant.namespace.clone()),
-                size: serde_json::to_vec(&group.pods).map_or(0, |json| json.len()),
                 tenant: group.tenant.clone(),
-                priority: group.priority,
                 submitted_at: self.now,
-                pods: group.pods,
-                pod_state: group.is_batch_job.then(|| {
-                    Box::new(PodState {
-                        is_batch_job: true,
-                        ..PodState::default()
-                    })
-                }),
                 ..Job::default()
             };
+            job.set_group(&group);
             // At the tenant's limit, the group waits and is offered again.
             if let Ok(id) = self.enqueue(job) {
                 self.audit(&group.tenant, "kubernetes", "submit", format!("jobs/{id}"));

@@ -36,7 +36,7 @@ impl State {
             self.apply_report(report, |node| node.starts_with(NODE_PREFIX));
         }
         // After the exits, so that a requeued batch/v1 Job does not restart with its old size.
-        self.set_pod_groups(sync.groups);
+        self.set_pod_groups(sync.groups, sync.batch_job_uids.as_ref());
     }
 
     fn set_kubernetes_nodes(&mut self, mut nodes: Vec<Node>) {

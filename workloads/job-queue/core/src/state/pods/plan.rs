@@ -44,6 +44,9 @@ impl State {
     }
 
     fn add_waiting_jobs(&self, plan: &mut PodPlan) {
+        let external = self.external_pods.iter();
+        let held = external.filter(|(_, id)| self.job(**id).is_suspended);
+        plan.held = held.map(|(uid, id)| (uid.clone(), *id)).collect();
         let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
         for (id, wait) in pod_waits(&self.snapshot) {
             let job = self.job(id);
@@ -65,15 +68,12 @@ impl State {
     }
 
     fn small_inputs(&self, job: &Job) -> BTreeMap<String, String> {
-        let Some(task) = &job.task else {
-            return BTreeMap::new();
-        };
         let inputs = self
             .text_inputs(job)
             .into_iter()
             .filter(|it| it.is_in_environment);
         inputs
-            .map(|it| (it.task.into(), self.task_output(task.workflow, it.task)))
+            .map(|it| (it.task.into(), self.input_text(job, it.task)))
             .collect()
     }
 

@@ -123,3 +123,31 @@ fn level_1_refuses_new_features_by_name() {
     fixture.call_as(&Caller::Admin(None), cordon).unwrap_err();
     check_store(&fixture);
 }
+
+#[test]
+fn level_2_refuses_what_release_4_cannot_read() {
+    let mut fixture = Fixture::at_level(2, json!({}));
+    fixture
+        .call(crons::put("c", "* * * * *", "Forbid"))
+        .unwrap();
+    let id = fixture.submit(json!({})).unwrap();
+    let cron = json!({
+        "schedule": "@daily", "timeParameters": { "d": "%F" }, "timeOffset": "-1d", "job": {},
+    });
+    let period = json!({ "from": "1970-01-01", "to": "1970-01-01" });
+    for result in [
+        fixture.call(submission(json!({ "after": [{ "id": id }] }))),
+        fixture.submit_yaml("{after: [{id: 1}], tasks: []}"),
+        fixture.submit_yaml("tasks: [{name: b, follows: a}]"),
+        fixture.submit_yaml("tasks: [{name: a, items: [x], failFast: true}]"),
+        fixture.call(Request::PutCron("c".into(), from_value(cron).unwrap())),
+        fixture.call(Request::BackfillCron(
+            "c".into(),
+            from_value(period).unwrap(),
+            None,
+        )),
+    ] {
+        let message = result.unwrap_err().to_string();
+        assert!(message.contains("needs feature level 3"), "{message}");
+    }
+}

@@ -1,6 +1,7 @@
 //! Scenarios for the leader's state, with one scripted worker. After every step, a state loaded from the store must be equal.
 
 mod attempts;
+mod backfill;
 mod billing;
 mod crons;
 mod downtime;
@@ -8,11 +9,13 @@ mod explanations;
 mod fan_outs;
 mod feature_level;
 mod files;
+mod followers;
 mod history;
 mod job_access;
 mod log_frames;
 mod maintenance;
 mod pods;
+mod predecessors;
 mod queries;
 mod tenants;
 mod validation;
@@ -116,7 +119,7 @@ impl Fixture {
     }
 
     fn with(settings: Value) -> Self {
-        Self::at_level(2, settings)
+        Self::at_level(crate::machine::FORMAT, settings)
     }
 
     fn at_level(level: u32, settings: Value) -> Self {

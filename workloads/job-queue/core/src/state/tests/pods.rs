@@ -425,3 +425,38 @@ fn feature_level_1_stores_no_pod_state() {
             .all(|job| job.pod_state.is_none())
     );
 }
+
+#[test]
+fn a_batch_job_stays_held_through_changes_until_it_is_resumed_or_deleted() {
+    let mut fixture = Fixture::on_kubernetes();
+    let change = |fixture: &mut Fixture, verb| fixture.state.change_job(1, verb).unwrap();
+    let hold = |fixture: &mut Fixture, ranks: u32| {
+        change(fixture, Verb::Suspend);
+        let assignment = fixture.state.pod_plan().batch_jobs.remove(0);
+        assert_eq!((assignment.ranks, assignment.stop.is_some()), (ranks, true));
+        let reports = (0..ranks).map(|rank| proto::Report {
+            id: Some(ProcessId {
+                rank,
+                ..assignment.id
+            }),
+            exit: Some(Exit::interrupted("its Job was suspended")),
+            ..Default::default()
+        });
+        fixture.observe(|it| it.reports = reports.collect());
+    };
+    fixture.observe(|it| it.groups = vec![batch_job(2)]);
+    hold(&mut fixture, 2);
+    for groups in [Vec::new(), vec![batch_job(1)]] {
+        fixture.observe(|it| {
+            it.groups = groups;
+            it.batch_job_uids = Some(["uid0".to_owned()].into());
+        });
+        let plan = fixture.state.pod_plan();
+        assert_eq!((plan.held["uid0"], plan.batch_jobs.len()), (1, 0));
+    }
+    change(&mut fixture, Verb::Resume);
+    fixture.observe(|it| it.groups = vec![batch_job(1)]);
+    hold(&mut fixture, 1);
+    fixture.observe(|it| it.batch_job_uids = Some(BTreeSet::new()));
+    assert_eq!(fixture.job(1)["state"], "Cancelled");
+}

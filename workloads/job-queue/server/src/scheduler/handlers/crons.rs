@@ -6,7 +6,7 @@ use axum::extract::{Path, Request as HttpRequest, State};
 use axum::response::IntoResponse;
 use http::StatusCode;
 use quorate_job_queue_core::api::Request;
-use quorate_job_queue_core::spec::{CronSpec, Trigger};
+use quorate_job_queue_core::spec::{Backfill, CronSpec, Trigger};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
@@ -14,7 +14,7 @@ use super::dispatch::{Reply, Shared, list, respond};
 use crate::scheduler::handle::Handle;
 use crate::scheduler::query::{Query, document, idempotency_key, optional_document};
 use crate::scheduler::schemas::{
-    Cron, CronList, CronRun, Idempotency, InvalidPath, Tenant, Watch, WriteErrors,
+    BackfillRunList, Cron, CronList, CronRun, Idempotency, InvalidPath, Tenant, Watch, WriteErrors,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Handle>> {
@@ -25,6 +25,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Handle>> {
         .routes(routes!(pause_cron))
         .routes(routes!(resume_cron))
         .routes(routes!(trigger_cron))
+        .routes(routes!(backfill_cron))
 }
 
 /// Lists the cron jobs.
@@ -117,5 +118,26 @@ async fn trigger_cron(
     let (query, key) = (Query::of(&request, &[])?, idempotency_key(&request)?);
     let trigger = optional_document(request).await?;
     let response = respond(handle, query, Request::TriggerCron(name, trigger, key)).await?;
+    Ok((StatusCode::CREATED, response).into_response())
+}
+
+/// Submits a cron job's runs for a past period.
+#[utoipa::path(
+    post, path = "/api/v1/crons/{name}/backfill",
+    params(("name" = String, Path), Idempotency, Tenant),
+    request_body = Backfill,
+    responses(
+        (status = 201, description = "Submitted", body = BackfillRunList), WriteErrors, InvalidPath,
+    ),
+)]
+async fn backfill_cron(
+    State(handle): Shared,
+    Path(name): Path<String>,
+    request: HttpRequest,
+) -> Reply {
+    let query = Query::of(&request, &[])?;
+    let key = idempotency_key(&request)?;
+    let backfill = document(request).await?;
+    let response = respond(handle, query, Request::BackfillCron(name, backfill, key)).await?;
     Ok((StatusCode::CREATED, response).into_response())
 }

@@ -50,7 +50,7 @@ async fn list_jobs(State(handle): Shared, request: HttpRequest) -> Reply {
         request,
         Request::ListJobs,
         &[
-            "watch", "state", "before", "limit", "queue", "workflow", "since",
+            "watch", "state", "name", "before", "limit", "queue", "workflow", "since",
         ],
     )
     .await

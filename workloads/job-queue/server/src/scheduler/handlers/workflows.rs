@@ -39,7 +39,7 @@ async fn list_workflows(State(handle): Shared, request: HttpRequest) -> Reply {
         handle,
         request,
         Request::ListWorkflows,
-        &["watch", "state", "before", "limit"],
+        &["watch", "state", "name", "before", "limit"],
     )
     .await
 }

@@ -1,0 +1,160 @@
+//! `after`: jobs and workflows that wait for earlier ones.
+//!
+//! A predecessor exists before its successor, so there are no cycles. An unmet condition ends the
+//! successor in the batch that finishes the predecessor. A predecessor that has left the history
+//! therefore counts as met.
+
+use std::collections::BTreeSet;
+
+use super::State;
+use super::task_release::NotRun;
+use crate::error::{Result, require};
+use crate::job::JobState;
+use crate::scheduler::{Blocker, Explanation};
+use crate::spec::{Condition, MAX_DEPENDENCIES, Predecessor};
+
+/// What jobs and workflows have in common.
+struct Submitted<'a> {
+    noun: &'static str,
+    tenant: &'a str,
+    state: JobState,
+    /// Empty once it has started.
+    after: &'a [Predecessor],
+}
+
+impl State {
+    fn submitted(&self, id: u64) -> Option<Submitted<'_>> {
+        if let Some(job) = self.rows.jobs.get(&id) {
+            return Some(Submitted {
+                noun: "job",
+                tenant: &job.tenant,
+                state: job.shown_state(),
+                after: job.predecessors(),
+            });
+        }
+        self.rows.workflows.get(&id).map(|workflow| Submitted {
+            noun: "workflow",
+            tenant: &workflow.tenant,
+            state: self.workflow_state(id),
+            after: &workflow.after,
+        })
+    }
+
+    pub(super) fn check_predecessors(&self, tenant: &str, after: &[Predecessor]) -> Result<()> {
+        require(
+            after.len() <= MAX_DEPENDENCIES,
+            "after",
+            format_args!("may have at most {MAX_DEPENDENCIES} entries"),
+        )?;
+        for &Predecessor { id, .. } in after {
+            self.require_level(3, "after")?;
+            require(
+                self.submitted(id).is_some_and(|it| it.tenant == tenant),
+                "after",
+                format_args!("this tenant has no job or workflow {id}"),
+            )?;
+            require(
+                self.rows.jobs.get(&id).is_none_or(|job| job.task.is_none()),
+                "after",
+                format_args!("job {id} is a task; name its workflow"),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// Describes a predecessor that has not finished. One that ended before its turn stands for
+    /// its own predecessors, so that cancelling a link does not split a chain into two.
+    pub(super) fn unfinished_predecessor(&self, after: &[Predecessor]) -> Option<String> {
+        let mut ids: BTreeSet<_> = after.iter().map(|it| it.id).collect();
+        // Edges lead to lower IDs, so no ID is visited twice.
+        while let Some(id) = ids.pop_last() {
+            let Some(earlier) = self.submitted(id) else {
+                continue;
+            };
+            if !earlier.state.is_finished() {
+                return Some(format!("{} {id} ({})", earlier.noun, earlier.state));
+            }
+            ids.extend(earlier.after.iter().map(|it| it.id));
+        }
+        None
+    }
+
+    pub(super) fn explain_predecessors(&self, after: &[Predecessor]) -> Option<Explanation> {
+        Some(Explanation {
+            blocker: Some(Blocker::Dependency),
+            message: format!("it waits for {}", self.unfinished_predecessor(after)?),
+            ..Explanation::default()
+        })
+    }
+
+    fn unmet_condition(&self, &Predecessor { id, when }: &Predecessor) -> Option<NotRun> {
+        let earlier = self.submitted(id).filter(|it| it.state.is_finished())?;
+        let (state, cause) = match when {
+            Condition::Succeeded if earlier.state.is_failure() => {
+                (JobState::UpstreamFailed, "did not succeed")
+            }
+            Condition::Succeeded if earlier.state == JobState::Skipped => {
+                (JobState::Skipped, "was skipped")
+            }
+            Condition::Failed if !earlier.state.is_failure() => (JobState::Skipped, "did not fail"),
+            _ => return None,
+        };
+        Some((state, format!("{} {id} {cause}", earlier.noun)))
+    }
+
+    /// A loop and not a recursion, because a failure may end a chain of thousands.
+    pub(super) fn release_successors(&mut self) {
+        while let Some(id) = self.woken.pop_first() {
+            match self.submitted(id) {
+                Some(ended) if ended.state.is_finished() => {
+                    let successors = Vec::from_iter(self.tenants[ended.tenant].successors_of(id));
+                    self.woken.extend(successors);
+                }
+                Some(_) => self.release_successor(id),
+                None => {}
+            }
+        }
+    }
+
+    /// Otherwise the late runs of a backfill would expire before their turn.
+    fn restart_deadline(&mut self, id: u64) {
+        let now = self.now;
+        let job = self.job(id);
+        if job.spec.deadline_seconds.is_some() && !job.state.is_finished() {
+            self.update(id, |job| job.submitted_at = now);
+        }
+    }
+
+    /// Starts or ends an unfinished job or workflow, if its predecessors have decided that.
+    pub(super) fn release_successor(&mut self, id: u64) {
+        let after = self.submitted(id).expect("the successor exists").after;
+        let unmet = after.iter().find_map(|it| self.unmet_condition(it));
+        if after.is_empty() || (unmet.is_none() && self.unfinished_predecessor(after).is_some()) {
+            return;
+        }
+        match (self.rows.workflows.get(&id).cloned(), unmet) {
+            (None, _) if self.job(id).state != JobState::Waiting => {}
+            (None, None) => {
+                self.restart_deadline(id);
+                self.update(id, |job| job.state = JobState::Pending);
+            }
+            (None, Some((state, message))) => self.finish(id, state, message),
+            (Some(mut workflow), None) => {
+                for job in self.workflow_jobs(id) {
+                    self.restart_deadline(job);
+                }
+                workflow.after.clear();
+                self.set_workflow(id, Some(workflow));
+                self.advance(id, self.graphs[&id].tasks.keys().cloned().collect());
+            }
+            (Some(_), Some((state, message))) => {
+                for job in self.workflow_jobs(id) {
+                    if !self.job(job).state.is_finished() {
+                        self.finish(job, state, message.clone());
+                    }
+                }
+                self.finish_workflow_if_done(id);
+            }
+        }
+    }
+}
