@@ -43,6 +43,9 @@ pub(super) enum JobsCommand {
         /// List only this state, such as Pending.
         #[arg(long, conflicts_with = "id")]
         state: Option<String>,
+        /// List only names that contain this text.
+        #[arg(long, value_name = "TEXT", conflicts_with = "id")]
+        name: Option<String>,
         /// How many of the newest to list.
         #[arg(long, default_value_t = 50, conflicts_with = "id")]
         limit: usize,
@@ -63,7 +66,7 @@ pub(super) enum JobsCommand {
     Explain(Id),
     /// Cancels jobs or workflows.
     Cancel(Ids),
-    /// Stops jobs or workflows until they are resumed.
+    /// Stops jobs, workflows or queued Kubernetes Jobs until they are resumed.
     Suspend(Ids),
     /// Resumes suspended jobs or workflows.
     Resume(Ids),
@@ -99,6 +102,8 @@ pub(super) enum JobsCommand {
         #[arg(long, value_name = "KEY")]
         idempotency_key: Option<String>,
     },
+    /// Runs a cron job for each scheduled time of a past period, oldest first.
+    Backfill(BackfillArgs),
     /// Shows the use of queues, and the use and health of nodes.
     Top,
     /// Keeps new jobs off a worker. Needs the administrator's token.
@@ -110,7 +115,7 @@ pub(super) enum JobsCommand {
         #[command(flatten)]
         node: NodeName,
         /// Requeue the jobs that still run after this time. [default: scheduling.drainTimeoutSeconds]
-        #[arg(long, value_name = "SECONDS")]
+        #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>)]
         timeout: Option<u64>,
         /// Return at once.
         #[arg(short, long)]
@@ -130,6 +135,30 @@ pub(super) enum JobsCommand {
     },
     /// Prints the audit log.
     Audit,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct BackfillArgs {
+    #[command(flatten)]
+    pub cron: CronName,
+    /// The first date or time that `timeParameters` get, such as 2027-01-01 or 2027-01-01T06:00.
+    #[arg(long, value_name = "DATE")]
+    pub from: String,
+    /// The last one. A date includes its whole day.
+    #[arg(long, value_name = "DATE")]
+    pub to: String,
+    /// The most runs at once. More than 1 needs `concurrencyPolicy: Allow`.
+    #[arg(long, value_name = "N", default_value_t = 1)]
+    pub parallelism: usize,
+    /// Set another parameter for all runs.
+    #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
+    pub param: Vec<(String, String)>,
+    /// Print the IDs and return at once.
+    #[arg(short, long)]
+    pub detach: bool,
+    /// A repeated backfill with this key returns the first one's runs.
+    #[arg(long, value_name = "KEY")]
+    pub idempotency_key: Option<String>,
 }
 
 #[derive(Debug, Args)]

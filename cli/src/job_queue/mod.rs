@@ -2,7 +2,9 @@
 
 mod args;
 mod array;
+mod backfill;
 mod download;
+mod failures;
 mod follow;
 mod frames;
 mod inputs;
@@ -24,7 +26,7 @@ use serde_json::{Value, json};
 
 use crate::output::print;
 pub(crate) use args::JobsArgs;
-use args::{CronName, Format, Id, Ids, JobsCommand, NodeName};
+use args::{BackfillArgs, CronName, Format, Id, Ids, JobsCommand, NodeName};
 use submit::Submitted;
 use submit_args::SubmitArgs;
 
@@ -81,6 +83,7 @@ impl Command {
                 workflows,
                 workflow,
                 state,
+                name,
                 limit,
                 ..
             } => {
@@ -91,6 +94,7 @@ impl Command {
                 };
                 let filter = [
                     ("state", state),
+                    ("name", name),
                     ("workflow", workflow.map(|id| id.to_string())),
                 ];
                 self.list(
@@ -138,6 +142,7 @@ impl Command {
                 let run = client.post_once(&path, &body, idempotency_key).await?;
                 self.wait_or_detach(&run, detach).await
             }
+            JobsCommand::Backfill(args) => self.backfill(&args).await,
             JobsCommand::Top => self.top().await,
             JobsCommand::Cordon(node) => self.change_node(node, "cordon", false).await,
             JobsCommand::Uncordon(node) => self.change_node(node, "uncordon", false).await,
@@ -189,6 +194,22 @@ impl Command {
                     .await
             }
         }
+    }
+
+    async fn backfill(&self, args: &BackfillArgs) -> Result<()> {
+        let mut runs = backfill::submit(&self.client, args).await?;
+        if args.detach {
+            return self.print(&runs, backfill::ids);
+        }
+        let failed = backfill::follow_runs(&self.client, &mut runs).await?;
+        self.print(&runs, |runs| table(backfill::RUNS, &runs["items"]))?;
+        ensure!(
+            failed.is_empty(),
+            "some runs did not succeed; `{} jobs rerun {}` repeats them",
+            crate::invocation::command(),
+            failed.join(" ")
+        );
+        Ok(())
     }
 
     async fn job(&self, id: u64) -> Result<u64> {
@@ -267,6 +288,9 @@ impl Command {
             );
         } else {
             self.print(&finished, details)?;
+            if is_text {
+                eprint!("{}", failures::summary(&self.client, &finished).await);
+            }
         }
         if finished["state"] != "Succeeded" {
             if finished["state"] == "Failed"

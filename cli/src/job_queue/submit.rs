@@ -31,8 +31,15 @@ pub(super) async fn submit(client: &Client, args: &SubmitArgs) -> Result<Submitt
         None => from_flags(&args.job),
     };
     let (mut spec, cron) = split_cron(document, args)?;
+    if !args.after.is_empty() {
+        ensure!(
+            spec["after"].is_null(),
+            "--after cannot be combined with `after` in the file"
+        );
+        spec["after"] = json!(args.after);
+    }
     if let Some(array) = &args.array {
-        spec = to_array(spec, array)?;
+        spec = to_array(spec, array, args)?;
     }
     set_parameters(&mut spec, &args.param)?;
     let base = args.file.as_deref().and_then(Path::parent);
@@ -104,7 +111,7 @@ fn split_cron(mut document: Value, args: &SubmitArgs) -> Result<(Value, Option<(
 }
 
 /// A job array is a workflow with one fan-out task.
-fn to_array(mut task: Value, array: &JobArray) -> Result<Value> {
+fn to_array(mut task: Value, array: &JobArray, args: &SubmitArgs) -> Result<Value> {
     ensure!(
         !is_workflow(&task),
         "--array needs a job; in a workflow, give a task `items`"
@@ -116,12 +123,20 @@ fn to_array(mut task: Value, array: &JobArray) -> Result<Value> {
     if let Some(limit) = array.parallelism {
         task["parallelism"] = limit.into();
     }
-    // A webhook is called once for the array, not for each item.
-    let webhooks = take(&mut task, "webhooks");
-    let mut workflow = json!({ "name": task["name"], "tasks": [task] });
-    if let Some(webhooks) = webhooks {
-        workflow["webhooks"] = webhooks;
+    if let Some(count) = args.tolerated_failures {
+        task["toleratedFailures"] = count.into();
     }
+    if args.fail_fast {
+        task["failFast"] = true.into();
+    }
+    let mut workflow = json!({ "name": task["name"] });
+    // These apply once to the array, not to each item.
+    for field in ["webhooks", "after"] {
+        if let Some(value) = take(&mut task, field) {
+            workflow[field] = value;
+        }
+    }
+    workflow["tasks"] = json!([task]);
     Ok(workflow)
 }
 

@@ -7,6 +7,7 @@ use quorate_job_queue_files::Exclude;
 use serde_json::{Value, json};
 
 use super::array::JobArray;
+use crate::units;
 
 #[derive(Debug, Args)]
 pub(super) struct SubmitArgs {
@@ -34,6 +35,20 @@ pub(super) struct SubmitArgs {
     /// Run the job for each number, which it gets in QUORATE_ITEM. 1-100%20 runs 20 at a time.
     #[arg(long, value_name = "RANGES")]
     pub array: Option<JobArray>,
+    /// How many items of the array may fail while it still succeeds. [default: 0]
+    #[arg(
+        long,
+        value_name = "N",
+        requires = "array",
+        conflicts_with = "workflow"
+    )]
+    pub tolerated_failures: Option<u64>,
+    /// Cancel the rest of the array once more items have failed than are tolerated.
+    #[arg(long, requires = "array", conflicts_with = "workflow")]
+    pub fail_fast: bool,
+    /// Wait for these jobs or workflows. WHEN is succeeded (the default), failed or always.
+    #[arg(long, value_name = "ID[:WHEN]", value_delimiter = ',', value_parser = predecessor, conflicts_with_all = ["cron", "workflow"])]
+    pub after: Vec<Value>,
     /// Leave matching files and folders out of input folders, such as .venv or '*.pyc'.
     #[arg(long, value_name = "GLOB")]
     pub exclude: Vec<Exclude>,
@@ -59,8 +74,8 @@ pub(super) struct JobFlags {
     /// Cores, such as 500m. [default: 1]
     #[arg(long)]
     pub cpu: Option<String>,
-    /// Memory, such as 1Gi.
-    #[arg(long)]
+    /// Memory, such as 512Mi or 4GB.
+    #[arg(long, value_name = "SIZE", value_parser = memory)]
     pub memory: Option<String>,
     /// GPUs, or a fraction of one.
     #[arg(long)]
@@ -74,11 +89,11 @@ pub(super) struct JobFlags {
     /// How often to retry a failure.
     #[arg(long, value_name = "N")]
     pub retries: Option<u32>,
-    /// The limit on each attempt. It lets the job backfill.
-    #[arg(long, value_name = "SECONDS")]
+    /// The limit on each attempt, such as 90s or 1h30m. It lets the job use gaps in the schedule.
+    #[arg(long, value_name = "DURATION", value_parser = units::seconds::<u64>)]
     pub timeout: Option<u64>,
     /// The limit on the whole job, with its waits and retries.
-    #[arg(long, value_name = "SECONDS")]
+    #[arg(long, value_name = "DURATION", value_parser = units::seconds::<u64>)]
     pub deadline: Option<u64>,
     /// An environment variable.
     #[arg(short, long, value_name = "NAME=VALUE", value_parser = pair)]
@@ -119,6 +134,23 @@ pub(super) fn pair(text: &str) -> Result<(String, String), &'static str> {
     text.split_once('=')
         .map(|(name, value)| (name.into(), value.into()))
         .ok_or("write NAME=VALUE")
+}
+
+/// A size, or one of the other Kubernetes quantities that the schedulers take, such as 0 or 1e9.
+fn memory(text: &str) -> Result<String, String> {
+    match units::size(text) {
+        Ok(bytes) => Ok(bytes.to_string()),
+        Err(_) if text.parse::<f64>().is_ok() => Ok(text.into()),
+        Err(error) => Err(error),
+    }
+}
+
+fn predecessor(text: &str) -> Result<Value, &'static str> {
+    let (id, when) = text.split_once(':').unwrap_or((text, "succeeded"));
+    match (id.parse::<u64>(), when) {
+        (Ok(id), "succeeded" | "failed" | "always") => Ok(json!({ "id": id, "when": when })),
+        _ => Err("write an ID, such as 12, 12:failed or 12:always"),
+    }
 }
 
 fn secret_variable(text: &str) -> Result<(String, Value), &'static str> {

@@ -1,6 +1,6 @@
 //! batch/v1 Jobs that join a queue by a label. The tenant has quota for two of their Pods.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
 use super::tenant::{ENDLESS, Tenant, pod_spec};
@@ -61,4 +61,36 @@ pub fn check_preemption(tenant: &Tenant) -> Result<()> {
     wait_ready(tenant, "eager", 0)?;
     tenant.delete(&["job", "eager", "low"])?;
     tenant.wait_used("cpu", Value::Null)
+}
+
+pub fn check_hold(tenant: &Tenant) -> Result<()> {
+    create(
+        tenant,
+        "held",
+        ENDLESS,
+        json!({ "suspend": true, "completions": 9 }),
+    )?;
+    wait_ready(tenant, "held", 1)?;
+    let jobs = tenant.wait_api("jobs?name=held", |it| it["items"][0].is_object())?;
+    let id = jobs["items"][0]["id"].as_u64().context("no ID")?;
+    tenant.change(id, "suspend")?;
+    tenant.wait_event("held", "it is held")?;
+    let grow = [
+        "patch",
+        "job",
+        "held",
+        "-p",
+        r#"{"spec":{"parallelism":2}}"#,
+    ];
+    tenant.cluster.kubectl(&grow)?;
+    let job = tenant.wait_job(id, "replicas", json!(2))?;
+    ensure!(job["state"] == "Suspended", "{job}");
+    wait_ready(tenant, "held", 0)?;
+    tenant.change(id, "resume")?;
+    wait_ready(tenant, "held", 2)?;
+
+    tenant.change(id, "suspend")?;
+    tenant.wait_used("cpu", Value::Null)?;
+    tenant.delete(&["job", "held"])?;
+    tenant.wait_job(id, "state", json!("Cancelled")).map(drop)
 }

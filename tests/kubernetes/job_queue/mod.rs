@@ -52,7 +52,8 @@ const FAST_CHECKS: [Check; 9] = [
 ];
 
 /// The checks of a round run in parallel. Each needs its tenant's whole quota.
-const SOAK_ROUNDS: [&[Check]; 3] = [
+const SOAK_ROUNDS: [&[Check]; 4] = [
+    &[("a held Job", BATCH, batch_jobs::check_hold)],
     &[
         ("a LimitRange", LIMITED, admission::check_limit_range),
         ("a preempted Job", BATCH, batch_jobs::check_preemption),

@@ -78,11 +78,15 @@ impl Tenant {
         self.post("jobs", &image_job(script, spec))
     }
 
-    pub fn cancel(&self, id: u64) -> Result<()> {
-        let path = format!("jobs/{id}/cancel");
-        wait("the cancellation is accepted", || {
+    pub fn change(&self, id: u64, verb: &str) -> Result<u64> {
+        let path = format!("jobs/{id}/{verb}");
+        wait(&format!("{path} is accepted"), || {
             self.client.post(&path, &json!({}), None).map(Some)
-        })?;
+        })
+    }
+
+    pub fn cancel(&self, id: u64) -> Result<()> {
+        self.change(id, "cancel")?;
         self.wait_job(id, "state", json!("Cancelled")).map(drop)
     }
 

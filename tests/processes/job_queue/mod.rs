@@ -4,6 +4,7 @@ mod drain;
 mod faults;
 mod files;
 mod nightly;
+mod pipelines;
 mod programs;
 mod queue;
 mod usage;
