@@ -1,8 +1,9 @@
-# Each night: list the day's order files, pseudonymise and sum each, and merge the results.
+# Each night: list the previous day's order files, pseudonymise and sum each, and merge the results.
 name: nightly
 schedule: 30 2 * * *
 timeZone: Europe/Berlin
 timeParameters: { date: "%Y-%m-%d" }
+timeOffset: -1d
 workflow:
   webhooks: [{ name: alerts, when: failed }]
   defaults:
