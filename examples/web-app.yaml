@@ -13,21 +13,22 @@ spec:
     - |
       import http.server, os, signal, sys, time
       METRIC = "http_server_request_duration_seconds"  # an OpenTelemetry SDK exports this for you
-      total = fast = 0
+      buckets = dict.fromkeys(["0.005", "0.025", "0.1", "0.5", "+Inf"], 0)
 
       class Handler(http.server.BaseHTTPRequestHandler):
           def do_GET(self):
-              global total, fast
               start = time.monotonic()
               self.send_response(200)
               self.send_header("Content-Type", "text/plain")
               self.end_headers()
               if self.path == "/metrics":
-                  self.wfile.write(f'{METRIC}_count {total}\n{METRIC}_bucket{{le="0.5"}} {fast}\n'.encode())
+                  lines = "".join(f'{METRIC}_bucket{{le="{le}"}} {n}\n' for le, n in buckets.items())
+                  self.wfile.write(f'{lines}{METRIC}_count {buckets["+Inf"]}\n'.encode())
               else:
                   self.wfile.write(b"hello\n")
-                  total += 1
-                  fast += time.monotonic() - start <= 0.5
+                  seconds = time.monotonic() - start
+                  for le in buckets:
+                      buckets[le] += seconds <= float(le)
 
       signal.signal(signal.SIGTERM, lambda *_: sys.exit())
       http.server.ThreadingHTTPServer((os.environ["HOST"], int(os.environ["PORT"])), Handler).serve_forever()

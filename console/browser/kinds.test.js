@@ -131,7 +131,7 @@ test("the view of each kind", async (t) => {
     }
 
     const names = Array.from({ length: 200 }, (_, index) => `user:${index}`);
-    const operations = names.map((name) => ({ set: { key: btoa(name), value: btoa(MARKUP) } }));
+    const operations = names.map((name) => ({ put: { key: btoa(name), value: btoa(MARKUP) } }));
     writeFileSync(join(up.folder, "batch.json"), JSON.stringify({ operations }));
     await shell(hosts.map((host) => batch(host.trim())).join("; "));
     await page.follow("Keys");

@@ -46,6 +46,23 @@ confirm do=restart
 grep -q 'has changed since this plan was made' result
 $q rollout status raftcluster/fwd --timeout 300s
 
+# A Cache's keys are read with Redis commands, over TLS inside a port-forward.
+create Cache 'memory: 64Mi, auth: { secretName: console }'
+tabs=${url}resources/$NAMESPACE/caches/fwd
+eventually shows "$tabs/keys" 'No key matches'
+shows "$tabs/keys?match=a" 'No key matches'
+$k delete cache fwd
+
+# A kind's action goes to its members.
+create JobQueue 'replicas: 1, tenants: [{ name: a }],
+  workerPools: [{ name: worker, minReplicas: 1, capacity: { cpu: "1", memory: 256Mi } }]'
+tabs=${url}resources/$NAMESPACE/jobqueues/fwd
+job=$($q jobs submit -d --name sleeper -- sleep 600)
+eventually shows "$tabs/action?do=cancel&job=$job" 'name="basis"'
+confirm "do=cancel&job=$job"
+eventually shows "$tabs/jobs?name=sleep" "Rerun job $job"
+$k delete jobqueue fwd
+
 # The console has only the rights of its user.
 create_user console
 grant get,list,watch raftclusters,pods

@@ -21,11 +21,13 @@ fn clients_outlive_their_port_forwards() -> Result<()> {
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_operator_chart(&cluster)?;
-    run_scenarios(&cluster.create_namespace("port-forwards")?)
+    run_scenarios(&cluster)
 }
 
 fn run_scenarios(cluster: &Cluster) -> Result<()> {
     for (name, script) in SCENARIOS {
+        // A deleted resource may leave its volumes, and two scenarios have a JobQueue.
+        let cluster = cluster.create_namespace(&format!("port-forwards-{name}"))?;
         let dir = tempfile::tempdir()?;
         let status = Command::new("bash")
             .args(["-c", &[include_str!("common.sh"), script].concat()])

@@ -47,6 +47,10 @@ impl Counters {
 
     /// In seconds, interpolated as by `histogram_quantile`. `None` without observations.
     pub fn quantile(&self, quantile: f64) -> Option<f64> {
+        // One bucket is enough for an SLO, but a percentile within it would be made up.
+        if self.buckets.len() < 3 {
+            return None;
+        }
         let total = self.buckets.values().next_back().filter(|it| **it > 0.0)?;
         let rank = quantile * total;
         let mut lower = 0.0;

@@ -171,7 +171,7 @@ fn charts(history: &History, classes: &[RequestClass]) -> Markup {
         title: "Latency".into(),
         window: WINDOW,
         format: latency,
-        if_empty: "No requests seen yet",
+        if_empty: "No latency samples",
         lines: vec![
             line("p50", "series-2", |it| it.increase.quantile(0.5)),
             line("p99", "series-1", |it| it.increase.quantile(0.99)),
