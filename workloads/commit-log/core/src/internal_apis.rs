@@ -1,5 +1,5 @@
-//! Requests that only brokers send, for backups and the HTTP API. They are relayed like Kafka
-//! requests and are not advertised. An older broker leaves them unanswered.
+//! Requests that only brokers send, for backups, declarations and the HTTP API. They are relayed
+//! like Kafka requests and are not advertised. An older broker leaves them unanswered.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -30,6 +30,7 @@ macro_rules! internal_api {
 internal_api!(10_000, CompactRequest, ErrorCode);
 internal_api!(10_001, PauseRequest, PauseResponse);
 internal_api!(10_002, DescribeLogsRequest, Vec<LogDescription>);
+internal_api!(10_003, DeclarationsVersionRequest, i64);
 
 quorate_kafka::message! {
     /// Compacts the receiver's replicas of a topic, whatever their dirty ratio.
@@ -37,6 +38,9 @@ quorate_kafka::message! {
         /// The topic id.
         topic: u128,
     }
+
+    /// Asks for the version of the receiver's declarations.
+    struct DeclarationsVersionRequest {}
 
     /// Begins, renews or ends a backup's pause of transaction markers and of compaction.
     struct PauseRequest {

@@ -11,6 +11,7 @@ mod broker;
 mod clients;
 pub mod cluster;
 mod consumer_group;
+pub mod declarations;
 mod dedup;
 mod document;
 mod error_log;

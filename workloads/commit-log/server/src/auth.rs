@@ -12,18 +12,22 @@ pub fn watch_users(
     overlap: &OverlapFile,
 ) -> Result<watch::Receiver<Users>> {
     let users = Users::new(quorate_kafka::scram::random()?);
-    let (sender, receiver) = watch::channel(updated(&users, &authenticator));
-    let mut overlap = overlap.changes();
+    let (sender, receiver) = watch::channel(updated(&users, &authenticator, overlap));
+    let overlap = overlap.clone();
+    let mut changes = overlap.changes();
     tokio::spawn(async move {
         loop {
             tokio::select! {
                 true = authenticator.changed() => {}
-                Ok(()) = overlap.changed() => {}
+                Ok(()) = changes.changed() => {}
                 else => return,
             }
             let users = sender.borrow().clone();
             let authenticator = authenticator.clone();
-            if let Ok(users) = spawn_blocking(move || updated(&users, &authenticator)).await {
+            let overlap = overlap.clone();
+            if let Ok(users) =
+                spawn_blocking(move || updated(&users, &authenticator, &overlap)).await
+            {
                 sender.send_replace(users);
             }
         }
@@ -31,13 +35,17 @@ pub fn watch_users(
     Ok(receiver)
 }
 
-fn updated(users: &Users, authenticator: &Authenticator) -> Users {
+fn updated(users: &Users, authenticator: &Authenticator, overlap: &OverlapFile) -> Users {
     let passwords = authenticator.secrets().into_iter().map(|(name, current)| {
         let mut valid = authenticator.overlapping(&name);
         valid.push(current);
         (name, valid)
     });
-    let mut users = users.with_passwords(&passwords.collect());
+    // Only generated users have a slash in their name, so this revives no user of the Secret.
+    let names = Vec::from_iter(overlap.current().passwords.keys().cloned());
+    let generated = names.iter().filter(|name| name.contains('/'));
+    let generated = generated.map(|name| (name.clone(), overlap.passwords(name)));
+    let mut users = users.with_passwords(&passwords.chain(generated).collect());
     users.allows_anonymous = authenticator.allows_anonymous();
     users
 }

@@ -8,6 +8,7 @@ mod auth;
 mod backup;
 mod cluster;
 pub mod data;
+mod declarations;
 mod disk_space;
 mod external_address;
 mod http;

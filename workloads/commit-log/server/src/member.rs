@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use anyhow::Context;
 use axum::Router;
+use axum::middleware::from_fn_with_state;
 use quorate_commit_log_core::backup::is_unused;
 use quorate_commit_log_core::{Broker, StandaloneController};
 use quorate_member_runtime::backup::Backups;
@@ -15,10 +16,10 @@ use quorate_store::{Disk, RealFs};
 use tokio::sync::watch;
 
 use crate::data::{self, Metrics, Mode, Options};
-use crate::http::{Api, CHALLENGE};
+use crate::http::{Api, check_password};
 use crate::settings::MemberSettings;
 use crate::status::{BrokerStatus, StatusReporter};
-use crate::{KIND, auth, backup, cluster, disk_space, external_address, limits};
+use crate::{KIND, auth, backup, cluster, declarations, disk_space, external_address, limits};
 
 /// Runs the broker until a signal stops it.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
@@ -88,12 +89,13 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         .transpose()?
         .map(|it| it.with_overlap(&member.overlap));
     let users = authenticator
-        .clone()
         .map(|it| auth::watch_users(it, &member.overlap))
         .transpose()?;
     if let Some(users) = &users {
         broker.set_users(users.borrow().clone());
     }
+    let declared = declarations::File::watch()?;
+    broker.declare(declared.borrow().declarations());
     let (mode, group, admin_routes) = if settings.brokers > 1 {
         let (links, group, admin_routes) = cluster::start(&member, &settings).await?;
         (
@@ -127,19 +129,21 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         );
     }
     external_address::follow(&settings, running.broker.clone())?;
-    if let Some(users) = users {
+    let declarations = declarations::start(declared, running.broker.clone(), users.clone());
+    if let Some(users) = users.clone() {
         tokio::spawn(running.broker.clone().follow_users(users));
     }
 
     let url = (settings.common.scheme(), settings.http_port);
     let (report_skipped, skipped_schemas) = watch::channel(None);
-    let routes = Api::new(running.broker.clone(), id, url).routes(report_skipped);
+    let mut routes = Api::new(running.broker.clone(), id, url).routes(report_skipped);
     // Passwords are accepted only over TLS. The routes refuse a request that has no principal.
-    let authenticator = authenticator.filter(|_| member.info.tls.is_some());
+    if let Some(users) = users.filter(|_| member.info.tls.is_some()) {
+        routes = routes.layer(from_fn_with_state(users, check_password));
+    }
     member.serve_clients(ClientListener {
         name: "http",
-        challenge: CHALLENGE,
-        ..ClientListener::new(http, limits::HTTP_MAX_CONNECTIONS, routes, authenticator)
+        ..ClientListener::new(http, limits::HTTP_MAX_CONNECTIONS, routes, None)
     });
     status.started.get_or_init(|| StatusReporter {
         about: member.info.clone(),
@@ -148,6 +152,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         has_external_listener: settings.external_port.is_some(),
         reports: running.reports.clone(),
         skipped_schemas,
+        declarations,
         free_space: volume.free_space(),
         stop: member.stop.clone(),
     });

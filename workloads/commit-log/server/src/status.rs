@@ -17,6 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::data::Report;
+use crate::declarations;
 
 /// The status of a process, which may restore a backup before its broker starts.
 pub struct BrokerStatus {
@@ -63,6 +64,7 @@ pub struct StatusReporter {
     pub reports: watch::Receiver<Report>,
     /// Describes the records that the schema registry cannot decode.
     pub skipped_schemas: watch::Receiver<Option<String>>,
+    pub declarations: watch::Receiver<declarations::Report>,
     pub free_space: watch::Receiver<FreeSpace>,
     /// Cancelled when the member is to stop.
     pub stop: CancellationToken,
@@ -116,7 +118,14 @@ impl StatusSource for StatusReporter {
             SummaryPair::volatile("partitions", own.partitions),
             SummaryPair::volatile("clients", own.clients),
         ];
-        status.kind_status = serde_json::to_value(&own).ok();
+        let declarations = self.declarations.borrow().clone();
+        let mut own = serde_json::json!(own);
+        own["declarations"] = serde_json::json!(declarations);
+        status.kind_status = Some(own);
+        if let Some(message) = declarations.error {
+            let code = "DeclarationFailed".into();
+            status.problems.push(MemberProblem { code, message });
+        }
         status
     }
 

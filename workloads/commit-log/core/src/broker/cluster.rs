@@ -143,6 +143,17 @@ impl Broker {
         }
     }
 
+    /// Sends commands to the controller. `then` gets their outcomes, or `None` after a timeout.
+    pub fn submit(
+        &mut self,
+        commands: Vec<Command>,
+        now: Millis,
+        then: impl FnOnce(Option<Vec<Outcome>>) + Send + 'static,
+    ) {
+        let then = |_: &mut Broker, outcomes: Option<Vec<Outcome>>, _: Millis| then(outcomes);
+        self.call_controller(commands, now, Box::new(then));
+    }
+
     /// A linearizable read of the metadata. `then` is dropped after a failure.
     pub fn read_metadata(
         &mut self,

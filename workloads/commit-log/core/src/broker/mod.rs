@@ -35,6 +35,7 @@ use quorate_store::{Disk, LogError};
 use crate::Millis;
 use crate::clients::{ClientId, Clients, Frame, RequestContext};
 use crate::cluster::{Outcome, PartitionId};
+use crate::declarations::Declarations;
 use crate::group_coordinator::GroupCoordinator;
 use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
 use crate::log::{CleanJob, Flush, Scrub};
@@ -61,6 +62,7 @@ pub struct Broker {
     users: Users,
     external_addresses: external_listener::ExternalAddresses,
     relay: relay::Relay,
+    declarations: Arc<Declarations>,
     /// The last report of the metadata group's leader, and when it arrived.
     quorum: Option<(Millis, Quorum)>,
     channel: ClusterChannel<ControllerCallback>,
@@ -91,6 +93,7 @@ impl Broker {
             clients: Clients::default(),
             policy: None,
             relay: Default::default(),
+            declarations: Arc::default(),
             external_addresses: Default::default(),
             quorum: None,
             users: Users::default(),

@@ -11,6 +11,7 @@ mod config_apis;
 mod configs;
 mod consumer_heartbeat;
 mod consumer_protocol;
+mod declarations;
 mod errors;
 mod external_listener;
 mod fetch;

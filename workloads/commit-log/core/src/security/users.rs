@@ -53,6 +53,16 @@ impl Users {
         }
     }
 
+    /// Whether the user has a password.
+    pub fn contains(&self, name: &str) -> bool {
+        self.by_name.contains_key(name)
+    }
+
+    /// Whether this is a valid password of the user.
+    pub fn accepts(&self, name: &str, password: &[u8]) -> bool {
+        self.find(name, password).is_some()
+    }
+
     /// The verifier of a valid password.
     pub(super) fn find(&self, name: &str, password: &[u8]) -> Option<&Verifier> {
         let tag = Hash::Sha256.hmac(&self.derive("tag", name), password);

@@ -35,7 +35,7 @@ use tokio::time::timeout;
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
 
-pub use self::auth::CHALLENGE;
+pub use self::auth::check_password;
 use self::error::unavailable;
 use crate::data::BrokerHandle;
 

@@ -366,7 +366,7 @@ fn edit_list(
     Ok(elements.join(","))
 }
 
-fn validate_alter(
+pub fn validate_alter(
     broker: &Broker,
     topic: &Topic,
     settings: Vec<ConfigEntry>,

@@ -79,7 +79,10 @@ fn look_up(
     let missing = names.iter().filter(|name| !topics.contains_key(*name));
     let creates = request.allow_auto_topic_creation && broker.settings.auto_create_topics;
     let missing = missing.filter(|name| {
-        creates && is_valid_topic_name(name) && *name != internal_topics::TRANSACTION_STATE
+        creates
+            && is_valid_topic_name(name)
+            && *name != internal_topics::TRANSACTION_STATE
+            && !broker.declarations.deleted_topics.contains(*name)
     });
     let missing: Vec<_> = missing.cloned().map(TopicSpec::named).collect();
     if missing.is_empty() {

@@ -3,6 +3,7 @@
 
 mod acls;
 mod configs;
+mod declarations;
 mod describe_cluster;
 mod find_coordinator;
 mod log_dirs;
@@ -24,7 +25,9 @@ use super::Broker;
 use super::verification::Write;
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext};
-use crate::internal_apis::{CompactRequest, DescribeLogsRequest, PauseRequest};
+use crate::internal_apis::{
+    CompactRequest, DeclarationsVersionRequest, DescribeLogsRequest, PauseRequest,
+};
 use crate::security::{Authorize, Decision, Session};
 
 pub use metadata::complete_awaiting_metadata;
@@ -135,6 +138,7 @@ static HANDLERS: &[ApiHandler] = &[
 #[rustfmt::skip]
 static INTERNAL_HANDLERS: &[ApiHandler] = &[
     api!(CompactRequest, |b, request, _, _| Some(b.replicas.request_compaction(request.topic))),
+    api!(DeclarationsVersionRequest, |b, _, _, _| Some(b.declarations.version)),
     api!(PauseRequest, |b, request, _, now| Some(b.pause(&request, now))),
     api!(DescribeLogsRequest, |b, request, _, _| Some(b.replicas.describe_logs(request))),
 ];

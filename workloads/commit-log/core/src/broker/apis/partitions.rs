@@ -117,7 +117,7 @@ pub fn elect_leaders(
     None
 }
 
-fn validate_add_partitions(
+pub fn validate_add_partitions(
     broker: &Broker,
     wanted: &CreatePartitionsTopic,
     validate_only: bool,

@@ -54,6 +54,10 @@ fn new_topic(broker: &mut Broker, mut spec: TopicSpec) -> CreateTopic {
             });
         }
     }
+    // A client may create a declared topic first, and surplus partitions cannot be removed.
+    if let Some(declared) = broker.declarations.topics.get(&spec.name) {
+        spec.partitions = spec.partitions.or(declared.partitions);
+    }
     let own = &broker.settings;
     let settings = own.topic.with_overrides(&spec.settings);
     let settings = settings.unwrap_or_else(|_| own.topic.clone());
@@ -88,11 +92,15 @@ pub fn internal_topic(broker: &mut Broker, name: &str) -> CreateTopic {
 }
 
 /// The checks of a new topic that need no controller.
-fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
+pub fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (ErrorCode, String)> {
     if !is_valid_topic_name(&topic.name) {
         let reason =
             "a name has 1 to 249 letters, digits, `.`, `_` or `-`, and is neither `.` nor `..`";
         return Err((ErrorCode::INVALID_TOPIC, reason.into()));
+    }
+    if broker.declarations.deleted_topics.contains(&topic.name) {
+        let reason = "the topic is in spec.deletedTopics of the CommitLog";
+        return Err((ErrorCode::POLICY_VIOLATION, reason.into()));
     }
     if topic.name == TRANSACTION_STATE {
         return Err((
