@@ -118,3 +118,23 @@
   spec: { podOverrides: { spec: { containers: [{ name: member, env: [{ name: QUORATE_ADVERTISED_HOST, value: a }] }] } } }
   error: "spec.podOverrides.spec.containers.member.env.QUORATE_ADVERTISED_HOST: "
   by: Guard
+- case: a topic that is declared and deleted
+  spec: { declaredTopics: [{ name: a }], deletedTopics: [a] }
+  error: is already in declaredTopics
+  by: Guard
+- case: the deletion of an internal topic
+  spec: { deletedTopics: [__consumer_offsets] }
+  error: is an internal topic
+  by: Guard
+- case: users without authentication
+  spec: { users: [{ name: a }] }
+  error: needs spec.auth
+  by: Guard
+- case: an ACL without a name
+  spec: { auth: { usersSecretName: u, superUsers: ["User:admin"] }, users: [{ name: a, acls: [{ resource: Topic, operations: [Read] }] }] }
+  error: is required
+  by: Guard
+- case: ACLs of a super user
+  spec: { auth: { usersSecretName: u, superUsers: ["User:admin"] }, users: [{ name: admin, acls: [{ resource: Cluster, operations: [Alter] }] }] }
+  error: do not restrict a super user
+  by: Guard

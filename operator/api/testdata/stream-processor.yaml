@@ -92,3 +92,7 @@
 - case: certificates from now on
   old: {}
   spec: { tls: { secretName: certificates } }
+- case: a named and a generated user
+  spec: { commitLog: { name: a, user: b, generateUser: true } }
+  error: cannot be combined with user
+  by: Guard

@@ -74,3 +74,15 @@
   spec: {command: [shop]}
   error: required on Kubernetes
   by: Guard
+- case: topics of a Cache
+  spec: {image: shop, uses: [{kind: Cache, name: a, access: {read: [t]}}]}
+  error: does not apply to a Cache
+  by: Guard
+- case: a named and a generated user
+  spec: {image: shop, uses: [{kind: CommitLog, name: a, user: b, access: {read: [t]}}]}
+  error: cannot be combined with access
+  by: Guard
+- case: a wildcard inside a topic name
+  spec: {image: shop, uses: [{kind: CommitLog, name: a, access: {write: ["a*b"]}}]}
+  error: a prefix followed by
+  by: Guard

@@ -60,6 +60,7 @@ impl<'w> FakeHost<'w> {
             certificate_problem: cluster.secret.clone(),
             budget: cluster.budget,
             omits_secrets: true,
+            are_clients_unknown: true,
             ..Observed::default()
         }
     }

@@ -5,7 +5,7 @@ use serde_json::{Map, Value};
 
 /// Spec fields that belong to no revision, so that an undo keeps them: size, storage, policies, and what members reload
 /// without a restart. An automatic rollback keeps the same settings.
-const UNVERSIONED: [&str; 32] = [
+const UNVERSIONED: [&str; 35] = [
     "backup",
     "restoreFrom",
     "members",
@@ -20,6 +20,9 @@ const UNVERSIONED: [&str; 32] = [
     "rollout",
     "paused",
     "clientOverlapSeconds",
+    "declaredTopics",
+    "deletedTopics",
+    "users",
     "rules",
     "hotKeyRequests",
     "regions",

@@ -944,6 +944,11 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         Some(binding::Servers::of(K::BINDING, pool))
     }
 
+    fn connection_policies(&self, resources: &[Value]) -> Vec<crate::Object> {
+        let policy = binding::preview::upstream_policy(&self.pools[0], resources, &self.env);
+        Vec::from_iter(policy)
+    }
+
     fn binding_secrets(&self, _: &Observed, reader: &mut DependencyReader<'_>) -> SecretChanges {
         let owner = &self.pools[0].owner;
         // A missing password or CA also keeps the members from starting, which the status reports.

@@ -41,6 +41,8 @@ pub struct Observed {
     pub monitor_labels: BTreeMap<String, String>,
     /// The resources that the operator has bound to this one.
     pub clients: Vec<BoundClient>,
+    /// Whether `clients` is empty only because a dry run sees no other resource.
+    pub are_clients_unknown: bool,
     /// The objects that an application's spec names, filled in by the engine.
     pub dependencies: Dependencies,
     /// Set in a dry run, which reads no Secrets: one that seems to be missing may exist.

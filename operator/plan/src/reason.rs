@@ -67,6 +67,7 @@ reasons! {
     pub(crate) DATA_OFFLINE = wire::commit_log::DATA_OFFLINE,
     pub(crate) DATA_RESET = "DataReset",
     pub(crate) DELETING = "Deleting",
+    pub(crate) DECLARATION_FAILED = "DeclarationFailed",
     pub(crate) DEPENDENCY_UNAVAILABLE = "DependencyUnavailable",
     pub(crate) DISK_FULL = "DiskFull",
     pub(crate) DISK_SLOW = "DiskSlow",

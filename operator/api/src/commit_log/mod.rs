@@ -1,11 +1,13 @@
 //! The CommitLog custom resource: a partitioned log that speaks the Kafka protocol.
 
 mod auth;
+mod declarations;
 mod listeners;
 mod spec;
 mod status;
 
 pub use auth::*;
+pub use declarations::*;
 pub use listeners::*;
 pub use spec::*;
 pub use status::*;

@@ -4,7 +4,7 @@ use quorate_wire::commit_log as limits;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{CommitLogAuth, CommitLogListeners};
+use super::{CommitLogAuth, CommitLogListeners, DeclaredTopic, DeclaredUser};
 use crate::Storage;
 use crate::rules::{Rule, attach, attach_bounds};
 use crate::spec::custom_resource;
@@ -67,6 +67,18 @@ custom_resource! {
         /// Defaults for topics.
         #[serde(default)]
         pub topics: CommitLogTopics,
+        /// Topics that the brokers create and keep as specified. Removing an entry keeps the topic.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 1000))]
+        pub declared_topics: Vec<DeclaredTopic>,
+        /// Topics to delete with all their records. They cannot be created while they are listed.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 1000), inner(length(min = 1, max = 249)))]
+        pub deleted_topics: Vec<String>,
+        /// The ACLs and quotas of users. Removing an entry deletes them. Needs `auth`.
+        #[serde(default, skip_serializing_if = "Vec::is_empty")]
+        #[schemars(length(max = 500))]
+        pub users: Vec<DeclaredUser>,
         /// The volume of each broker.
         #[serde(default)]
         pub storage: Storage,

@@ -4,7 +4,7 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::ExternalListenerStatus;
+use super::{DeclarationsStatus, ExternalListenerStatus};
 use crate::{GroupBootstrap, MemberSummary, Status};
 
 /// Observed state of a CommitLog.
@@ -23,6 +23,9 @@ pub struct CommitLogStatus {
     /// The addresses of `spec.listeners.external`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external_listener: Option<ExternalListenerStatus>,
+    /// The state of the declared topics and users.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub declarations: Option<DeclarationsStatus>,
     /// The status that each broker reports.
     #[serde(default)]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["name".into()]))]

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::topic_access::TopicAccess;
+
 /// The default of `spec.clientOverlapSeconds`.
 pub const DEFAULT_CLIENT_OVERLAP_SECONDS: u32 = 3600;
 
@@ -19,6 +21,9 @@ pub struct UsedResource {
     /// Their tenant, unless it is the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tenant: Option<String>,
+    /// The rights that their generated user needs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<TopicAccess>,
     /// The binding that all pods use. Absent while they differ.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub loaded: Option<LoadedBinding>,

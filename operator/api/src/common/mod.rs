@@ -15,6 +15,7 @@ mod slo;
 mod status;
 mod storage;
 mod tls;
+mod topic_access;
 mod tracing;
 
 pub use auth::Auth;
@@ -41,4 +42,5 @@ pub use status::{
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer, TlsPhase, TlsSource, TlsStatus};
+pub use topic_access::TopicAccess;
 pub use tracing::Tracing;

@@ -14,6 +14,10 @@ pub struct CommitLogReference {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub user: Option<String>,
+    /// If true, generates the user `streamprocessor/NAME` with the rights that the script needs,
+    /// and admits the members in the CommitLog's NetworkPolicy.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub generate_user: Option<bool>,
     /// A Secret with `tls.crt` and `tls.key`, to authenticate by certificate instead of as `user`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]

@@ -11,7 +11,7 @@ use super::network::{HttpRoute, Ingress, Security};
 use super::slo::{Monitoring, Slo};
 use super::status::WebAppStatus;
 use crate::rules::{NAME, Rule};
-use crate::{Pods, Resources, Service, Tracing};
+use crate::{Pods, Resources, Service, TopicAccess, Tracing};
 
 const IMAGE: Rule = (
     crate::rules::IMAGE.0,
@@ -160,6 +160,9 @@ pub struct Use {
     #[schemars(length(min = 1, max = 253))]
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
+    /// For a CommitLog, instead of `user`: generates the user `webapp/NAME` with these rights.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub access: Option<TopicAccess>,
     /// The tenant of a JobQueue. Defaults to the first.
     #[schemars(length(min = 1, max = 63))]
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -1,10 +1,10 @@
-//! Admission policies against privilege escalation: the author of a WebApp needs the rights that
-//! the operator uses on their behalf.
+//! Admission policies against privilege escalation: the author of a WebApp or StreamProcessor needs
+//! the rights that the operator uses on their behalf.
 //!
 //! The API server's cost limits allow two authorization checks per expression and 28 per policy.
-//! So each check is a validation of its own, and there are two policies.
+//! So each check is a validation of its own, and a WebApp has two policies.
 
-use quorate_plan::Registry;
+use quorate_plan::{AnyKind, Reference, Registry};
 use serde_json::{Map, Value, json};
 
 use super::metadata::cluster_scoped;
@@ -41,8 +41,42 @@ const GENERATED: [(&str, &str, &str); 13] = [
     ),
 ];
 
-/// Both policies, each followed by its binding. Empty if `kinds` has no WebApp.
+/// The policies for `kinds`, each followed by its binding.
 pub(super) fn admission_policies(kinds: Registry) -> Vec<Value> {
+    let mut policies = web_app_policies(kinds);
+    policies.extend(
+        kinds
+            .iter()
+            .filter_map(|it| reference_policy(*it))
+            .flatten(),
+    );
+    policies
+}
+
+/// For a kind that names another resource. It covers every login, because the default one is a
+/// super user.
+fn reference_policy(kind: &dyn AnyKind) -> Option<[Value; 2]> {
+    let Reference { plural, field, .. } = kind.reference()?;
+    let used = format!("has(object.spec.{field}) ? string(object.spec.{field}.name) : ''");
+    let validation = json!({
+        "expression": format!(
+            "variables.used == '' || authorizer.group('quorate.dev').resource('{plural}')\
+             .namespace(request.namespace).name(variables.used).check('update').allowed()"
+        ),
+        "messageExpression": format!(
+            "'spec.{field}: you may not update {plural}/' + variables.used + '; ask for that right'"
+        ),
+        "reason": "Forbidden",
+    });
+    Some(policy(
+        &format!("quorate-{}-uses", kind.kind_names().app),
+        &kind.names().plural,
+        json!([{ "name": "used", "expression": used }]),
+        json!([validation]),
+    ))
+}
+
+fn web_app_policies(kinds: Registry) -> Vec<Value> {
     let Some(kind) = kinds.iter().find(|it| it.names().kind == "WebApp") else {
         return Vec::new();
     };
@@ -59,11 +93,13 @@ pub(super) fn admission_policies(kinds: Registry) -> Vec<Value> {
     [
         policy(
             "quorate-web-app-objects",
+            "webapps",
             json!([uses]),
             GENERATED.into_iter().map(may_create).collect(),
         ),
         policy(
             "quorate-web-app-uses",
+            "webapps",
             json!([uses, plurals]),
             (0..max_uses).map(may_update).collect(),
         ),
@@ -102,11 +138,11 @@ fn may_update(index: u64) -> Value {
     })
 }
 
-fn policy(name: &str, variables: Value, validations: Value) -> [Value; 2] {
+fn policy(name: &str, plural: &str, variables: Value, validations: Value) -> [Value; 2] {
     let policy = json!({
         "failurePolicy": "Fail",
         "matchConstraints": { "resourceRules": [{
-            "apiGroups": ["quorate.dev"], "apiVersions": ["*"], "resources": ["webapps"],
+            "apiGroups": ["quorate.dev"], "apiVersions": ["*"], "resources": [plural],
             "operations": ["CREATE", "UPDATE"],
         }] },
         // The garbage collector must be able to remove its finalizers.

@@ -47,7 +47,12 @@ impl BoundClient {
 
     /// `None` if it sends no password: members have no default user.
     pub(crate) fn login(&self) -> Option<Login<'_>> {
-        (!self.has_members || self.used.user.is_some()).then_some(Login {
+        let application = self
+            .name
+            .split_once(' ')
+            .filter(|_| self.used.access.is_some());
+        (!self.has_members || self.used.user.is_some() || application.is_some()).then_some(Login {
+            application,
             user: self.used.user.as_deref(),
             tenant: self.used.tenant.as_deref(),
             region: None,

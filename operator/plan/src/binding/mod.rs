@@ -2,6 +2,8 @@
 //! the entries of a Secret and as environment variables.
 
 mod clients;
+pub(crate) mod generated_user;
+pub(crate) mod preview;
 mod protocol;
 
 use std::collections::BTreeMap;
@@ -49,6 +51,8 @@ pub struct Login<'a> {
     pub(crate) user: Option<&'a str>,
     pub(crate) tenant: Option<&'a str>,
     pub(crate) region: Option<&'a str>,
+    /// The kind and name of the application, if it logs in as its generated user.
+    pub(crate) application: Option<(&'a str, &'a str)>,
     /// Only members of another resource may log in as one.
     pub(crate) allows_super_user: bool,
     /// The host in the client's last binding.
@@ -147,6 +151,12 @@ impl Servers {
 }
 
 impl Login<'_> {
+    /// See [`generated_user`].
+    pub(crate) fn generated_user(&self) -> Option<String> {
+        let (kind, name) = self.application?;
+        Some(format!("{}/{name}", kind.to_ascii_lowercase()))
+    }
+
     /// The pool that serves this login.
     pub(crate) fn pool<'a>(&self, pools: &'a [Pool]) -> Result<&'a Pool, String> {
         let Some(region) = self.region else {

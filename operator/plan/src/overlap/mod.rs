@@ -130,9 +130,13 @@ impl<'a> Rotation<'a> {
     }
 
     fn is_wanted(&self) -> bool {
-        self.cap_seconds > 0
-            && !self.observed.clients.is_empty()
+        self.observed.clients.iter().any(|it| self.covers(it))
             && mount::wants_passwords(&self.pools[0])
+    }
+
+    /// Members have no other source for a generated user's password, so it needs no overlap time.
+    fn covers(&self, client: &BoundClient) -> bool {
+        self.cap_seconds > 0 || client.used.access.is_some()
     }
 
     /// Adds the current password of each bound client, and forgets the principals that have none.
@@ -147,7 +151,7 @@ impl<'a> Rotation<'a> {
         let mut holders = Holders::new();
         let misses = reader.misses;
         for client in &self.observed.clients {
-            let Some(login) = client.login() else {
+            let Some(login) = client.login().filter(|_| self.covers(client)) else {
                 continue;
             };
             let request = Request {

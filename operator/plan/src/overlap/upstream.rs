@@ -16,6 +16,8 @@ pub(crate) struct Upstream {
     pub servers: Vec<String>,
     pub ca_secret: Option<String>,
     pub has_certificate: bool,
+    /// The Secret with the password of the members' generated user.
+    pub generated_secret: Option<String>,
 }
 
 impl Upstream {

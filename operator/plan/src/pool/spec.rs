@@ -253,6 +253,8 @@ pub struct Pool {
     pub(crate) flags: Vec<String>,
     /// Kind-specific mounts, parents first.
     pub(crate) mounts: Vec<Mount>,
+    /// Reloaded files that members find beside their configuration, so adding one restarts no pod.
+    pub(crate) optional_files: Vec<(String, String)>,
     /// The variable that tells a member its own image.
     pub(crate) image_variable: Option<&'static str>,
     /// The variable that tells a member the URL of its client Service.
@@ -297,6 +299,7 @@ impl Pool {
             program,
             flags: Vec::new(),
             mounts: Vec::new(),
+            optional_files: Vec::new(),
             image_variable: None,
             client_url_variable: None,
             egress_urls: Vec::new(),

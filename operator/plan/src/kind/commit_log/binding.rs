@@ -1,25 +1,37 @@
 //! The Service Binding of a CommitLog.
 
-use crate::DependencyReader;
-use crate::binding::{Auth, BindingSpec, Protocol, Request};
+use crate::binding::{Auth, BindingSpec, Protocol, Request, generated_user};
 use crate::common::auth::USERS_VOLUME;
+use crate::{DependencyReader, TokenSecret};
 
 pub(super) const BINDING: BindingSpec = BindingSpec {
     ports: &[("client", Protocol::Kafka), ("http", Protocol::Http)],
-    options: &["user"],
+    options: &["user", "access"],
     authenticate,
 };
 
-/// The wanted user, or else the only one that is no super user.
+/// The generated or wanted user, or else the only one that is no super user.
 fn authenticate(request: &Request<'_>, reader: &mut DependencyReader<'_>) -> Result<Auth, String> {
     let (auth, wanted) = (&request.spec["auth"], request.login.user);
+    let generated = request.login.generated_user();
     let Some(secret) = request.pools[0].secret(USERS_VOLUME) else {
         return match wanted {
+            _ if generated.is_some() && !auth.is_null() => {
+                Err("`access` needs its auth.usersSecretName".into())
+            }
             Some(_) => Err("`user` needs its auth.usersSecretName".into()),
             // With `auth`, clients bring their own certificates.
             None => Ok(Auth::Anonymous),
         };
     };
+    if let Some(name) = generated {
+        let secret = generated_user::secret_name(&name, request.pools[0].owner.name());
+        let password = reader.secret_text(&secret, TokenSecret::KEY)?;
+        if password.is_empty() {
+            return Err(format!("the token in the Secret {secret} is empty"));
+        }
+        return Ok(Auth::User { name, password });
+    }
     let is_super_user = |name: &str| {
         let principals = auth["superUsers"].as_array();
         principals.is_some_and(|all| all.contains(&format!("User:{name}").into()))

@@ -5,6 +5,7 @@ mod binding;
 mod config;
 mod constants;
 mod dashboard;
+mod declarations;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
@@ -37,7 +38,7 @@ pub use validate::{ValidCommitLog, validate};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// Problems that affect only some partitions or clients.
-const PROBLEMS: [Problem; 5] = [
+const PROBLEMS: [Problem; 6] = [
     Problem {
         code: Reason::DATA_OFFLINE,
         affects_readiness: true,
@@ -48,6 +49,10 @@ const PROBLEMS: [Problem; 5] = [
     },
     Problem {
         code: Reason::RETENTION_FAILING,
+        affects_readiness: false,
+    },
+    Problem {
+        code: Reason::DECLARATION_FAILED,
         affects_readiness: false,
     },
     Problem {
@@ -125,6 +130,9 @@ impl StatefulKind for CommitLogs {
         if let Some(external) = &valid.external_listener {
             listener::expose(&mut pool, external, &valid.external_addresses);
         }
+        if let Some(file) = &valid.declarations {
+            file.add_to(&mut pool);
+        }
         vec![pool]
     }
 
@@ -147,7 +155,10 @@ impl StatefulKind for CommitLogs {
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
-        drain::fake_status(request)
+        match request {
+            Some((declarations::file::NAME, body)) => declarations::status::fake(body),
+            _ => drain::fake_status(request),
+        }
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -247,6 +258,15 @@ impl StatefulKind for CommitLogs {
                 desired.env.platform,
             )
         });
+        let view = pool::View::of(&desired.pools[0], &desired.env, None, observed, now);
+        declarations::status::update(
+            &desired.resource,
+            desired.valid.declarations.as_ref(),
+            &view.observed_members,
+            observed,
+            now,
+            &mut decision,
+        );
         decision
     }
 

@@ -8,6 +8,7 @@ use quorate_api::{CommitLog, CommitLogLimits, CommitLogTopics};
 use quorate_wire::DataSettings;
 
 use super::constants::{NAMES, POOL};
+use super::declarations::{self, file::DeclarationsFile};
 use super::listener::recorded_addresses;
 use crate::common::backup::BackupPlan;
 use crate::common::check::{Checked, ValidationErrors};
@@ -24,6 +25,7 @@ pub struct ValidCommitLog {
     pub(super) brokers: i32,
     pub(super) rebalance: CommitLogRebalance,
     pub(super) auth: Option<CommitLogAuth>,
+    pub(super) declarations: Option<DeclarationsFile>,
     pub(super) external_listener: Option<ExternalListener>,
     pub(super) external_addresses: Vec<ExternalAddress>,
     pub(super) topics: Checked<CommitLogTopics>,
@@ -67,7 +69,9 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     if let Some(listener) = &external_listener {
         errors.annotations("spec.listeners.external.annotations", &listener.annotations);
     }
+    declarations::validate::check(spec, &mut errors);
     let valid = ValidCommitLog {
+        declarations: DeclarationsFile::of(resource),
         external_listener,
         external_addresses: recorded_addresses(resource).to_vec(),
         allowed_hosts,

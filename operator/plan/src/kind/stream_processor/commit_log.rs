@@ -75,7 +75,7 @@ pub(super) fn addresses(resource: &StreamProcessor, env: &Env) -> Option<[String
     }))
 }
 
-/// The users Secret and the user to log in as, if the processor uses SASL.
+/// The users Secret and the user to log in as, if the processor uses a password from it.
 pub(super) fn checked_login<'a>(
     reference: &'a CommitLogReference,
     log: Option<&'a ResolvedCommitLog>,
@@ -106,7 +106,21 @@ pub(super) fn checked_login<'a>(
         "user",
         "cannot be combined with certificateSecretName",
     );
+    let generates_user = reference.generate_user == Some(true);
+    require(
+        !generates_user || user.is_none() && !has_certificate,
+        "generateUser",
+        "cannot be combined with user or certificateSecretName",
+    );
     let log = log.filter(|log| log.found)?;
+    if generates_user {
+        require(
+            log.users_secret_name.is_some() || !log.accepts_certificates,
+            "generateUser",
+            "needs a CommitLog with auth.usersSecretName",
+        );
+        return None;
+    }
     if has_certificate {
         require(
             log.accepts_certificates,

@@ -11,12 +11,13 @@ use quorate_stream_sql::{Format, KafkaTable, Plan};
 use quorate_wire::stream_processor::{Connection, Connections};
 use serde_json::json;
 
-use super::commit_log;
-use crate::Env;
+use super::{access, commit_log};
+use crate::binding::generated_user;
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
 use crate::common::endpoint::locate;
 use crate::overlap::Upstream;
 use crate::pool::{Mount, MountSource, Pool, SecretKey};
+use crate::{Env, Owner, TokenSecret};
 
 /// The validated connections, and what the pods need for them.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -35,13 +36,14 @@ impl Bindings {
     /// `plan` is absent if there is no valid script.
     pub fn checked(
         resource: &StreamProcessor,
+        owner: &Owner,
         plan: Option<&Plan>,
         env: &Env,
         errors: &mut ValidationErrors,
     ) -> Self {
         let (spec, mut bindings) = (&resource.spec, Self::default());
         let tables = plan.map(Plan::kafka_tables).unwrap_or_default();
-        bindings.add_commit_log(resource, env, errors);
+        bindings.add_commit_log(resource, owner, plan, env, errors);
         for (index, cluster) in spec.kafka.iter().enumerate() {
             let field = format!("spec.kafka[{index}]");
             let lists_all = |servers: &[String]| {
@@ -110,6 +112,8 @@ impl Bindings {
     fn add_commit_log(
         &mut self,
         resource: &StreamProcessor,
+        owner: &Owner,
+        plan: Option<&Plan>,
         env: &Env,
         errors: &mut ValidationErrors,
     ) {
@@ -122,7 +126,15 @@ impl Bindings {
             return;
         };
         let log = commit_log::resolved(resource);
+        let access = access::requested(resource, owner, plan, &brokers);
+        let user = owner.qualified_name();
+        let generated_secret = access
+            .as_ref()
+            .map(|_| generated_user::secret_name(&user, &reference.name));
+        let has_passwords = log.is_some_and(|it| it.users_secret_name.is_some());
+        let generated = generated_secret.as_deref().filter(|_| has_passwords);
         let login = commit_log::checked_login(reference, log, errors)
+            .or(generated.map(|secret| (secret, TokenSecret::KEY)))
             .map(|(secret, user)| (secret, Some(user)));
         let tls = log
             .and_then(|log| log.ca_secret_name.clone())
@@ -130,7 +142,10 @@ impl Bindings {
                 ca_secret_name: Some(name),
                 certificate_secret_name: reference.certificate_secret_name.clone(),
             });
-        let connection = self.mount("spec.commitLog", tls.as_ref(), login, errors);
+        let mut connection = self.mount("spec.commitLog", tls.as_ref(), login, errors);
+        if generated.is_some() {
+            connection.username = Some(user);
+        }
         self.egress_urls
             .extend([format!("kafka://{brokers}"), format!("http://{registry}")]);
         self.connections.kafka.push(Connection {
@@ -145,10 +160,12 @@ impl Bindings {
                 kind: "CommitLog".into(),
                 name: reference.name.clone(),
                 user: connection.username.clone(),
+                access,
                 ..UsedResource::default()
             },
             servers: servers.iter().cloned().chain([brokers]).collect(),
             ca_secret: tls.and_then(|it| it.ca_secret_name),
+            generated_secret,
             has_certificate: reference.certificate_secret_name.is_some(),
         });
         self.connections.registries.push(Connection {

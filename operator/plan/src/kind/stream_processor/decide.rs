@@ -10,6 +10,7 @@ use quorate_wire::stream_processor::{
 use super::constants::{GROUP, StreamProcessors};
 use super::status::{coordinator, job_status};
 use super::{commit_log, edit};
+use crate::binding::generated_user;
 use crate::group::{self, Drain, DrainProgress, Group, GroupHooks, RestartRules};
 use crate::pool::{MemberSet, Reason, Step, View};
 use crate::{Action, Decision, Observed};
@@ -26,7 +27,11 @@ pub(super) fn decide(
 ) -> Decision<StreamProcessorStatus> {
     let hooks = GroupHooks::<StreamProcessors> {
         pool: |desired, pool, view| drain(desired).pool(pool, view),
-        after_phases,
+        after_phases: if is_granted(desired, observed) == Some(false) {
+            await_grant
+        } else {
+            after_phases
+        },
         restarts: Some(restart_rules),
     };
     let mut decision = group::decide(desired, observed, now, Some(GROUP), Some(hooks), |status| {
@@ -44,6 +49,28 @@ pub(super) fn decide(
     }
     decision.status.commit_log = commit_log::resolved(&desired.resource).cloned();
     decision
+}
+
+/// Whether the generated user has its rights. `None` without such a user, or without the CommitLog.
+fn is_granted(desired: &Desired, observed: &Observed) -> Option<bool> {
+    let pool = &desired.pools[0];
+    let upstream = pool.upstream.as_ref()?;
+    let log = observed
+        .dependencies
+        .reader()
+        .get(upstream.plural, &upstream.used.name)?;
+    let access = upstream.used.access.as_ref()?;
+    Some(generated_user::is_granted(
+        log,
+        &pool.owner.qualified_name(),
+        access,
+    ))
+}
+
+/// Holds back a script that the brokers would refuse.
+fn await_grant(desired: &Desired, _: &Group<'_>, _: &Step) -> Step {
+    let user = desired.pools[0].owner.qualified_name();
+    Step::waits(Reason::WAITING, generated_user::waiting_message(&user))
 }
 
 fn drain(desired: &Desired) -> Drain {

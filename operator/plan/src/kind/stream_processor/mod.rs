@@ -1,6 +1,7 @@
 //! The operator's support for StreamProcessor resources: one StatefulSet, whose first members form
 //! the metadata Raft group.
 
+mod access;
 mod commit_log;
 mod connections;
 mod constants;

@@ -93,11 +93,11 @@ pub fn validate(
         errors.add("spec.deadLetter.topic", "must not be the topic of a table");
     }
     let valid = ValidStreamProcessor {
-        common,
         replicas: spec.replicas,
         job: job(resource, env),
         edit,
-        bindings: Bindings::checked(resource, plan.as_ref(), env, &mut errors),
+        bindings: Bindings::checked(resource, &common.owner, plan.as_ref(), env, &mut errors),
+        common,
         checkpoints: locate(
             "spec.checkpoints",
             checkpoints.s3.as_ref(),

@@ -26,13 +26,14 @@ use quorate_api::web_app::{WebApp, WebAppStatus};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
+use crate::binding::generated_user;
 use crate::kstatus::with_default_status;
 use crate::pool::set_invalid_conditions;
 use crate::slo::Slo;
 use crate::{
     AnyDesired, AnyKind, AnyStatus, Applied, Decision, DependencyReader, Env, Invalid, KindNames,
     KindStatus, Names, Object, Objects, Observed, Prepared, Refusal, Rejected, SecretChanges,
-    Stage, history,
+    Stage, TokenSecret, history,
 };
 use plan::Plan;
 use validate::{NAMES, ValidWebApp};
@@ -145,6 +146,15 @@ impl AnyDesired for ValidWebApp {
             return SecretChanges::default();
         }
         Plan::of(self, observed, reader).secrets()
+    }
+
+    fn token_secrets(&self) -> Vec<TokenSecret> {
+        let user = self.owner.qualified_name();
+        let uses = self.spec.uses.iter().filter(|it| it.access.is_some());
+        let names = uses.map(|it| generated_user::secret_name(&user, &it.name));
+        names
+            .map(|name| TokenSecret::new(&self.owner, name))
+            .collect()
     }
 
     fn slo(&self) -> Slo {

@@ -3,15 +3,15 @@
 use std::collections::BTreeSet;
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_api::UsedResource;
-use quorate_api::web_app::Isolation;
+use quorate_api::web_app::{Isolation, Use};
+use quorate_api::{TopicAccess, UsedResource};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::uses::{Connection, secret_name};
+use super::uses::{Connection, access, pending_grant, secret_name};
 use super::validate::ValidWebApp;
 use super::{config_sources, monitoring, network, pod, workload};
-use crate::binding::STREAMS_VARIABLE;
+use crate::binding::{STREAMS_VARIABLE, generated_user};
 use crate::digest::short;
 use crate::pool::check_error_budget;
 use crate::{
@@ -23,7 +23,7 @@ use crate::{
 pub(super) enum Hold {
     /// Something that the spec names is missing or unusable.
     Dependency(String),
-    /// A used resource has not become Ready, so the first pods would crash.
+    /// A used resource has not become Ready or has not granted the rights, so new pods would fail.
     Starting(String),
     Budget(Refused),
 }
@@ -78,7 +78,15 @@ impl<'a> Plan<'a> {
         for used in &app.spec.uses {
             let name = format!("{} {}", used.kind, used.name);
             let unusable = |cause| Some(Hold::Dependency(format!("cannot use {name}: {cause}")));
+            let grant = pending_grant(used, &app.owner, reader);
+            if let Some(message) = &grant {
+                self.hold.get_or_insert(Hold::Starting(message.clone()));
+            }
+            let password = generated_user::secret_name(&app.owner.qualified_name(), &used.name);
+            let lacks_password = grant.is_some() && reader.get("secrets", &password).is_none();
             match Connection::resolve(used, &app.owner, &app.env, reader) {
+                // This reconcile generates the password.
+                Err(_) if lacks_password => {}
                 Err(cause) => self.hold = unusable(cause),
                 Ok(connection) => {
                     if let Some((taken, _)) = connection
@@ -259,6 +267,7 @@ impl<'a> Plan<'a> {
                 name: used.name.clone(),
                 user: used.user.clone(),
                 tenant: used.tenant.clone(),
+                access: self.requested_access(used),
                 loaded: connection
                     .filter(|it| self.is_loaded(it))
                     .map(|it| it.binding.loaded()),
@@ -271,13 +280,32 @@ impl<'a> Plan<'a> {
                 loaded: None,
                 ..it.clone()
             };
+            // A current entry already includes the earlier rights.
+            let login = |it: &UsedResource| UsedResource {
+                access: it.access.as_ref().map(|_| TopicAccess::default()),
+                ..unloaded(it)
+            };
             for earlier in self.app.status.common.uses.iter().map(unloaded) {
-                if !uses.iter().any(|it| unloaded(it) == earlier) {
+                if !uses.iter().any(|it| login(it) == login(&earlier)) {
                     uses.push(earlier);
                 }
             }
         }
         uses
+    }
+
+    /// Pods of an earlier revision keep their rights until they are gone.
+    fn requested_access(&self, used: &Use) -> Option<TopicAccess> {
+        let wanted = access(used, &self.app.owner)?;
+        let mut earlier = generated_user::requested(&self.app.status.common, &used.name);
+        if self.app.is_frozen() {
+            return Some(earlier);
+        }
+        let is_terminating = |pod: &Pod| pod.metadata.deletion_timestamp.is_some();
+        if self.is_updated() && !self.observed.pods.values().any(is_terminating) {
+            earlier = TopicAccess::default();
+        }
+        Some(wanted.union(&earlier))
     }
 
     /// Whether every pod has started with this binding. A terminating pod still sends requests.

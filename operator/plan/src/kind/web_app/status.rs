@@ -11,6 +11,7 @@ use quorate_api::{
 use serde_json::{Value, json};
 
 use super::plan::{Hold, Plan, has_ended};
+use super::uses::ignores_access;
 use super::validate::{APP, is_served};
 use crate::pool::stuck::{container_failure, scheduling_failure};
 use crate::pool::{Member, is_ready, report_budget};
@@ -354,6 +355,9 @@ fn ignored_fields(plan: &Plan<'_>) -> Vec<String> {
         ("monitoring.scrapeInterval", lacks_monitor),
         ("replicas", is_count_overridden(plan)),
     ];
+    let mut reader = plan.observed.dependencies.reader();
+    let is_unrestricted = spec.uses.iter().any(|it| ignores_access(it, &mut reader));
+    fields.push(("uses.access", is_unrestricted));
     if app.is_local() {
         let unscheduled = Pods {
             termination_grace_period_seconds: spec.pods.termination_grace_period_seconds,

@@ -1,10 +1,13 @@
 //! `spec.uses`: the Service Binding of each resource that the application connects to.
 
+use quorate_api::TopicAccess;
 use quorate_api::web_app::Use;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
+use crate::binding::generated_user;
 use crate::common::check::{ValidationErrors, is_dns_subdomain};
+use crate::common::kafka_names::check_access;
 use crate::digest::short;
 use crate::{
     AnyKind, Binding, DependencyReader, Env, Login, Owner, Servers, running, stateful_kinds,
@@ -40,11 +43,22 @@ impl<'a> Connection<'a> {
         let last_host = reader.secret_text(&secret, "host").ok();
         let login = Login {
             last_host: last_host.as_deref(),
+            application: used.access.as_ref().map(|_| (owner.kind(), owner.name())),
             ..login(used)
         };
         let binding = desired.binding(login, reader)?;
         if binding.needs_user {
-            return Err("set `user` to one of its users that is no administrator".into());
+            let has_access = kind
+                .binding_spec()
+                .is_some_and(|it| it.options.contains(&"access"));
+            let other = if has_access {
+                ", or name its topics in `access`"
+            } else {
+                ""
+            };
+            return Err(format!(
+                "set `user` to one of its users that is no administrator{other}"
+            ));
         }
         let prefix = used.prefix.as_deref().unwrap_or_default();
         let folder = format!("{prefix}{}-{}", kind.kind_names().app, used.name);
@@ -71,6 +85,34 @@ impl<'a> Connection<'a> {
     }
 }
 
+/// The rights of an entry's generated user, with the default group.
+pub(super) fn access(used: &Use, owner: &Owner) -> Option<TopicAccess> {
+    let mut access = used.access.clone()?;
+    if access.groups.is_empty() && !access.read.is_empty() {
+        access.groups.push(owner.name().into());
+    }
+    Some(access)
+}
+
+/// The status message, if an entry's CommitLog has yet to grant its rights.
+pub(super) fn pending_grant(
+    used: &Use,
+    owner: &Owner,
+    reader: &mut DependencyReader<'_>,
+) -> Option<String> {
+    let access = access(used, owner)?;
+    let log = reader.get(&kind(used)?.names().plural, &used.name)?;
+    let user = owner.qualified_name();
+    (!generated_user::is_granted(log, &user, &access))
+        .then(|| generated_user::waiting_message(&user))
+}
+
+/// Whether an entry names rights in a CommitLog without `auth`, which restricts no client.
+pub(super) fn ignores_access(used: &Use, reader: &mut DependencyReader<'_>) -> bool {
+    let log = kind(used).and_then(|it| reader.get(&it.names().plural, &used.name));
+    used.access.is_some() && log.is_some_and(|it| it["spec"]["auth"].is_null())
+}
+
 /// Whether a resource has been Ready and has a Ready pod. Several slow resources may never be Ready
 /// at the same moment.
 fn serves(status: &Value) -> bool {
@@ -91,6 +133,9 @@ pub(super) fn servers(used: &Use, resources: &[Value], env: &Env) -> Option<Serv
 pub(super) fn secret_name(used: &Use, owner: &Owner) -> String {
     let tag = kind(used).expect("the kind was validated").kind_names().tag;
     let name = format!("{}.{}-{tag}", owner.base_name(), used.name);
+    if used.access.is_some() {
+        return name + ".generated";
+    }
     if login(used) == Login::default() {
         return name;
     }
@@ -110,6 +155,7 @@ fn login(used: &Use) -> Login<'_> {
         user: used.user.as_deref(),
         tenant: used.tenant.as_deref(),
         region: used.region.as_deref(),
+        application: None,
         allows_super_user: false,
         last_host: None,
     }
@@ -117,6 +163,9 @@ fn login(used: &Use) -> Login<'_> {
 
 pub(super) fn check(uses: &[Use], errors: &mut ValidationErrors) {
     for (index, used) in uses.iter().enumerate() {
+        if let Some(access) = &used.access {
+            check_access(&format!("spec.uses[{index}].access"), access, errors);
+        }
         let mut refuse =
             |field: &str, message: &str| errors.add(format!("spec.uses[{index}].{field}"), message);
         let Some(binding) = kind(used).and_then(AnyKind::binding_spec) else {
@@ -133,12 +182,19 @@ pub(super) fn check(uses: &[Use], errors: &mut ValidationErrors) {
                 "must be the name of a resource in the same namespace",
             );
         }
-        for (field, value) in [
-            ("user", &used.user),
-            ("tenant", &used.tenant),
-            ("region", &used.region),
+        if used.access.is_some() && used.user.is_some() {
+            refuse(
+                "user",
+                "cannot be combined with access, which generates a user",
+            );
+        }
+        for (field, is_set) in [
+            ("access", used.access.is_some()),
+            ("user", used.user.is_some()),
+            ("tenant", used.tenant.is_some()),
+            ("region", used.region.is_some()),
         ] {
-            if value.is_some() && !binding.options.contains(&field) {
+            if is_set && !binding.options.contains(&field) {
                 refuse(
                     field,
                     &format!("does not apply to a {}; remove it", used.kind),

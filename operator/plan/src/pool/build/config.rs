@@ -31,6 +31,7 @@ pub(super) fn config_map(pool: &Pool) -> ConfigMap {
         metadata: pool.meta("-config"),
         data: Some(
             live.chain(backup)
+                .chain(pool.optional_files.iter().cloned())
                 .chain([(FILE.to_owned(), yaml(pool) + &survivor.unwrap_or_default())])
                 .collect(),
         ),

@@ -201,7 +201,7 @@ pub(crate) fn pods_with_label(namespace: &str, label: &str) -> NetworkPolicyPeer
     }
 }
 
-fn pods(labels: BTreeMap<String, String>) -> NetworkPolicyPeer {
+pub(crate) fn pods(labels: BTreeMap<String, String>) -> NetworkPolicyPeer {
     NetworkPolicyPeer {
         pod_selector: Some(matching(labels)),
         ..NetworkPolicyPeer::default()

@@ -5,26 +5,40 @@ use k8s_openapi::api::core::v1::{PodSpec, Secret, Volume};
 use kube::core::ObjectMeta;
 
 use super::mounts::projection;
+use crate::Owner;
 use crate::pool::Pool;
 
 pub(super) const VOLUME: &str = "quorate-tokens";
 pub(super) const DIR: &str = "/etc/quorate-tokens";
-const KEY: &str = "token";
 
 /// The Secret of a token. A host creates it if it is missing, and never changes it.
 #[derive(Clone, Debug, PartialEq)]
 pub struct TokenSecret(ObjectMeta);
 
 impl TokenSecret {
+    /// The key of the token.
+    pub(crate) const KEY: &str = "token";
+
+    /// A Secret that is not in a pool's volume of tokens.
+    pub(crate) fn new(owner: &Owner, name: String) -> Self {
+        Self(owner.meta(name, "token"))
+    }
+
     /// The Secrets that a pool mounts.
     pub(crate) fn of(pool: &Pool) -> impl Iterator<Item = Self> {
         let tokens = pool.credentials.tokens.iter();
-        tokens.map(|token| Self::named(pool, token))
+        let password = pool
+            .upstream
+            .as_ref()
+            .and_then(|it| it.generated_secret.clone());
+        tokens
+            .map(|token| Self::named(pool, token))
+            .chain(password.map(|name| Self::new(&pool.owner, name)))
     }
 
     /// The Secret of one token of the pool's resource.
     pub(crate) fn named(pool: &Pool, token: &str) -> Self {
-        Self(pool.owner.meta(secret_name(pool, token), "token"))
+        Self::new(&pool.owner, secret_name(pool, token))
     }
 
     /// Whether the operator generated the live Secret, as opposed to a user.
@@ -48,7 +62,7 @@ impl TokenSecret {
         let token = random.map(|byte| format!("{byte:02x}")).concat();
         Secret {
             metadata: self.0.clone(),
-            data: Some([(KEY.to_owned(), ByteString(token.into()))].into()),
+            data: Some([(Self::KEY.to_owned(), ByteString(token.into()))].into()),
             ..Secret::default()
         }
     }
@@ -63,7 +77,7 @@ pub(super) fn volume(pool: &Pool) -> Option<Volume> {
     let tokens = &pool.credentials.tokens;
     let items = tokens
         .iter()
-        .map(|token| (secret_name(pool, token), KEY, token.as_str()));
+        .map(|token| (secret_name(pool, token), TokenSecret::KEY, token.as_str()));
     (!tokens.is_empty()).then(|| Volume {
         name: VOLUME.into(),
         projected: Some(projection(items)),

@@ -1,0 +1,196 @@
+//! `status.declarations`, from the bound clients and the brokers' reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use quorate_api::commit_log::{ApplicationUser, DeclarationsStatus, DriftRepair};
+use quorate_api::{
+    CommitLog, CommitLogStatus, ConditionType, Status, TopicAccess, condition, set_condition,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::file::{DeclarationsFile, spec_digest};
+use crate::fake::merge_patch;
+use crate::{BoundClient, Decision, Event, Observed, ObservedMembers, Reason};
+
+/// The field `declarations` of a broker's status.
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
+struct Report {
+    digest: String,
+    pending_topics: Vec<String>,
+    pending_users: Vec<String>,
+    error: Option<String>,
+    last_repair: Option<DriftRepair>,
+}
+
+pub fn update(
+    resource: &CommitLog,
+    file: Option<&DeclarationsFile>,
+    brokers: &ObservedMembers<'_>,
+    observed: &Observed,
+    now: Timestamp,
+    decision: &mut Decision<CommitLogStatus>,
+) {
+    let requested = requested(&observed.clients);
+    if file.is_none() && requested.is_empty() {
+        return;
+    }
+    let status = decision.status.declarations.get_or_insert_default();
+    let before = status.clone();
+    let digest = spec_digest(&resource.spec);
+    match reports(file, brokers) {
+        Ok(reports) => acknowledge(&reports, digest.clone(), status),
+        Err(cause) => status.pending = Some(cause),
+    }
+    let has_new_rights = !observed.are_clients_unknown && set_applications(requested, status);
+    status
+        .users
+        .extend(resource.spec.users.iter().map(|it| it.name.clone()));
+    // The current file still grants the rights of an application that has just left.
+    let applications = status.applications.iter().chain(&before.applications);
+    status.users.extend(applications.map(|it| it.user.clone()));
+    status.users.sort();
+    status.users.dedup();
+    status.revision += i64::from(has_new_rights || status.users != before.users);
+    if let Some(repair) = &status.last_repair
+        && status.last_repair != before.last_repair
+    {
+        decision.events.push(Event {
+            warning: true,
+            reason: Reason::DRIFT_REPAIRED,
+            message: repair.message.clone(),
+        });
+    }
+    if digest.is_some()
+        && digest != status.observed_digest
+        && decision.stage.is_some()
+        && let Some(cause) = &status.pending
+    {
+        withhold_ready(resource, cause, now, &mut decision.status.common);
+    }
+}
+
+/// The rights that each generated user asks for.
+fn requested(clients: &[BoundClient]) -> BTreeMap<String, TopicAccess> {
+    let mut users = BTreeMap::<String, TopicAccess>::new();
+    for client in clients {
+        if let Some(access) = &client.used.access
+            && let Some(user) = client.login().and_then(|it| it.generated_user())
+        {
+            let known = users.entry(user).or_default();
+            *known = access.clone().union(known);
+        }
+    }
+    users
+}
+
+/// Returns whether anything changed.
+fn set_applications(
+    requested: BTreeMap<String, TopicAccess>,
+    status: &mut DeclarationsStatus,
+) -> bool {
+    let before = std::mem::take(&mut status.applications);
+    for (user, access) in requested {
+        let granted = before
+            .iter()
+            .any(|it| it.user == user && it.granted && it.access.includes(&access));
+        status.applications.push(ApplicationUser {
+            user,
+            access,
+            granted,
+        });
+    }
+    status.applications != before
+}
+
+/// The reports of the brokers that respond, once all of them have loaded the file.
+fn reports(
+    file: Option<&DeclarationsFile>,
+    brokers: &ObservedMembers<'_>,
+) -> Result<Vec<Report>, String> {
+    let mut reports = Vec::new();
+    for broker in brokers.members.values() {
+        let Some(status) = broker.kind_status::<Value>() else {
+            continue;
+        };
+        let name = brokers.pod_name(broker.ordinal);
+        let report = Report::deserialize(&status["declarations"]).map_err(|_| {
+            format!(
+                "{name} cannot apply declared topics and users: roll out an image of 0.5.0 or later"
+            )
+        })?;
+        if file.is_none_or(|it| it.digest != report.digest) {
+            return Err(format!(
+                "waiting for {name} to load the declared topics and users"
+            ));
+        }
+        reports.push(report);
+    }
+    if reports.is_empty() {
+        return Err("waiting for a broker".into());
+    }
+    Ok(reports)
+}
+
+/// Records what the brokers have applied. Only pending users stay in `status.users`.
+fn acknowledge(reports: &[Report], digest: Option<String>, status: &mut DeclarationsStatus) {
+    let users: BTreeSet<_> = reports.iter().flat_map(|it| &it.pending_users).collect();
+    status.users.retain(|it| users.contains(it));
+    for application in &mut status.applications {
+        application.granted |= !users.contains(&application.user);
+    }
+    let topic = reports.iter().find_map(|it| it.pending_topics.first());
+    let topic = topic.map(|name| format!("applying the topic {name}"));
+    let user = users
+        .first()
+        .map(|name| format!("applying the user {name}"));
+    let error = reports.iter().find_map(|it| it.error.clone());
+    // A refused declaration shows as Degraded, because the brokers still serve.
+    if error.is_some() || topic.is_none() && user.is_none() {
+        status.observed_digest = digest;
+    }
+    status.pending = error.or(topic).or(user);
+    let repairs = reports.iter().filter_map(|it| it.last_repair.clone());
+    status.last_repair = repairs
+        .chain(status.last_repair.take())
+        .max_by_key(|it| it.time.0);
+}
+
+/// A sync wave or `kubectl wait` must not pass before the topics exist.
+fn withhold_ready(resource: &CommitLog, cause: &str, now: Timestamp, status: &mut Status) {
+    if condition(&status.conditions, ConditionType::Ready).is_none_or(|it| it.status != "True") {
+        return;
+    }
+    // The stored conditions have the true transition times.
+    let stored = resource
+        .status
+        .as_ref()
+        .map_or(&[][..], |it| &it.common.conditions[..]);
+    for (type_, holds) in [
+        (ConditionType::Ready, false),
+        (ConditionType::Progressing, true),
+    ] {
+        let unchanged = condition(stored, type_).filter(|it| (it.status == "True") == holds);
+        let since = unchanged.map_or(Time(now), |it| it.last_transition_time.clone());
+        let generation = resource.metadata.generation;
+        set_condition(
+            &mut status.conditions,
+            type_,
+            holds,
+            Reason::WAITING.name(),
+            cause,
+            generation,
+            since,
+        );
+    }
+}
+
+/// The status of a fake broker that has applied the file.
+pub fn fake(body: &Value) -> Option<Value> {
+    let file: Value = serde_json::from_str(body["content"].as_str()?).ok()?;
+    let report = json!({ "digest": file["digest"], "pendingTopics": [], "pendingUsers": [] });
+    Some(merge_patch(&json!({ "declarations": report })))
+}
