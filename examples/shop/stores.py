@@ -70,7 +70,7 @@ def call(kind: str, method: str, path: str, accept: int = 200, **options: Any) -
 
 
 def prepare() -> None:
-    """Creates the table and the topic unless they exist."""
+    """Creates the table unless it exists."""
     keys = {"customer": "HASH", "id": "RANGE"}
     with contextlib.suppress(dynamodb.exceptions.ResourceInUseException):
         dynamodb.create_table(
@@ -79,7 +79,6 @@ def prepare() -> None:
             KeySchema=[{"AttributeName": name, "KeyType": role} for name, role in keys.items()],
             AttributeDefinitions=[{"AttributeName": name, "AttributeType": "S"} for name in keys],
         )
-    producer.list_topics("orders", TIMEOUT_SECONDS)
 
 
 def save_session(session: str, customer: str) -> None:

@@ -102,6 +102,71 @@ fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result
     Box::new(fixture).finish()
 }
 
+#[test]
+#[ignore = "make soak PART=shop"]
+fn a_generated_user_reaches_declared_topics() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = start_cluster()?.create_namespace("declared")?;
+    cluster.apply(&json!({
+        "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users" }, "stringData": { "admin": "the-password" },
+    }))?;
+    let log = json!({
+        "auth": { "usersSecretName": "users", "superUsers": ["User:admin"] },
+        "networkPolicy": { "clients": [] },
+        "declaredTopics": [{ "name": "audit", "partitions": 1 }],
+    });
+    let processor =
+        json!({ "replicas": 1, "commitLog": { "name": "events", "generateUser": true } });
+    let demo = create(&cluster, log, processor)?;
+    let kafka = |arguments: &str| quorate(&cluster, "declared", &format!("kafka {arguments}"));
+    ensure!(kafka("topics")?.contains("audit"));
+    check_example(&kafka, &|| Ok(()))?;
+    let policy = cluster.get(&["networkpolicy", "events-clg"])?["spec"].to_string();
+    ensure!(policy.contains("stream-processor"), "{policy}");
+
+    let grant = |plural: &str| {
+        cluster.kubectl(&[
+            "create",
+            "role",
+            plural,
+            "--verb=get,patch,update",
+            "--resource",
+            plural,
+        ])?;
+        cluster.kubectl(&[
+            "create",
+            "rolebinding",
+            plural,
+            "--user=author",
+            "--role",
+            plural,
+        ])
+    };
+    let edit = || {
+        let patch = r#"--patch={"spec":{"paused":true}}"#;
+        cluster.kubectl(&[
+            "patch",
+            "streamprocessor/demo",
+            "--type=merge",
+            patch,
+            "--as=author",
+            "--dry-run=server",
+        ])
+    };
+    grant("streamprocessors")?;
+    wait("an author without rights on the brokers is refused", || {
+        let result = format!("{:?}", edit());
+        ensure!(
+            result.contains("may not update commitlogs/events"),
+            "{result}"
+        );
+        Ok(Some(()))
+    })?;
+    grant("commitlogs")?;
+    wait("the author is admitted", || edit().map(Some))?;
+    delete(&demo)
+}
+
 /// Creates the lab's job on three brokers.
 pub fn start_pipeline(
     cluster: &Cluster,

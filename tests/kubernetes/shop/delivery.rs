@@ -157,7 +157,6 @@ impl Delivery {
             "generic",
             "events",
             "--from-literal=admin=one",
-            "--from-literal=shop=two",
         ])?;
         wait_for_image(&self.deploy("production")?, GOOD_IMAGE)
     }

@@ -4,6 +4,7 @@
 mod admin;
 mod backup;
 mod brokers;
+mod declarations;
 mod faults;
 mod security;
 mod stress;

@@ -593,7 +593,11 @@ pub const PARTS: &[Part] = &[
             BINARIES,
             Cargo(
                 PROCESSES,
-                &["--include-ignored", "the_tutorial_runs_as_written"],
+                &[
+                    "--include-ignored",
+                    "the_tutorial_runs_as_written",
+                    "commit_log::declarations::",
+                ],
             ),
             Cargo(
                 KUBERNETES,
@@ -603,6 +607,7 @@ pub const PARTS: &[Part] = &[
                     "--test-threads=1",
                     "policies::",
                     "shop::",
+                    "a_generated_user_reaches_declared_topics",
                 ],
             ),
         ],

@@ -13,7 +13,7 @@ spec:
   uses:
     - { kind: Cache, name: sessions }
     - { kind: KvStore, name: orders }
-    - { kind: CommitLog, name: events }
+    - { kind: CommitLog, name: events, access: { write: [orders] } }
     - { kind: StreamProcessor, name: totals }
     - { kind: JobQueue, name: invoices }
     - { kind: RateLimiter, name: limits }

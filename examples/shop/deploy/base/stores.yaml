@@ -17,13 +17,18 @@ kind: CommitLog
 metadata: { name: events }
 spec:
   brokers: 1
+  tls: { issuer: Operator }
+  auth: { usersSecretName: events, superUsers: ["User:admin"] }
+  declaredTopics:
+    - { name: orders, partitions: 4 }
+    - { name: totals, partitions: 4, configs: { cleanup.policy: compact } }
 ---
 apiVersion: quorate.dev/v1alpha1
 kind: StreamProcessor
 metadata: { name: totals }
 spec:
   replicas: 1
-  commitLog: { name: events }
+  commitLog: { name: events, generateUser: true }
   sql: |
     CREATE TABLE orders (customer STRING, cents BIGINT)
     WITH ('connector' = 'kafka', 'topic' = 'orders', 'format' = 'json', 'scan.startup.mode' = 'earliest-offset');

@@ -23,8 +23,6 @@ kind: CommitLog
 metadata: { name: events }
 spec:
   image: registry.example.com/quorate:1.0
-  tls: { issuer: Operator }
-  auth: { usersSecretName: events, superUsers: ["User:admin"], allowEveryoneIfNoAclFound: true }
   backup: { schedule: "@daily", volume: { claimName: backups, prefix: events } }
   brokers: 3
 ---
