@@ -303,6 +303,7 @@ pub const PARTS: &[Part] = &[
                     "--skip=fuzzers::",
                     "--skip=rollouts::",
                     "--skip=commit_log::suites::",
+                    "--skip=commit_log::declarations::",
                     "--skip=releases::",
                     "--skip=geo_store::",
                     "--skip=kv_store::",
