@@ -25,7 +25,7 @@ const KEYSPACE_EVENTS: &str = "notify-keyspace-events";
 const LATENCY_THRESHOLD: &str = "latency-monitor-threshold";
 const MAX_TRACKED_KEYS: &str = "tracking-table-max-keys";
 const SCRIPT_TIME_LIMIT: &str = "lua-time-limit";
-/// A running script delays replication and planned failovers.
+/// The limit in mode Cluster, where a running script also delays slot migrations.
 const MAX_CLUSTER_SCRIPT_MILLIS: i64 = 500;
 
 /// The values that CONFIG SET accepts for a parameter.
@@ -98,7 +98,7 @@ const PARAMETERS: [(&str, &str, AllowedValues); 33] = [
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Config {
     values: Vec<(&'static str, String)>,
-    in_cluster: bool,
+    is_sharded: bool,
     pub event_classes: EventClasses,
     pub script_time_limit: Duration,
     pub latency_threshold_millis: u64,
@@ -113,12 +113,12 @@ impl Config {
             .map(|(name, value, _)| (*name, (*value).to_owned()));
         let mut config = Self {
             values: values.collect(),
-            in_cluster: settings.cluster,
+            is_sharded: settings.cluster && !settings.is_unsharded,
             event_classes: settings.event_classes,
             ..Self::default()
         };
         config.set(KEYSPACE_EVENTS, &settings.event_classes.to_string());
-        if settings.cluster {
+        if config.is_sharded {
             config.set(SCRIPT_TIME_LIMIT, &MAX_CLUSTER_SCRIPT_MILLIS.to_string());
         }
         config
@@ -156,7 +156,7 @@ impl Config {
         let found = PARAMETERS.iter().find(|(known, ..)| *known == name);
         let (_, default, accepts) = found.ok_or(ConfigError::Unknown)?;
         let accepts = match name {
-            SCRIPT_TIME_LIMIT if self.in_cluster => {
+            SCRIPT_TIME_LIMIT if self.is_sharded => {
                 AllowedValues::Integer(1, MAX_CLUSTER_SCRIPT_MILLIS)
             }
             _ => *accepts,
