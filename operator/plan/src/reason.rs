@@ -85,7 +85,7 @@ reasons! {
     pub(crate) JOINING = "Joining",
     pub(crate) KUBERNETES_BACKEND_FAILING = "KubernetesBackendFailing",
     pub(crate) LITERAL_WILDCARD = "LiteralWildcard",
-    pub(crate) LOG_FAILED = "LogFailed",
+    pub LOG_FAILED = "LogFailed",
     pub(crate) MAJORITY_IN_ONE_ZONE = "MajorityInOneZone",
     pub(crate) MAJORITY_ON_ONE_NODE = "MajorityOnOneNode",
     pub MEMBER_DAMAGED = "MemberDamaged",
