@@ -23,14 +23,17 @@ fn one_address_serves_a_cache_through_conversion_and_failovers() -> Result<()> {
         name: "demo",
     };
     let demo = demo.create_from_example("examples/cache.yaml", json!({ "memory": "64Mi" }))?;
-    stage("it gets a volume", || {
-        demo.patch(&json!({ "persistence": { "appendFsync": "Always" } }))?;
-        demo.served_by(1)?;
-        expect_increment(&demo, 1)
-    })?;
-    stage("it gets replicas", || {
-        demo.patch(&json!({ "mode": "Replicated", "replicas": 2, "replication": { "acknowledge": "Replica" } }))?;
+    expect_increment(&demo, 1)?;
+    stage("it gets persistence and replicas", || {
+        demo.patch(&json!({
+            "mode": "Replicated", "replicas": 2, "replication": { "acknowledge": "Replica" },
+            "persistence": { "appendFsync": "Always" },
+        }))?;
         demo.served_by(3)?;
+        wait("the staging pod and its claim are gone", || {
+            let names = demo.cluster.kubectl(&["get", "pods,pvc", "-o", "name"])?;
+            Ok((!names.contains("staging")).then_some(()))
+        })?;
         expect_increment(&demo, 2)
     })?;
     stage("the primary is deleted", || {

@@ -147,6 +147,13 @@ pub trait StatefulKind: Send + Sync + 'static {
         observed: &Observed,
         now: Timestamp,
     ) -> Decision<Self::Status>;
+    /// The objects to apply. A kind overrides it if its stages have a temporary pool.
+    fn build(desired: &Desired<Self>, stage: &Stage, _observed: &Observed) -> Objects<Prepared>
+    where
+        Self: Sized,
+    {
+        desired.build(stage)
+    }
     /// Writes the status fields that depend only on the observation. The pools are in the order of [`StatefulKind::pool_names`].
     fn report_status(
         resource: &Self::Resource,
@@ -380,7 +387,7 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
     }
 
     /// Builds the objects of a stage. Pure and infallible, because the spec is validated. A pool missing from the stage is
-    /// built as specified, although `decide` always includes every pool.
+    /// built as specified.
     pub fn build(&self, stage: &Stage) -> Objects<Prepared> {
         let objects = self.pools.iter().flat_map(|pool| {
             let specified = pool.specified();
@@ -856,6 +863,13 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
 
     fn decide(&self, observed: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
         let mut decision = K::decide(self, observed, now);
+        // A stage with only a temporary pool does not apply the spec.
+        let temporary = decision.stage.take_if(|stage| {
+            !self
+                .pools
+                .iter()
+                .any(|pool| stage.pools.contains_key(&*pool.name.name))
+        });
         let reset = self.detect_reset(&mut decision.status, observed, now);
         decision.events.extend(reset);
         data_reset::degrade(&mut KindStatus::common(&mut decision.status).conditions);
@@ -877,6 +891,7 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
                 .actions
                 .extend(pool::delete_disabled_policies(&self.pools, observed));
         }
+        decision.stage = decision.stage.or(temporary);
         decision.map(|mut status| {
             history::record_spec(
                 &serde_json::json!(self.resource.spec()),
@@ -893,6 +908,10 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
 
     fn build(&self, stage: &Stage) -> Objects<Prepared> {
         Desired::build(self, stage)
+    }
+
+    fn build_observed(&self, stage: &Stage, observed: &Observed) -> Objects<Prepared> {
+        K::build(self, stage, observed)
     }
 
     fn binding(

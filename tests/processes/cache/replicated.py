@@ -21,6 +21,7 @@ from waiting import eventually
 
 SENTINEL_PORT = 26379
 OPTIONS: dict[str, Any] = {"decode_responses": True, "retry": None, "socket_timeout": 5}
+REPLICATED = {"mode": "Replicated", "replicas": 2, "replication": {"acknowledge": "Replica"}}
 threads = ThreadPoolExecutor(8)
 stop = threading.Event()
 cleanup = ExitStack()
@@ -159,6 +160,15 @@ def keyspace() -> None:
 
 def faults() -> None:
     writer = Writer("plain", add_numbers(service(), "plain"))
+    # A script that outlasts the lease and the replicas' timeout causes no failover.
+    primary = service().info()["process_id"]
+    assert service().config_get("lua-time-limit") == {"lua-time-limit": "5000"}
+    assert service().config_set("lua-time-limit", 3000)
+    transaction = service().pipeline().eval("while true do end", 0).incr("scripts")
+    aborted, written = transaction.execute(raise_on_error=False)
+    assert "time limit" in str(aborted) and written == 1
+    writer.check("slow script")
+    assert service().info()["process_id"] == primary
     # A failover needs no operator.
     change(paused=True)
     fail_over([writer])
@@ -180,23 +190,49 @@ def sentinel() -> None:
     fail_over(writers)
 
 
-def conversion() -> None:
-    service().set("unsaved", 1)
-    eventually(lambda: resource()["status"]["members"][0]["keys"])
-    change(persistence={})
-    eventually(lambda: "only in its memory" in str(resource()["status"]["conditions"]))
-    assert service().getdel("unsaved") == "1"
-    wait_ready()
-
-    service(0).set("session", 1, ex=9999)
+def convert(*changes: Any) -> None:
+    """Changes a standalone Cache without persistence, while a client writes."""
+    values = {f"key{number}": str(number) * 100 for number in range(5000)}
+    service().mset(values)
+    service().rpush("list", *values)
     service().xadd("events", {"a": 1})
+    service(0).set("session", 1, ex=9999)
     writer = Writer("plain", add_numbers(service(), "plain"))
     writer.check("standalone")
-    change(mode="Replicated", replicas=2, replication={"acknowledge": "Replica"})
-    wait_ready()
-    writer.check("conversion")
-    assert service(0).ttl("session") > 9000
+    for fields in changes:
+        change(**fields)
+        wait_ready()
+        writer.check(str(fields))
+        assert service().mget(values) == list(values.values())
+        assert service().lrange("list", 0, -1) == list(values)
+        assert service(0).ttl("session") > 9000
+        for kind in "pods", "persistentvolumeclaims", "configmaps", "services":
+            eventually(lambda: "staging" not in quorate("get", kind, "-o", "json"))
     assert [member(host).xlen("events") for host in hosts()] == [1, 1, 1]
+
+
+def persistence_then_replicas() -> None:
+    convert({"persistence": {}}, REPLICATED)
+
+
+def replicas_alone() -> None:
+    convert(REPLICATED)
+
+
+def secured_shards() -> None:
+    """Each shard keeps its own keys, and the old pods serve while no staging pod can run."""
+
+    def shards() -> list[Any]:
+        options = OPTIONS | {"ssl": True, "ssl_cert_reqs": "none", "ssl_check_hostname": False}
+        return [redis.Redis(host, **options) for host in hosts()]
+
+    change(persistence={}, image="quorate.invalid/missing:1")
+    eventually(lambda: "waiting for demo-che-staging-0" in str(resource()["status"]))
+    for number, client in enumerate(shards()):
+        assert client.set("shard", number)
+    apply({name: value for name, value in resource()["spec"].items() if name != "image"})
+    wait_ready()
+    assert [client.get("shard") for client in shards()] == ["0", "1"]
 
 
 def sharded() -> None:
@@ -213,5 +249,6 @@ def sharded() -> None:
 
 with cleanup:
     cleanup.callback(stop.set)
-    scenarios = keyspace, faults, sentinel, conversion, sharded
+    conversions = persistence_then_replicas, replicas_alone, secured_shards
+    scenarios = keyspace, faults, sentinel, sharded, *conversions
     {scenario.__name__: scenario for scenario in scenarios}[sys.argv[1]]()

@@ -44,7 +44,22 @@ fn sentinel_clients_follow_a_failover() -> Result<()> {
 #[ignore = "it replaces the StatefulSet twice: make soak PART=processes"]
 fn a_standalone_cache_gets_persistence_and_then_replicas() -> Result<()> {
     let _lock = lock_machine();
-    start(&json!({}))?.run_python("replicated.py conversion")
+    start(&json!({}))?.run_python("replicated.py persistence_then_replicas")
+}
+
+#[test]
+#[ignore = "it replaces the StatefulSet: make soak PART=processes"]
+fn a_standalone_cache_gets_replicas_without_persistence() -> Result<()> {
+    let _lock = lock_machine();
+    start(&json!({}))?.run_python("replicated.py replicas_alone")
+}
+
+#[test]
+#[ignore = "it replaces the StatefulSet: make soak PART=processes"]
+fn standalone_shards_with_tls_and_a_tier_get_persistence() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({ "shards": 2, "tls": { "issuer": "Operator" }, "tier": { "size": "64Mi" } });
+    start(&spec)?.run_python("replicated.py secured_shards")
 }
 
 #[test]

@@ -22,8 +22,8 @@ struct Disk {
 
 #[derive(Clone, Debug)]
 struct Process {
-    /// The key count of the real process that it stands for. A restart may wait until that is 0.
-    keys: Option<Value>,
+    /// The fields of the real process's status that say whether a restart would lose keys.
+    key_status: Vec<(String, Value)>,
     disk: String,
     version: String,
 }
@@ -160,7 +160,7 @@ impl FakeMembers {
         let process = Process {
             disk: disk.to_owned(),
             version: version.to_owned(),
-            keys: None,
+            key_status: Vec::new(),
         };
         self.running.insert(pod.to_owned(), process);
     }
@@ -173,10 +173,15 @@ impl FakeMembers {
         let process = Process {
             disk: disk.to_owned(),
             version: status.version.clone(),
-            keys: status
-                .kind_status
-                .as_ref()
-                .and_then(|own| own.get("keys").cloned()),
+            key_status: ["keys", "staging"]
+                .into_iter()
+                .filter_map(|name| {
+                    Some((
+                        name.to_owned(),
+                        status.kind_status.as_ref()?.get(name)?.clone(),
+                    ))
+                })
+                .collect(),
         };
         self.running.insert(pod.to_owned(), process);
         if let Some(role) = status.kind_status.as_ref().and_then(|own| own.get("role")) {
@@ -271,7 +276,7 @@ impl FakeMembers {
         let group = runs.then(|| self.group.status(disk.id, &self.alive()));
         let mut own = self.status_template.kind_status.clone();
         if let Some(Value::Object(own)) = &mut own {
-            own.extend(process.keys.clone().map(|keys| ("keys".to_owned(), keys)));
+            own.extend(process.key_status.clone());
             match self.roles.get(pod) {
                 Some(role) => own.insert("role".to_owned(), role.clone()),
                 None => own.remove("role"),

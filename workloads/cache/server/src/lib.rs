@@ -18,6 +18,8 @@ mod password;
 mod persistence;
 mod reservation;
 mod settings;
+mod staging;
+mod startup;
 mod status;
 mod surface;
 

@@ -14,12 +14,17 @@ use crate::data::{self, Metrics, Options, RssSampler};
 use crate::http::{Api, authenticated};
 use crate::persistence::{BackupSource, Persistence, adopt_standalone_keys};
 use crate::settings::{MemberSettings, Mode};
+use crate::staging::{self, StagingClient};
+use crate::startup::Startup;
 use crate::status::CacheStatusSource;
 use crate::{KIND, acl_file, cluster, hot_keys, password};
 
 /// Runs the member until it receives a stop signal.
 pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     let member = Member::start(KIND, &settings.common)?;
+    if settings.staging {
+        return staging::server::run(&member, &settings).await;
+    }
     let volume = match &settings.data_dir {
         Some(dir) if settings.mode != Mode::Standalone || settings.append_fsync.is_some() => {
             Some(member.open_volume(dir, DEFAULT_RESERVE_BYTES).await?)
@@ -55,15 +60,20 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
     let backends = backends(&settings, &member)?;
     let node_status = cluster.as_ref().map(|it| it.node_status.clone());
-    let (persistence, snapshots) = Persistence::open(
+    let opened = Persistence::open(
         &member,
         &settings,
         volume,
         backends.tier.clone(),
         node_status.clone(),
     )
-    .context("data-dir")?
-    .unzip();
+    .context("data-dir")?;
+    let persistence = opened.as_ref().map(|(it, _)| it.clone());
+    let (startup, snapshots) = Startup::new(
+        settings.mode,
+        opened,
+        StagingClient::new(&member, &settings),
+    );
     let options = Options {
         acl,
         overlap: password::overlap(&member.overlap),
@@ -113,22 +123,24 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         running.reports.clone(),
         cluster.as_ref(),
         persistence.clone(),
+        &startup,
     );
     let backups = Backups::new(&member, &settings.backup)?;
     member.serve_health(health, backups.report_in(status));
 
+    let mut startup = Some(startup);
+    if let Some(startup) = startup.take_if(|_| cluster.is_none()) {
+        match startup.load(&backups).await {
+            Err(_) if member.stop.is_cancelled() => return Ok(()),
+            loaded => loaded?,
+        }
+    }
     let mut admin_routes = cluster.as_ref().map(|it| it.admin_routes.clone());
-    if let Some(persistence) = persistence.clone() {
-        if cluster.is_none() {
-            match persistence.clone().start(&backups).await {
-                Err(_) if member.stop.is_cancelled() => return Ok(()),
-                started => started?,
-            }
-        }
-        if settings.backup.backup_file.is_some() {
-            let routes = backups.routes(move || BackupSource::new(persistence.clone()));
-            admin_routes = Some(admin_routes.unwrap_or_default().merge(routes));
-        }
+    if let Some(persistence) = persistence.clone()
+        && settings.backup.backup_file.is_some()
+    {
+        let routes = backups.routes(move || BackupSource::new(persistence.clone()));
+        admin_routes = Some(admin_routes.unwrap_or_default().merge(routes));
     }
     if let Some(routes) = admin_routes {
         member.serve_admin(
@@ -138,8 +150,8 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     }
     // A node loads while it runs, because a restore has to wait for its slots.
     let load = async {
-        match persistence.clone().filter(|it| it.is_loading()) {
-            Some(persistence) => persistence.start(&backups).await,
+        match startup {
+            Some(startup) => startup.load(&backups).await,
             None => Ok(()),
         }
     };

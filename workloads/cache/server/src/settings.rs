@@ -72,6 +72,9 @@ pub struct MemberSettings {
     /// Origins of read-through keys, as a JSON list with every field of spec.origins
     #[arg(long, default_value = "[]")]
     pub origins: String,
+    /// Serve no clients, and only hold the keys of standalone members while they are replaced
+    #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
+    pub staging: bool,
 
     /// Whether the member runs alone or in a cluster
     #[arg(long, value_enum, default_value_t = Mode::Standalone)]

@@ -15,6 +15,8 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
 use crate::persistence::Persistence;
+use crate::staging::UploadStatus;
+use crate::startup::Startup;
 
 /// Supplies the health listener with the member's status.
 pub struct CacheStatusSource {
@@ -25,6 +27,8 @@ pub struct CacheStatusSource {
     reports: watch::Receiver<Report>,
     cluster: Option<ClusterStatus>,
     persistence: Option<Arc<Persistence>>,
+    is_loading: watch::Receiver<bool>,
+    upload: Option<watch::Receiver<UploadStatus>>,
     stop: CancellationToken,
 }
 
@@ -43,6 +47,7 @@ impl CacheStatusSource {
         reports: watch::Receiver<Report>,
         metadata: Option<&Cluster>,
         persistence: Option<Arc<Persistence>>,
+        startup: &Startup,
     ) -> Self {
         let (about, stop) = (member.info.clone(), member.stop.clone());
         let cluster = metadata.map(|metadata| ClusterStatus {
@@ -57,6 +62,8 @@ impl CacheStatusSource {
             cluster,
             data_id: persistence.as_deref().and_then(Persistence::data_id),
             persistence,
+            is_loading: startup.is_loading.subscribe(),
+            upload: startup.upload.as_ref().map(watch::Sender::subscribe),
             stop,
         }
     }
@@ -86,6 +93,9 @@ impl StatusSource for CacheStatusSource {
         status.ready = ready;
         status.summary = summary(&own);
         status.kind_status = serde_json::to_value(&own).ok();
+        if let (Some(own), Some(upload)) = (&mut status.kind_status, &self.upload) {
+            own["staging"] = serde_json::json!(*upload.borrow());
+        }
         status
     }
 
@@ -93,7 +103,7 @@ impl StatusSource for CacheStatusSource {
         if self.stop.is_cancelled() {
             return Err("the member is stopping".into());
         }
-        if self.persistence.as_ref().is_some_and(|it| it.is_loading()) {
+        if *self.is_loading.borrow() {
             return Err("it is loading its keys".into());
         }
         self.cluster

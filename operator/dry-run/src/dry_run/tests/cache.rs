@@ -2,14 +2,18 @@
 
 use super::*;
 
-/// The dry run of a change to a Cache whose member has keys.
+/// The dry run of a change to a Cache whose member has keys, and cannot stage them.
 fn change(from: Value, to: Value, is_forced: bool) -> DryRunResult {
+    change_with(&json!({ "keys": 7 }), from, to, is_forced)
+}
+
+fn change_with(own: &Value, from: Value, to: Value, is_forced: bool) -> DryRunResult {
     let kind = all().find(|kind| kind.names().kind == "Cache").unwrap();
     let mut old = resource(kind, &[1], 1);
     old["spec"] = from;
     let (status, mut state) = settled(kind, old, InitialState::default());
     for member in state.observed.members.values_mut() {
-        member.status.as_mut().unwrap().kind_status = Some(json!({ "keys": 7 }));
+        member.status.as_mut().unwrap().kind_status = Some(own.clone());
     }
     let mut new = resource(kind, &[1], 2);
     new["spec"] = to;
@@ -27,6 +31,27 @@ fn a_persistent_cache_gets_replicas() {
         targets(&result, &ActionKind::Start),
         ["a-che-0", "a-che-1", "a-che-2"]
     );
+}
+
+#[test]
+fn the_staging_pod_starts_before_a_member_without_persistence_is_replaced() {
+    let own = json!({ "keys": 7, "staging": {} });
+    let tier = json!({ "size": "64Mi" });
+    for (from, to) in [
+        (json!({}), json!({ "persistence": {} })),
+        (json!({}), json!({ "mode": "Replicated", "replicas": 2 })),
+        (
+            json!({ "tier": tier }),
+            json!({ "tier": tier, "persistence": {} }),
+        ),
+    ] {
+        let result = change_with(&own, from, to, false);
+        assert!(result.final_state.is_ready, "{result:#?}");
+        assert_eq!(
+            targets(&result, &ActionKind::Start)[..2],
+            ["a-che-staging-0", "a-che-0"]
+        );
+    }
 }
 
 #[test]

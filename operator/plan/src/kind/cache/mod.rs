@@ -12,6 +12,7 @@ mod primaries;
 mod resharding;
 mod restarts;
 mod scale;
+mod staging;
 mod validate;
 
 use jiff::Timestamp;
@@ -23,15 +24,16 @@ use serde_json::Value;
 use crate::common::auth::{export, with_password};
 use crate::group::{self, Voters};
 use crate::pool::{
-    self, BackupSource, Durability, Independent, KindNames, Member, MemberSet, Pool, PoolName,
-    Problem, Program, View, saturating,
+    self, BackupSource, Durability, Independent, KindNames, Member, MemberSet, PhaseResult, Pool,
+    PoolName, Problem, Program, View, saturating,
 };
 use crate::reason::Reason;
 use crate::slo::{
     AlertCondition, AlertSpec, DiskReserve, Histogram, KindPanels, RequestClass, Series, Severity,
 };
 use crate::{
-    Decision, Desired, Env, Invalid, KindStatus, Observed, ObservedMembers, Rules, StatefulKind,
+    Decision, Desired, Env, Invalid, KindStatus, Objects, Observed, ObservedMembers, Prepared,
+    Rules, Stage, StatefulKind,
 };
 
 pub use binding::parse_acl_user;
@@ -135,7 +137,7 @@ impl StatefulKind for Caches {
     }
 
     fn fake_kind_status(request: Option<(&str, &Value)>) -> Option<Value> {
-        resharding::fake_status(request)
+        resharding::fake_status(request).or_else(|| staging::fake_status(request))
     }
 
     fn classes() -> Vec<RequestClass> {
@@ -184,8 +186,16 @@ impl StatefulKind for Caches {
         now: Timestamp,
     ) -> Decision<CacheStatus> {
         let is_deleting = desired.resource.metadata.deletion_timestamp.is_some();
-        if !is_deleting && conversion::is_needed(&desired.pools[0], observed) {
-            return decide_conversion(desired, observed, now);
+        let old = desired
+            .resource
+            .status
+            .as_ref()
+            .map(|status| &status.common);
+        let view = View::of(&desired.pools[0], &desired.env, old, observed, now);
+        let staging_pool = staging::pool_for(view.pool);
+        let staging = View::of(&staging_pool, &desired.env, old, observed, now);
+        if !is_deleting && conversion::is_needed(&view, observed) {
+            return decide_conversion(&desired.resource, view, &staging, observed);
         }
         let group = desired.resource.spec.mode.has_controller().then_some(GROUP);
         let own = group::GroupHooks::<Self> {
@@ -193,9 +203,25 @@ impl StatefulKind for Caches {
             after_phases: |it, group, before| resharding::reshard(&it.resource, group, before),
             restarts: Some(|it, view| restarts::rules(&it.resource, view)),
         };
-        group::decide(desired, observed, now, group, Some(own), |status| {
+        let mut decision = group::decide(desired, observed, now, group, Some(own), |status| {
             &mut status.group
-        })
+        });
+        if decision.stage.is_some() {
+            decision
+                .actions
+                .extend(staging::clean_up(&view, &staging, observed).actions);
+        }
+        decision
+    }
+
+    fn build(desired: &Desired<Self>, stage: &Stage, observed: &Observed) -> Objects<Prepared> {
+        staging::build(
+            desired.build(stage),
+            &desired.pools[0],
+            stage,
+            &desired.env,
+            observed,
+        )
     }
 
     fn report_status(resource: &Cache, pools: &[&ObservedMembers<'_>], status: &mut CacheStatus) {
@@ -235,21 +261,26 @@ impl StatefulKind for Caches {
 
 /// The decision while the old pods of a [`conversion`] exist. They are standalone members.
 fn decide_conversion(
-    desired: &Desired<Caches>,
+    resource: &Cache,
+    view: View<'_>,
+    staging: &View<'_>,
     observed: &Observed,
-    now: Timestamp,
 ) -> Decision<CacheStatus> {
-    let resource = &desired.resource;
-    let old = resource.status.as_ref().map(|status| &status.common);
-    let view = View::of(&desired.pools[0], &desired.env, old, observed, now);
-    let result = conversion::advance(&view, observed);
+    let (step, stage) = conversion::advance(&view, staging, observed);
+    let result = PhaseResult {
+        step,
+        applies: false,
+    };
     let members = Independent::new(view, None);
     let member_sets: &[&dyn MemberSet<'_>] = &[&members];
     let mut status = resource.status.clone().unwrap_or_default();
     Caches::report_status(resource, &[members.observed_members()], &mut status);
     let generation = resource.metadata.generation;
     let degraded = pool::update_status(member_sets, &result.step, generation, &mut status.common);
-    pool::build_decision(member_sets, result, status, degraded)
+    Decision {
+        stage,
+        ..pool::build_decision(member_sets, result, status, degraded)
+    }
 }
 
 impl KindStatus for CacheStatus {

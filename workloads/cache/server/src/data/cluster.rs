@@ -5,6 +5,7 @@ use std::io;
 use std::rc::Rc;
 use std::time::Duration;
 
+use quorate_cache_core::aof::Provenance;
 use quorate_cache_core::cluster::Envelope;
 use quorate_cache_core::cluster::member::Input;
 use quorate_member_runtime::bus::Bus;
@@ -44,6 +45,10 @@ pub fn start(
         server.borrow().metrics.dropped_messages.clone(),
     );
     driver.primary_tracker = primary_tracker;
+    if server.borrow().report().keys > 0 {
+        let staged = Input::Loaded(Provenance::Standalone);
+        driver.step(staged, &mut server.borrow_mut().engine, now());
+    }
     let flush_needed = Rc::clone(&driver.flush_needed);
     server.borrow_mut().driver = Some(driver);
 

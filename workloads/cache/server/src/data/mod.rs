@@ -64,6 +64,7 @@ pub use crate::limits::Limits;
 pub use crate::reservation::Reservation;
 
 use crate::cluster::ClusterContext;
+use clients::Client;
 use server::Server;
 use snapshot_state::Phase;
 
@@ -76,7 +77,7 @@ pub struct Options {
     pub cluster: Option<ClusterContext>,
     /// Jobs from other threads.
     pub jobs: JobReceiver,
-    /// Set with persistence.
+    /// Set if the member may load or save snapshots.
     pub snapshots: Option<SnapshotReceiver>,
     /// The engine's settings.
     pub engine: quorate_cache_core::Settings,
@@ -221,8 +222,10 @@ async fn serve(
     let server = Rc::new(RefCell::new(server));
     server.borrow_mut().this = Rc::downgrade(&server);
     spawn_local(deferred::write_tier(Rc::clone(&server)));
-    // A node runs while it loads, because its bus also carries the controller's messages.
-    if let Some(snapshots) = snapshots.as_mut().filter(|_| cluster.is_none())
+    // A persistent node runs while it loads, because its bus also carries the controller's
+    // messages. Any other must not register before it has its keys, or it could be promoted empty.
+    let loads_first = cluster.as_ref().is_none_or(|it| !it.settings.is_persistent);
+    if let Some(snapshots) = snapshots.as_mut().filter(|_| loads_first)
         && !snapshots.load(&server, &heartbeat).await
     {
         return Ok(());
@@ -238,6 +241,10 @@ async fn serve(
         stop.cancelled().await;
         if let Some(node_status) = node_status {
             cluster::shut_down(&server, node_status).await;
+        }
+        // The keys are staged, so the paused writes will never run. They would delay the new pod.
+        if matches!(server.borrow().snapshots.phase, Phase::Stopping) {
+            server.borrow().clients.iter().for_each(Client::abort);
         }
     };
     listeners::run(&server, listener, forwarding, tls, shutdown).await?;

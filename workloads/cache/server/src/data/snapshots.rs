@@ -24,6 +24,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(2);
 const WRITER_BYTES: usize = 3 << 20;
 
 type Step = Box<dyn FnOnce(&mut Server) + Send>;
+/// Frames of a snapshot. With the last ones comes the end.
+type Chunk = (Vec<u8>, Option<SnapshotEnd>);
 
 /// Where the tier's log and the append-only log ended at a snapshot's last chunk.
 pub struct SnapshotEnd {
@@ -50,7 +52,7 @@ impl Server {
     }
 
     pub fn abandon_stalled_snapshot(&mut self) {
-        if let (Phase::Serving, Some((_, last_chunk))) =
+        if let (Phase::Serving | Phase::Disabled, Some((_, last_chunk))) =
             (&self.snapshots.phase, &self.snapshots.current)
             && last_chunk.elapsed() > STALL_TIMEOUT
             && self.is_snapshot_lagging()
@@ -66,8 +68,7 @@ impl Server {
         self.snapshots.waiting.drain(..).for_each(Waker::wake);
     }
 
-    /// The next frames. With the last ones comes the end.
-    fn next_chunk(&mut self) -> Result<(Vec<u8>, Option<SnapshotEnd>)> {
+    fn next_chunk(&mut self) -> Result<Chunk> {
         self.update_log();
         let (snapshot, last_chunk) = self
             .snapshots
@@ -120,12 +121,34 @@ impl SnapshotHandle {
 
     /// Passes a snapshot to `write` in chunks.
     pub fn save(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<SnapshotEnd> {
+        self.save_chunks(write, Server::next_chunk)
+    }
+
+    /// Like [`Self::save`], for a member without persistence. Writes pause with the last chunk, until
+    /// [`Self::serve_without_persistence`].
+    pub fn save_and_stop_writes(&self, write: &mut dyn FnMut(&[u8]) -> Result<()>) -> Result<()> {
+        self.call(|server| server.snapshots.max_unsaved_bytes = 2 * CHUNK_BYTES)?;
+        let saved = self.save_chunks(write, |server| {
+            let (frames, end) = server.next_chunk()?;
+            if end.is_some() {
+                server.snapshots.phase = Phase::Stopping;
+            }
+            Ok((frames, end))
+        });
+        saved.map(drop)
+    }
+
+    fn save_chunks(
+        &self,
+        write: &mut dyn FnMut(&[u8]) -> Result<()>,
+        next_chunk: fn(&mut Server) -> Result<Chunk>,
+    ) -> Result<SnapshotEnd> {
         self.call(|server| {
             server.update_log();
             server.snapshots.current = Some((server.engine.begin_save(), Instant::now()))
         })?;
         let mut copy = || loop {
-            let (frames, end) = self.call(Server::next_chunk)??;
+            let (frames, end) = self.call(next_chunk)??;
             write(&frames)?;
             if let Some(end) = end {
                 return Ok(end);
@@ -150,15 +173,22 @@ impl SnapshotHandle {
     }
 
     /// Returns the number of keys that the loading has evicted.
-    pub fn end_load(&self, interval: Duration, fsync: Option<AppendFsync>) -> Result<u64> {
-        self.call(move |server| {
+    pub fn end_load(&self) -> Result<u64> {
+        self.call(|server| {
             server.engine.finish_load();
-            server
-                .engine
-                .describe_persistence(interval.as_secs(), fsync);
             if let Some(tier) = &server.backends.tier {
                 tier.resume_at(server.engine.tier().end());
             }
+            server.engine.statistics().evicted
+        })
+    }
+
+    /// Applies the settings of persistence, and reserves its memory.
+    pub fn configure(&self, interval: Duration, fsync: Option<AppendFsync>) -> Result<()> {
+        self.call(move |server| {
+            server
+                .engine
+                .describe_persistence(interval.as_secs(), fsync);
             let lag = (server.engine.memory_usage().budget as usize / 256)
                 .clamp(2 * CHUNK_BYTES, 4 << 20);
             // The journal, and a chunk with the previous journal and as many bytes of keys. The log
@@ -166,7 +196,6 @@ impl SnapshotHandle {
             let copies = 3 + fsync.map_or(0, |_| 1 + LogBuffer::WRITE_COPIES);
             server.snapshots.reserved_bytes = WRITER_BYTES + copies * lag;
             server.snapshots.max_unsaved_bytes = lag;
-            server.engine.statistics().evicted
         })
     }
 
@@ -187,6 +216,14 @@ impl SnapshotHandle {
             if let Some(driver) = &mut server.driver {
                 driver.step(Input::Loaded(provenance), &mut server.engine, now());
             }
+        })
+    }
+
+    /// Ends the loading, or the pause of writes, of a member without persistence.
+    pub fn serve_without_persistence(&self) -> Result<()> {
+        self.call(|server| {
+            server.snapshots.phase = Phase::Disabled;
+            server.snapshots.waiting.drain(..).for_each(Waker::wake);
         })
     }
 

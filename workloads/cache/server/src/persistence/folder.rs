@@ -42,7 +42,26 @@ pub enum Record<'a> {
     Checkpoint(Checkpoint),
 }
 
-impl Record<'_> {
+impl<'a> Record<'a> {
+    pub fn parse(key: &[u8], value: &'a [u8]) -> Result<Self> {
+        Ok(match key {
+            FRAMES => Self::Frames(value),
+            CHECKPOINT => Self::Checkpoint(serde_json::from_slice(value)?),
+            HEADER => {
+                let Header {
+                    feature_level,
+                    tier_bytes,
+                } = serde_json::from_slice(value)?;
+                ensure!(
+                    feature_level <= FEATURE_LEVEL,
+                    "it has the newer format {feature_level}; use a newer version"
+                );
+                Self::Header { tier_bytes }
+            }
+            _ => bail!("it has an unknown record; use a newer version"),
+        })
+    }
+
     pub fn write(self, sink: Sink<'_>) -> Result<()> {
         match self {
             Self::Header { tier_bytes } => sink(
@@ -62,22 +81,9 @@ impl Record<'_> {
 
 pub fn read(snapshot: &Backup, visit: &mut dyn FnMut(Record<'_>) -> Result<()>) -> Result<()> {
     snapshot.read(|records| {
-        records.iter().try_for_each(|(key, value)| match &key[..] {
-            FRAMES => visit(Record::Frames(value)),
-            CHECKPOINT => visit(Record::Checkpoint(serde_json::from_slice(value)?)),
-            HEADER => {
-                let Header {
-                    feature_level,
-                    tier_bytes,
-                } = serde_json::from_slice(value)?;
-                ensure!(
-                    feature_level <= FEATURE_LEVEL,
-                    "it has the newer format {feature_level}; use a newer version"
-                );
-                visit(Record::Header { tier_bytes })
-            }
-            _ => bail!("it has an unknown record; use a newer version"),
-        })
+        records
+            .iter()
+            .try_for_each(|(key, value)| visit(Record::parse(key, value)?))
     })
 }
 

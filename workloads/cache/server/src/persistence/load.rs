@@ -29,7 +29,8 @@ impl Persistence {
             file = Some(LogFile::open(self.log_options.clone(), snapshot, replay)?);
         }
         loader.flush()?;
-        let evicted = self.data.end_load(self.schedule.interval, self.fsync)?;
+        let evicted = self.data.end_load()?;
+        self.data.configure(self.schedule.interval, self.fsync)?;
         tracing::info!(
             seconds = started.elapsed().as_secs_f64(),
             evicted,

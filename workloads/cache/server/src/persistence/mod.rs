@@ -16,7 +16,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use quorate_cache_core::aof::{AppendFsync, DiskState, LogFileOptions};
 use quorate_member_runtime::Member;
-use quorate_member_runtime::backup::Backups;
+use quorate_member_runtime::backup::{Backups, Sink};
 use quorate_member_runtime::volume::Volume;
 use quorate_store::RealFs;
 use quorate_wire::cache::SNAPSHOT_FAILED;
@@ -26,7 +26,7 @@ use tokio::task::spawn_blocking;
 use tokio_util::sync::CancellationToken;
 
 use self::backup::Membership;
-use self::folder::{SnapshotFolder, ignore_missing};
+use self::folder::ignore_missing;
 use self::schedule::Schedule;
 use crate::backends::{LogWriter, TierFile};
 use crate::cluster::NodeStatus;
@@ -35,6 +35,7 @@ use crate::settings::{MemberSettings, Mode};
 
 pub use backup::BackupSource;
 pub use data_dir::adopt_standalone_keys;
+pub use folder::{Record, SnapshotFolder};
 pub use metrics::PersistenceMetrics;
 
 const LOG_FAILED: &str = "LogFailed";
@@ -129,6 +130,16 @@ impl Persistence {
         .ok()
     }
 
+    /// See [`SnapshotFolder::is_unused`].
+    pub fn is_unused(&self) -> Result<bool> {
+        self.folder().is_unused()
+    }
+
+    /// Writes the first snapshot of an unused volume. It blocks.
+    pub fn seed(&self, export: impl FnOnce(Sink<'_>) -> Result<()>) -> Result<()> {
+        self.folder().replace(&self.stop, export)
+    }
+
     /// Restores a pending backup to an empty volume, loads the keys and starts the schedule.
     pub async fn start(self: Arc<Self>, backups: &Backups) -> Result<()> {
         Arc::clone(&self).restore(backups).await?;
@@ -151,7 +162,7 @@ impl Persistence {
         Ok(())
     }
 
-    pub fn is_loading(&self) -> bool {
+    fn is_loading(&self) -> bool {
         self.is_loading.load(Relaxed)
     }
 

@@ -41,7 +41,11 @@ impl Node {
         data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
-        assert_eq!(self.startup, Startup::Loading, "a node loads once");
+        let is_seeded = !self.settings.is_persistent && self.map.version == 0;
+        assert!(
+            self.startup == Startup::Loading || is_seeded,
+            "a node loads before it takes a role"
+        );
         self.startup = Startup::Loaded(provenance);
         self.replication.is_complete = true;
         self.update_served_slots(data);

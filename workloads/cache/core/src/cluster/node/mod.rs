@@ -62,7 +62,8 @@ pub enum Input {
     Shutdown,
     /// Fail over to a replica, if this is a primary.
     StepDown,
-    /// The engine of a persistent node has loaded its keys, and started its log.
+    /// The engine of a persistent node has loaded its keys, and started its log. For any other
+    /// node it can only be the first input, with the keys of a former standalone member.
     Loaded(Provenance),
 }
 

@@ -133,7 +133,9 @@ impl Node {
         self.primary = None;
         self.migrating = None;
         if let Role::Primary { epoch, .. } = role {
-            let empties = !self.settings.is_persistent
+            // After the first epoch, the keys of a former standalone member may be outdated.
+            let keeps_keys = self.settings.is_persistent || has_loaded_keys && epoch == 1;
+            let empties = !keeps_keys
                 && self
                     .shard()
                     .is_none_or(|state| state.emptied_epoch == epoch);
