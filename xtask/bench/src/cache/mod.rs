@@ -1,5 +1,6 @@
 //! Benchmarks one Cache member against Valkey and memcached, alternating on the same machine with the same clients.
 
+mod import;
 mod restart;
 mod system;
 
@@ -40,7 +41,7 @@ pub struct Bench {
     /// Run only the scenarios whose name contains this text.
     #[arg(long, default_value = "")]
     only: String,
-    /// Use `quorate-cache` and `load` from this folder instead of building them, for example to measure another version.
+    /// Use `quorate`, `quorate-cache` and `load` from this folder instead of building them, for example to measure another version.
     #[arg(long)]
     bin_dir: Option<PathBuf>,
     /// Also write the report to this file.
@@ -65,8 +66,15 @@ struct Scenario {
     is_open_loop: bool,
     third: Third,
     fsync: Option<Fsync>,
-    /// Whether it times restarts instead of requests.
-    restarts: bool,
+    subject: Subject,
+}
+
+/// What a scenario measures.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Subject {
+    Requests,
+    Restart,
+    Import,
 }
 
 /// The server that runs besides ours and the peer.
@@ -88,7 +96,7 @@ impl Scenario {
             is_open_loop: false,
             third: Third::Memcached,
             fsync: None,
-            restarts: false,
+            subject: Subject::Requests,
         }
     }
 
@@ -107,7 +115,7 @@ impl Scenario {
     }
 }
 
-const SCENARIOS: [Scenario; 19] = [
+const SCENARIOS: [Scenario; 20] = [
     Scenario::new("GET 64 B", &["--what", "get"]),
     Scenario::new("SET 64 B", &["--what", "set"]),
     Scenario::new(
@@ -153,8 +161,12 @@ const SCENARIOS: [Scenario; 19] = [
     Scenario {
         megabytes: 2048,
         keys: 10_000_000,
-        restarts: true,
+        subject: Subject::Restart,
         ..Scenario::logged("log, restart", Fsync::EverySecond, &[])
+    },
+    Scenario {
+        subject: Subject::Import,
+        ..Scenario::logged("log, import", Fsync::EverySecond, &[])
     },
     // Five times the memory limit.
     Scenario {
@@ -249,7 +261,17 @@ impl Bench {
                 }
             }
             let entries = self.fill(scenario, &clients, &systems)?;
-            if scenario.restarts {
+            if scenario.subject == Subject::Import {
+                // The baseline is our member that got the same keys by SET, at rest.
+                let bytes = [
+                    import::peak_bytes(&release, &systems[1], megabytes)?,
+                    usage::rss_max(&[systems[0].pid()?])?,
+                ];
+                let what = "peak RSS of an import, to SETs";
+                ratios.push(format_ratios(what, &bytes, |it| *it as f64 / 1e6, " MB"));
+                continue;
+            }
+            if scenario.subject == Subject::Restart {
                 let seconds = self.time_restarts(systems)?;
                 let what = format!("restart with {} keys", scenario.keys);
                 ratios.push(format_ratios(&what, &seconds, |it| *it, " s"));
