@@ -7,6 +7,7 @@ mod analyses;
 mod api_client;
 mod audit;
 mod cache;
+mod cache_migration;
 mod cache_replicated;
 mod certificates;
 mod charts;

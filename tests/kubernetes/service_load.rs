@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use crate::cluster::{Cluster, run, skipped, wait};
 
 /// Only the nodes have kube-proxy's rules.
-const NODE_NETWORK: &str = "--net=/run/netns/quorate-node1";
+pub const NODE_NETWORK: &str = "--net=/run/netns/quorate-node1";
 
 /// Runs `change` while each client repeats its request to the Service's first port. Every request
 /// must succeed without a retry. A client is a path, with curl's globbing, and curl's options.

@@ -7,6 +7,8 @@ use anyhow::{Context, Result, ensure};
 
 use crate::test_lock::quorate;
 
+pub use quorate_testkit::cached;
+
 /// Runs these lines in `folder`, whose `state` subfolder belongs to an `up`. Returns their standard output.
 pub fn run_shell(folder: &Path, lines: &[&str]) -> Result<String> {
     let program = quorate();
@@ -34,25 +36,6 @@ pub fn run(folder: &Path, command: &str, environment: &[(&str, &str)]) -> Result
     let why = String::from_utf8_lossy(&ended.stderr);
     ensure!(ended.status.success(), "{command}: {printed}{why}");
     Ok(printed)
-}
-
-/// A cache folder that the script `fill` populates once.
-pub fn cached(name: &str, fill: &str) -> Result<PathBuf> {
-    let home = std::env::var("HOME").context("HOME is not set")?;
-    let cache = std::env::var("XDG_CACHE_HOME").unwrap_or_else(|_| format!("{home}/.cache"));
-    let tools = PathBuf::from(cache).join("quorate/tools");
-    let folder = tools.join(name);
-    std::fs::create_dir_all(&tools)?;
-    // Another test runner may need the same tool.
-    let lock = std::fs::File::create(tools.join(format!("{name}.lock")))?;
-    lock.lock()?;
-    if !folder.is_dir() {
-        let part = tools.join(format!("{name}.part"));
-        std::fs::create_dir_all(&part)?;
-        run(&part, &format!("set -e\n{fill}"), &[])?;
-        std::fs::rename(part, &folder)?;
-    }
-    Ok(folder)
 }
 
 /// Copies a published Go module into a writable folder, where its tests can be compiled.

@@ -673,6 +673,7 @@ pub const PARTS: &[Part] = &[
                     "--ignored",
                     "--nocapture",
                     "--test-threads=1",
+                    "cache_migration::",
                     "cache_replicated::",
                     "clusters_claims::",
                     "clusters_namespaces::",

@@ -18,6 +18,8 @@ from waiting import eventually  # noqa: E402
 
 CLEANUP = contextlib.ExitStack()
 HOSTS = (f"127.0.79.{n}" for n in itertools.count(1))
+NAMESPACE = os.environ.get("KUBERNETES_NAMESPACE")
+QUORATE = ["quorate", "-n", NAMESPACE, "-k"] if NAMESPACE else ["quorate"]
 
 
 def run(*command, **options):
@@ -38,27 +40,28 @@ def folder():
 
 
 def get(resource, path):
-    return run("quorate", "get", resource, "-o", "jsonpath={" + path + "}").strip()
+    client = ["kubectl", "-n", NAMESPACE] if NAMESPACE else QUORATE
+    return run(*client, "get", resource, "-o", "jsonpath={" + path + "}").strip()
 
 
 def create(kind, name, spec):
     manifest = {"apiVersion": "quorate.dev/v1alpha1", "kind": kind, "metadata": {"name": name}}
     resource = f"{kind.lower()}/{name}"
-    run("quorate", "apply", "-f", "-", input=json.dumps(manifest | {"spec": spec}))
-    CLEANUP.callback(run, "quorate", "delete", resource)
+    run(*QUORATE, "apply", "-f", "-", input=json.dumps(manifest | {"spec": spec}))
+    CLEANUP.callback(run, *QUORATE, "delete", resource)
     wait_ready(resource)
     return resource
 
 
 def wait_ready(resource):
-    run("quorate", "wait", resource, "--for=condition=Ready", "--timeout=180s")
+    run(*QUORATE, "wait", resource, "--for=condition=Ready", "--timeout=180s")
 
 
 class Server:
     """`version` names a folder in $SERVERS. Without one, it is Debian's Redis."""
 
-    def __init__(self, version, *options, directory=None):
-        self.host = next(HOSTS)
+    def __init__(self, version, *options, directory=None, host=None):
+        self.host = host or next(HOSTS)
         self.url = f"redis://{self.host}:6379"
         self.directory = directory or folder()
         # Debian's redis-check-rdb is also the server, selected by argv[0].
@@ -82,7 +85,7 @@ class Server:
 def export(resource, version):
     """Returns a new server with the resource's keys."""
     directory = folder()
-    run("quorate", "connect", resource, "--", "redis-cli", "--rdb", directory / "dump.rdb")
+    run(*QUORATE, "connect", resource, "--", "redis-cli", "--rdb", directory / "dump.rdb")
     return Server(version, directory=directory)
 
 
@@ -91,7 +94,7 @@ class Import:
         self.log = folder() / "log"
         environment = os.environ | {"REDISCLI_AUTH": password}
         with self.log.open("w") as log:
-            command = ["quorate", "cache", "import", *arguments]
+            command = [*QUORATE, "cache", "import", *arguments]
             self.process = spawn(*command, stderr=log, env=environment)
 
     def wait_for(self, text, times=1):

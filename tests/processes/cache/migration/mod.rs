@@ -2,18 +2,11 @@
 //! own programs.
 
 use anyhow::Result;
+use quorate_testkit::cache::migration_tools;
 use quorate_testkit::redis_py_path;
 
 use super::{Cache, EXAMPLE, FOLDER};
-use crate::shell::cached;
 use crate::test_lock::lock_machine;
-
-const INSTALL: &str = "
-micromamba create -qy -p $PWD/valkey -c conda-forge valkey-server=9.1.0
-micromamba create -qy -p $PWD/redis6 -c conda-forge redis-server=6.2.6
-micromamba create -qy -p $PWD/redis8 -c conda-forge redis-server=8.8.0
-python3 -m pip install -q --target python redis==5.2.1 celery==5.5.3
-";
 
 fn run_script(environment: &str, script: &str) -> Result<()> {
     let _lock = lock_machine();
@@ -24,7 +17,7 @@ fn run_script(environment: &str, script: &str) -> Result<()> {
 }
 
 fn run_with_fetched_servers(script: &str) -> Result<()> {
-    let folder = cached("redis-migration-1", INSTALL)?;
+    let folder = migration_tools()?;
     run_script(
         &format!("SERVERS='{0}' PYTHONPATH='{0}/python'", folder.display()),
         script,
@@ -50,4 +43,10 @@ fn every_source_and_target_survives_faults() -> Result<()> {
 #[ignore = "it needs Debian's ruby-sidekiq: make soak PART=redis-migration"]
 fn sidekiq_and_celery_move_in_survive_crashes_and_move_back() -> Result<()> {
     run_with_fetched_servers("queues.py")
+}
+
+#[test]
+#[ignore = "the servers must be fetched: make soak PART=redis-migration"]
+fn celery_loses_an_interrupted_fetch_on_valkey_too() -> Result<()> {
+    run_with_fetched_servers("interrupted_fetch.py")
 }

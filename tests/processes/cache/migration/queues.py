@@ -7,44 +7,18 @@ import contextlib
 import os
 import re
 import signal
-import sys
 import time
 from pathlib import Path
 
 import redis
-from harness import CLEANUP, Import, Server, eventually, export, get, run, spawn, wait_ready
+from applications import HERE, PRODUCERS, dropped_by_worker, jobs, running, workers
+from harness import CLEANUP, QUORATE, Import, Server, eventually, export, get, run, wait_ready
 
-HERE = Path(__file__).resolve().parent
 GUIDE = HERE.parents[3] / "docs/kinds/cache-migration.md"
 CACHE = "cache/jobs"
 LIBRARIES = ["sidekiq", "celery"]
-PRODUCERS = [["ruby", HERE / "sidekiq_jobs.rb"], [sys.executable, "-B", HERE / "celery_jobs.py"]]
-
-
-def workers(*queues):
-    celery = "-B -m celery -A celery_jobs worker --pool solo --without-mingle --queues".split()
-    return [
-        ["sidekiq", "-c1", "-r", HERE / "sidekiq_jobs.rb", *(f"-q{it}" for it in queues)],
-        [sys.executable, *celery, ",".join(queues)],
-    ]
-
-
-@contextlib.contextmanager
-def running(commands, url):
-    environment = os.environ | {"REDIS_URL": url, "PYTHONPATH": os.pathsep.join(sys.path)}
-    with open("applications.log", "a") as log:
-        processes = [spawn(*it, env=environment, stdout=log, stderr=log) for it in commands]
-    yield
-    for process in processes:
-        assert process.poll() is None, Path("applications.log").read_text()
-        process.terminate()
-    for process in processes:
-        process.wait(60)
-
-
-def jobs(library, state):
-    file = Path(f"{library}.{state}")
-    return set(file.read_text().split() if file.exists() else [])
+# On Kubernetes, the prefix of a command that must reach a Service.
+IN_CLUSTER = os.environ.get("IN_CLUSTER", "").split()
 
 
 def wait_for_new_jobs():
@@ -53,17 +27,34 @@ def wait_for_new_jobs():
     eventually(lambda: all(len(jobs(it, "done") - before[it]) > 50 for it in LIBRARIES))
 
 
+def service_url():
+    if IN_CLUSTER:
+        return f"redis://{get('service/jobs-che-client', '.spec.clusterIP')}:6379"
+    return get(CACHE, ".status.endpoints.service[0]")
+
+
+def pid_of(pod):
+    """The member's process on this machine. In a container, INFO reports another number."""
+    if not IN_CLUSTER:
+        # Port 6379 of every member leads to the primary.
+        return redis.Redis(get(f"pod/{pod}", ".status.podIP"), 26379).info()["process_id"]
+    container = get(f"pod/{pod}", ".status.containerStatuses[0].containerID").split("//")[1]
+    for file in Path("/proc").glob("[0-9]*/cgroup"):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            if container in file.read_text():
+                return int(file.parent.name)
+    raise AssertionError(f"{pod} has no process")
+
+
 def kill(*pods):
-    # Port 6379 of every member leads to the primary.
-    members = [redis.Redis(get(f"pod/{it}", ".status.podIP"), 26379) for it in pods]
-    for pid in [it.info()["process_id"] for it in members]:
-        assert Path(f"/proc/{pid}/exe").resolve().name.startswith("quorate-cache")
+    for pid in [pid_of(it) for it in pods]:
+        assert Path(f"/proc/{pid}/comm").read_text().startswith("quorate-cache")
         os.kill(pid, signal.SIGKILL)
 
 
 with CLEANUP:
     manifest = re.search("```yaml\n(.*?)```", GUIDE.read_text(), re.DOTALL)[1]
-    run("quorate", "apply", "-f", "-", input=manifest)
+    run(*QUORATE, "apply", "-f", "-", input=manifest)
     wait_ready(CACHE)
     valkey = Server("valkey")
     with running(PRODUCERS + workers("live"), valkey.url):
@@ -75,7 +66,7 @@ with CLEANUP:
     print(job.finish(), f"the cutover took {time.monotonic() - stopped:.1f} s", sep="")
     valkey.process.kill()
 
-    with running(PRODUCERS + workers("live"), get(CACHE, ".status.endpoints.service[0]")):
+    with running([IN_CLUSTER + it for it in PRODUCERS + workers("live")], service_url()):
         wait_for_new_jobs()
         kill(get(CACHE, ".status.primary"))
         wait_for_new_jobs()
@@ -92,5 +83,5 @@ with CLEANUP:
     for library in LIBRARIES:
         lost = jobs(library, "acknowledged") - jobs(library, "done")
         print(f"{library}: {len(jobs(library, 'acknowledged'))} jobs, {len(lost)} lost")
-        # Both fetch with BRPOP. Each of the two crashes can cut off the reply to one that ran.
-        assert len(lost) <= 2 and all(it.startswith("live") for it in lost), lost
+        # interrupted_fetch.py shows that Valkey cannot prevent these either.
+        assert lost == dropped_by_worker(library), lost

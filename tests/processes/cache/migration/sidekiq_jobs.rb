@@ -10,6 +10,19 @@ class RecordJob
   def perform(id) = record("sidekiq.done", id)
 end
 
+# Records each attempt of a BRPOP, which redis-rb repeats by itself after a lost connection.
+module RecordFetches
+  def process(commands)
+    return super unless commands[0][0] == :brpop
+
+    super do
+      record("sidekiq.fetches", "begin")
+      yield.tap { |reply| record("sidekiq.fetches", reply.to_s[/live-\h+/] || "end") }
+    end
+  end
+end
+Redis::Client.prepend(RecordFetches)
+
 if $PROGRAM_NAME == __FILE__
   %w[live held].cycle do |queue|
     sleep 0.02

@@ -5,6 +5,7 @@ pub(crate) mod snapshot_fixture;
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::IpAddr;
+use std::path::PathBuf;
 use std::process::{Child, ChildStdin, Stdio};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::JoinHandle;
@@ -16,9 +17,21 @@ use tokio::runtime::Runtime;
 
 use crate::nameserver::program;
 use crate::progress::Progress;
-use crate::{RunningWorkload, Workload, redis_py_path};
+use crate::{RunningWorkload, Workload, cached, redis_py_path};
 
 const CLIENTS: &str = include_str!("clients.py");
+
+const MIGRATION_TOOLS: &str = "
+micromamba create -qy -p $PWD/valkey -c conda-forge valkey-server=9.1.0
+micromamba create -qy -p $PWD/redis6 -c conda-forge redis-server=6.2.6
+micromamba create -qy -p $PWD/redis8 -c conda-forge redis-server=8.8.0
+python3 -m pip install -q --target python redis==5.2.1 celery==5.5.3
+";
+
+/// The folder with the Redis servers and the Python packages of the migration tests.
+pub fn migration_tools() -> Result<PathBuf> {
+    cached("redis-migration-1", MIGRATION_TOOLS)
+}
 
 /// The workload's configuration.
 #[derive(Clone, Debug, Default)]
