@@ -3,6 +3,7 @@
 
 mod acls;
 mod args;
+mod declared;
 mod groups;
 mod produce;
 mod replay;
@@ -119,6 +120,7 @@ async fn discover(
 ) -> Result<Client> {
     let access = Access::find(host, KIND, args.of.as_deref()).await?;
     let access = access.with_ca_file(args.ca.as_deref())?;
+    declared::ensure_undeclared(access.resource(), &args.command)?;
     let auth = &access.resource()["spec"]["auth"];
     ensure!(
         auth.is_null() || !auth["usersSecretName"].is_null(),

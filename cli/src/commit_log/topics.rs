@@ -38,13 +38,13 @@ pub(crate) struct AlterTopicArgs {
     pub topic: String,
     /// Raises the number of partitions to this. Keys then map to other partitions.
     #[arg(short, long, group = "change", value_name = "N", value_parser = value_parser!(i32).range(1..))]
-    partitions: Option<i32>,
+    pub partitions: Option<i32>,
     /// Sets a config, such as retention.ms=7d; repeatable. Other configs stay.
     #[arg(short, long, group = "change", value_name = "NAME=VALUE", value_parser = config_entry)]
-    config: Vec<ConfigEntry>,
+    pub config: Vec<ConfigEntry>,
     /// Returns a config to its default; repeatable.
     #[arg(long, group = "change", value_name = "NAME")]
-    delete_config: Vec<String>,
+    pub delete_config: Vec<String>,
 }
 
 /// A bare number keeps the unit in the config's name, as in Kafka.

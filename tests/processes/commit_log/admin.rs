@@ -23,7 +23,18 @@ fn the_cli_manages_topics_acls_and_offsets() -> Result<()> {
     quorate_requirements::require!(KCAT);
     let _lock = lock_machine();
     let auth = json!({ "usersSecretName": "users", "superUsers": ["User:admin"] });
-    let log = Log::start_with(&json!({ "auth": auth }), &[])?;
+    let topics = json!([{ "name": "fixed", "partitions": 1 }]);
+    let spec = json!({ "auth": auth, "declaredTopics": topics, "users": [{ "name": "bob" }] });
+    let log = Log::start_with(&spec, &[])?;
+    expect(&log, "delete-topic fixed", 1, "spec.deletedTopics")?;
+    expect(&log, "alter-topic fixed -p 2", 1, "spec.declaredTopics")?;
+    expect(&log, "alter-topic fixed -c retention.ms=1d", 0, "altered")?;
+    expect(
+        &log,
+        "create-acl bob --cluster --operation all",
+        1,
+        "spec.users",
+    )?;
     check_topics(&log)?;
     check_acls(&log)?;
     check_resets(&log)?;
