@@ -50,8 +50,8 @@ pub(crate) struct ReportArgs {
 
 pub(crate) async fn report(client: &ResourceClient, args: ReportArgs) -> Result<()> {
     let reader = args.snapshot.reader(client);
-    let (kind, name) = named_target(&args.kind, args.name.as_deref())?;
-    let snapshot = args.snapshot.read(&reader, kind, name).await?;
+    let (kind, target) = named_target(&args.kind, args.name.as_deref())?;
+    let snapshot = args.snapshot.read(&reader, kind, target).await?;
     let (resource, start) = (&snapshot.resource, snapshot.time.checked_sub(args.since)?);
     let (objects, logs, history) = tokio::join!(
         objects::read(&reader, &snapshot),
