@@ -125,7 +125,7 @@ pub(crate) enum Command {
     /// Prints the log of a pod, or of all pods of a resource.
     #[command(after_help = "Examples:\n  quorate logs POD -f\n  quorate logs KIND/NAME --tail 20")]
     Logs(LogsArgs),
-    /// Manages Kafka topics, ACLs and consumer groups, and reads and writes records.
+    /// Manages Kafka topics, records, ACLs and consumer groups.
     #[command(
         visible_alias = "log",
         after_help = "Examples:\n  quorate kafka topics\n  quorate kafka tail greetings -f\n  seq 1000 | quorate kafka produce numbers\n  quorate kafka lag readers\n  quorate kafka create-topic orders --partitions 6 -c retention.ms=7d\n  quorate kafka create-acl shop --topic orders --operation read,write\n  quorate kafka reset-offsets readers --to-earliest"

@@ -36,7 +36,7 @@ const ANY_ONE_KIND: &[Row] = &[
     Prints("quorate version", "Server Version"),
     Prints("quorate get $R", "NAME*\ndemo "),
     Prints("quorate get", "raftcluster.quorate.dev/demo*pod/demo-rcl-0"),
-    Prints("quorate status", "STATUS*raftcluster/demo"),
+    Prints("quorate status --timeout 1m", "STATUS*raftcluster/demo"),
     Fails("quorate get raftclustre", "did you mean `raftcluster`"),
     Prints("quorate get pods", "demo-rcl-0*Running"),
     Prints("quorate get events", "REASON"),

@@ -1,6 +1,6 @@
 //! `quorate kafka create-topic`, `alter-topic`, `delete-topic` and `configs`.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{ArgGroup, Args, value_parser};
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
@@ -12,6 +12,8 @@ use crate::units;
 
 /// How long a broker waits for the controller. It ends before the client's own timeout.
 const TIMEOUT_MS: i32 = 10_000;
+/// Deleting or repartitioning one loses every group's offsets, transactions or schemas.
+const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "_schemas"];
 
 #[derive(Debug, Args)]
 pub(crate) struct CreateTopicArgs {
@@ -95,6 +97,16 @@ pub fn alter(client: &mut Client, args: &AlterTopicArgs) -> Result<()> {
         .partitions
         .len();
     let partitions = args.partitions.filter(|count| *count as usize != current);
+    if partitions.is_some() {
+        ensure_not_internal(topic)?;
+    }
+    // Brokers accept the deletion of a misspelled config.
+    for name in &args.delete_config {
+        let is_known = describe_configs(client, topic)?
+            .iter()
+            .any(|it| it.name == *name);
+        ensure!(is_known, "topic {topic} has no config {name}");
+    }
     // Kafka cannot change both at once. Validating first keeps bad input from changing one.
     for validate_only in [true, false] {
         alter_configs(client, args, validate_only)?;
@@ -162,7 +174,16 @@ fn add_partitions(
     })
 }
 
+fn ensure_not_internal(topic: &str) -> Result<()> {
+    ensure!(
+        !INTERNAL_TOPICS.contains(&topic),
+        "topic {topic} is internal; this change would lose the cluster's own state"
+    );
+    Ok(())
+}
+
 pub fn delete(client: &mut Client, topic: &str) -> Result<()> {
+    ensure_not_internal(topic)?;
     let request = DeleteTopicsRequest {
         names: vec![topic.into()],
         timeout_ms: TIMEOUT_MS,
@@ -179,8 +200,7 @@ pub fn delete(client: &mut Client, topic: &str) -> Result<()> {
     Ok(())
 }
 
-/// One row per config of a topic.
-pub fn configs(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> {
+fn describe_configs(client: &mut Client, topic: &str) -> Result<Vec<DescribedConfig>> {
     let request = DescribeConfigsRequest {
         resources: vec![DescribeConfigsResource {
             kind: ResourceKind::TOPIC,
@@ -189,25 +209,29 @@ pub fn configs(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> {
         }],
         ..DescribeConfigsRequest::default()
     };
-    let mut rows = vec![row(["NAME", "VALUE", "SOURCE"])];
+    let subject = format!("topic {topic}");
+    let mut configs = Vec::new();
     for resource in client.request_any(4, &request)?.resources {
-        check(
-            &format!("topic {topic}"),
-            resource.error,
-            resource.message.as_deref(),
-        )?;
-        for config in resource.settings {
-            let source = match config.source {
-                ConfigSource::TOPIC => "topic",
-                ConfigSource::DEFAULT => "default",
-                _ => "broker",
-            };
-            rows.push(vec![
-                config.name,
-                config.value.unwrap_or_default(),
-                source.into(),
-            ]);
-        }
+        check(&subject, resource.error, resource.message.as_deref())?;
+        configs.extend(resource.settings);
+    }
+    Ok(configs)
+}
+
+/// One row per config of a topic.
+pub fn configs(client: &mut Client, topic: &str) -> Result<Vec<Vec<String>>> {
+    let mut rows = vec![row(["NAME", "VALUE", "SOURCE"])];
+    for config in describe_configs(client, topic)? {
+        let source = match config.source {
+            ConfigSource::TOPIC => "topic",
+            ConfigSource::DEFAULT => "default",
+            _ => "broker",
+        };
+        rows.push(vec![
+            config.name,
+            config.value.unwrap_or_default(),
+            source.into(),
+        ]);
     }
     rows[1..].sort();
     Ok(rows)

@@ -1,6 +1,6 @@
 //! Manages topics, ACLs and offsets with `quorate kafka`, and checks their effect on clients.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::{DEADLINE, Log};
@@ -24,7 +24,10 @@ fn the_cli_manages_topics_acls_and_offsets() -> Result<()> {
     let _lock = lock_machine();
     let auth = json!({ "usersSecretName": "users", "superUsers": ["User:admin"] });
     let topics = json!([{ "name": "fixed", "partitions": 1 }]);
-    let spec = json!({ "auth": auth, "declaredTopics": topics, "users": [{ "name": "bob" }] });
+    let spec = json!({
+        "auth": auth, "tls": { "issuer": "Operator" },
+        "declaredTopics": topics, "users": [{ "name": "bob" }],
+    });
     let log = Log::start_with(&spec, &[])?;
     expect(&log, "delete-topic fixed", 1, "spec.deletedTopics")?;
     expect(&log, "alter-topic fixed -p 2", 1, "spec.declaredTopics")?;
@@ -39,6 +42,7 @@ fn the_cli_manages_topics_acls_and_offsets() -> Result<()> {
     check_acls(&log)?;
     check_resets(&log)?;
     check_consumer(&log)?;
+    expect(&log, "delete-topic __consumer_offsets", 1, "is internal")?;
     expect(&log, "delete-topic t", 0, "deleted")?;
     expect(&log, "delete-topic t", 1, "UNKNOWN_TOPIC")
 }
@@ -59,6 +63,7 @@ fn check_topics(log: &Log) -> Result<()> {
         0,
         "altered",
     )?;
+    expect(log, "alter-topic t --delete-config typo", 1, "no config")?;
     expect(log, "topics", 0, " t 3 ")?;
     expect(
         log,
@@ -113,10 +118,9 @@ fn check_resets(log: &Log) -> Result<()> {
 /// A consumer continues at the new offset, and blocks further resets.
 fn check_consumer(log: &Log) -> Result<()> {
     let curl = |path: &str, options: &str| {
-        let addresses = log.addresses()?;
-        let (host, _) = addresses.split_once(':').context("no address")?;
+        let script = r#"curl -fsS -K "$QUORATE_CURL_CONFIG" "$QUORATE_URL/$0" "$@""#;
         log.run_shell(&[&format!(
-            "curl -fsS -u admin:admin-secret {options} http://{host}:7070/{path}"
+            "quorate connect commitlog/demo -- sh -c '{script}' {path} {options}"
         )])
     };
     let kcat = "quorate connect commitlog/demo -- kcat";
