@@ -133,8 +133,9 @@ impl Node {
         self.primary = None;
         self.migrating = None;
         if let Role::Primary { epoch, .. } = role {
-            // After the first epoch, the keys of a former standalone member may be outdated.
-            let keeps_keys = self.settings.is_persistent || has_loaded_keys && epoch == 1;
+            // Keys of epoch 0 are from a standalone member, and are current only in epoch 1.
+            let keeps_keys =
+                self.settings.is_persistent || self.replication.epoch == 0 && epoch == 1;
             let empties = !keeps_keys
                 && self
                     .shard()
