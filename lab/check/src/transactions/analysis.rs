@@ -6,17 +6,20 @@ use crate::graph::Relation::Realtime;
 use crate::graph::{Dependency, Graph};
 
 /// A committed transaction's last write to a key, and the other transactions that read it.
+#[derive(Clone)]
 pub(super) struct Version {
     pub writer: usize,
     pub readers: Vec<usize>,
 }
 
 /// Versions of one key whose order no read shows.
+#[derive(Clone)]
 pub(super) struct Unordered {
     pub key: String,
     pub versions: Vec<Version>,
 }
 
+#[derive(Clone)]
 pub(super) struct Analysis {
     /// The anomalies that need no cycle.
     pub anomalies: Vec<Anomaly>,

@@ -12,18 +12,16 @@ pub(super) struct Dag<E> {
 }
 
 impl<E: Copy> Dag<E> {
-    /// A graph without edges, whose nodes start in the order of their `times`.
-    pub fn new(times: &[u64]) -> Self {
-        let mut nodes: Vec<usize> = (0..times.len()).collect();
-        nodes.sort_by_key(|&node| times[node]);
-        let mut positions = vec![0; times.len()];
-        for (position, node) in nodes.into_iter().enumerate() {
+    /// A graph without edges. `order` is a permutation of its nodes.
+    pub fn new(order: &[usize]) -> Self {
+        let mut positions = vec![0; order.len()];
+        for (position, &node) in order.iter().enumerate() {
             positions[node] = position;
         }
         Self {
             positions,
-            successors: vec![Vec::new(); times.len()],
-            predecessors: vec![Vec::new(); times.len()],
+            successors: vec![Vec::new(); order.len()],
+            predecessors: vec![Vec::new(); order.len()],
         }
     }
 

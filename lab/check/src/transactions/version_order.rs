@@ -92,27 +92,55 @@ pub(super) fn refute(
     analysis: &Analysis,
     meter: &Meter,
 ) -> Result<Option<Anomaly>, Exhausted> {
-    let mut times = analysis.completed.clone();
-    let mut snapshot_offset = 0;
-    if isolation == Isolation::Snapshot {
-        snapshot_offset = times.len();
-        times.extend(history.operations.iter().map(|o| o.invoked));
+    // Most databases respect real time. It rules out bad guesses early, and an order that fits it
+    // also fits without it.
+    if isolation != Isolation::StrictSerializable {
+        let mut timed = analysis.clone();
+        timed.add_real_time(history);
+        let share = meter.share(2);
+        if matches!(Search::new(isolation, &timed, &share).run(&timed), Ok(None)) {
+            return Ok(None);
+        }
     }
-    let mut search = Search {
-        schedule: Dag::new(&times),
-        snapshot_offset,
-        choices: Vec::new(),
-        applied: BTreeSet::new(),
-        meter,
-    };
-    let cycle = match search.add_known(analysis)? {
-        None => search.order_all(&analysis.unordered)?,
-        cycle => cycle,
-    };
+    let mut search = Search::new(isolation, analysis, meter);
+    let cycle = search.run(analysis)?;
     Ok(cycle.map(|cycle| search.refutation(history, isolation, &cycle)))
 }
 
 impl<'a> Search<'a> {
+    fn new(isolation: Isolation, analysis: &Analysis, meter: &'a Meter) -> Self {
+        let commits = analysis.completed.len();
+        let snapshot_offset = if isolation == Isolation::Snapshot {
+            commits
+        } else {
+            0
+        };
+        // A snapshot starts right before its commit, where it conflicts with the fewest writers.
+        let mut order: Vec<usize> = (0..commits + snapshot_offset).collect();
+        order.sort_by_key(|&node| {
+            (
+                analysis.completed[node % commits],
+                node % commits,
+                node < commits,
+            )
+        });
+        Self {
+            schedule: Dag::new(&order),
+            snapshot_offset,
+            choices: Vec::new(),
+            applied: BTreeSet::new(),
+            meter,
+        }
+    }
+
+    /// Returns the last cycle of a refutation, or `None` once every version is ordered.
+    fn run(&mut self, analysis: &'a Analysis) -> Result<Option<Cycle>, Exhausted> {
+        match self.add_known(analysis)? {
+            None => self.order_all(&analysis.unordered),
+            cycle => Ok(cycle),
+        }
+    }
+
     fn nodes(&self, dependency: Dependency) -> (usize, usize) {
         match dependency.relation {
             Rw => (dependency.from + self.snapshot_offset, dependency.to),
