@@ -13,10 +13,12 @@ pub(crate) fn explain(file: &str, text: &str, error: &Error) -> Error {
     let file = if file == "-" { "standard input" } else { file };
     let outline = Outline::of(text);
     let errors = format!("{error:#}");
-    let shown = errors.lines().take(MAX_ERRORS);
+    let mut errors: Vec<_> = errors.lines().collect();
+    errors.sort_by_cached_key(|error| outline.line(&split_path(error).0));
+    let shown = errors.iter().take(MAX_ERRORS);
     let mut lines: Vec<_> = shown.map(|it| explain_line(file, &outline, it)).collect();
-    if let more @ 1.. = errors.lines().skip(MAX_ERRORS).count() {
-        lines.push(format!("and {more} more"));
+    if errors.len() > MAX_ERRORS {
+        lines.push(format!("and {} more", errors.len() - MAX_ERRORS));
     }
     anyhow!(lines.join("\n"))
 }
@@ -25,6 +27,22 @@ fn explain_line(file: &str, outline: &Outline, error: &str) -> String {
     if error.starts_with(|c: char| c.is_ascii_digit()) {
         return format!("{file}:{error}");
     }
+    let (path, cause) = split_path(error);
+    if path.is_empty() {
+        return error.to_owned();
+    }
+    let line = outline
+        .line(&path)
+        .map_or_else(String::new, |line| format!(":{line}"));
+    let reworded = unknown_name(cause).or_else(|| wrong_type(cause));
+    format!(
+        "{file}{line}: {path}: {}",
+        reworded.as_deref().unwrap_or(cause)
+    )
+}
+
+/// The path of an error, which may be empty, and its cause.
+fn split_path(error: &str) -> (String, &str) {
     // Each level of a nemesis puts its own field in front.
     let mut fields = Vec::new();
     let mut cause = error;
@@ -34,18 +52,7 @@ fn explain_line(file: &str, outline: &Outline, error: &str) -> String {
         fields.push(field);
         cause = rest;
     }
-    if fields.is_empty() {
-        return error.to_owned();
-    }
-    let path = fields.join(".");
-    let line = outline
-        .line(&path)
-        .map_or_else(String::new, |line| format!(":{line}"));
-    let reworded = unknown_name(cause).or_else(|| wrong_type(cause));
-    format!(
-        "{file}{line}: {path}: {}",
-        reworded.as_deref().unwrap_or(cause)
-    )
+    (fields.join("."), cause)
 }
 
 /// Rewords serde's "unknown field `a`, expected one of `b`, `c`".
@@ -108,9 +115,7 @@ mod tests {
 
     fn errors(text: &str) -> Vec<String> {
         let error = explain("p.yaml", text, &Plan::parse(text).unwrap_err());
-        let mut lines: Vec<_> = error.to_string().lines().map(str::to_owned).collect();
-        lines.sort();
-        lines
+        error.to_string().lines().map(str::to_owned).collect()
     }
 
     #[test]
