@@ -97,9 +97,14 @@ quorate chaos run "$work/slow.yaml" >"$work/chaos.log" 2>&1 &
 fires etcdHighFsyncDurations
 kill $!
 
-fallocate -l $(($(df -B1 --output=avail "$work/disk" | tail -1) - (32 << 20))) "$work/disk/filler"
-fires etcdDatabaseQuotaLowSpace etcdExcessiveDatabaseGrowth etcdHighNumberOfFailedGRPCRequests \
-  etcdHighNumberOfFailedProposals
-rm "$work/disk/filler"
+# The members share this disk, and each frees its ballast when it is full.
+fill_disk() {
+  local excess=$(($(df -B1 --output=avail "$work/disk" | tail -1) - (32 << 20)))
+  ((excess <= 0)) || fallocate -l $excess "$(mktemp "$work/disk/filler.XXXX")"
+  sleep 1
+}
+while_repeating fill_disk etcdDatabaseQuotaLowSpace etcdExcessiveDatabaseGrowth \
+  etcdHighNumberOfFailedGRPCRequests etcdHighNumberOfFailedProposals
+rm "$work"/disk/filler.*
 is_quiet
 echo "the alerts cleared"
