@@ -4,8 +4,6 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 
-use super::format::duration;
-
 pub(crate) struct Line {
     pub name: &'static str,
     /// The CSS class that sets `--tone`.
@@ -63,7 +61,7 @@ impl Chart {
                         path class=(line.class) d=(self.path(line, top)) {}
                     }
                 }
-                div.times { span { (duration(self.window)) " ago" } span { "now" } }
+                div.times { span { (self.window.as_secs()) " s ago" } span { "now" } }
             }
         }
     }
@@ -78,8 +76,11 @@ impl Chart {
             };
             let x = 100.0 * (1.0 - age.div_duration_f64(self.window));
             let y = 100.0 * (1.0 - value / top);
-            // The short stroke makes a point between two gaps visible.
-            path += &format!("{command}{x:.2} {y:.1}h.01");
+            path += &format!("{command}{x:.2} {y:.1}");
+            if command == 'M' {
+                // A short stroke makes a point between two gaps visible.
+                path += "h-.6h.6";
+            }
             command = 'L';
         }
         path

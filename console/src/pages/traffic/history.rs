@@ -56,6 +56,14 @@ impl History {
         self.last = scrape;
     }
 
+    /// The period to plot. It starts short, so that the first points are not squeezed together.
+    pub fn window(&self) -> Duration {
+        let ends = self.intervals.first().zip(self.scraped_at());
+        let covered = ends.map_or(Duration::ZERO, |((first, _), last)| last - *first);
+        let mut shorter = [WINDOW / 4, WINDOW / 2].into_iter();
+        shorter.find(|it| covered <= *it).unwrap_or(WINDOW)
+    }
+
     /// Each interval's age at the latest scrape, and its value.
     pub fn points(&self, value: fn(&Interval) -> Option<f64>) -> Vec<(Duration, Option<f64>)> {
         let Some(latest) = self.scraped_at() else {

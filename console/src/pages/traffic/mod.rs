@@ -32,8 +32,8 @@ const MAX_CONCURRENT_SCRAPES: usize = 16;
 #[derive(Default)]
 struct Traffic {
     history: History,
-    /// Why the last scrape lacks some pods.
-    missing: Option<String>,
+    /// Says how many pods the last scrape has reached.
+    coverage: String,
 }
 
 pub(super) async fn render(page: &Page) -> Markup {
@@ -53,18 +53,18 @@ pub(super) async fn render(page: &Page) -> Markup {
     };
     let is_due = traffic.borrow().history.is_due(now, interval);
     if is_due {
-        let (counters, missing) = scrape(page, &classes).await;
+        let (counters, coverage) = scrape(page, &classes).await;
         let mut traffic = traffic.borrow_mut();
         // Another browser tab may have been faster.
         if traffic.history.is_due(now, interval) {
             traffic.history.record(now, counters);
-            traffic.missing = missing;
+            traffic.coverage = coverage;
         }
     }
     let traffic = traffic.borrow();
     html! {
         (charts(&traffic.history, &classes))
-        @if let Some(missing) = &traffic.missing { p.muted { (missing) } }
+        p.muted { (traffic.coverage) }
     }
 }
 
@@ -88,11 +88,8 @@ fn recall(page: &Page) -> Rc<RefCell<Traffic>> {
     traffic
 }
 
-/// The counters by pod, and a sentence about the pods that are missing.
-async fn scrape(
-    page: &Page,
-    classes: &[RequestClass],
-) -> (BTreeMap<String, Counters>, Option<String>) {
+/// The counters by pod, and a sentence about their coverage.
+async fn scrape(page: &Page, classes: &[RequestClass]) -> (BTreeMap<String, Counters>, String) {
     let rows = page.statuses().await;
     let reader = page.reader();
     let scrapes = stream::iter(rows).map(async |row| {
@@ -105,21 +102,15 @@ async fn scrape(
     });
     let scrapes: Vec<_> = scrapes.buffered(MAX_CONCURRENT_SCRAPES).collect().await;
     let counters = BTreeMap::from_iter(scrapes.into_iter().flatten());
-    let missing = (counters.len() < rows.len()).then(|| {
-        let mut sentence = format!(
-            "The charts cover {} of {} pods.",
-            counters.len(),
-            rows.len()
-        );
-        sentence.extend(
-            reader
-                .failures()
-                .first()
-                .map(|it| format!(" Could not read {it}")),
-        );
-        sentence
-    });
-    (counters, missing)
+    let mut coverage = format!(
+        "The charts cover {} of {} pods.",
+        counters.len(),
+        rows.len()
+    );
+    if let Some(failure) = reader.failures().first() {
+        coverage += &format!(" Could not read {failure}");
+    }
+    (counters, coverage)
 }
 
 async fn scrape_application(
@@ -155,7 +146,7 @@ fn charts(history: &History, classes: &[RequestClass]) -> Markup {
     let names = Vec::from_iter(classes.iter().map(|class| class.name)).join(", ");
     let requests = Chart {
         title: format!("Requests/s ({names})"),
-        window: WINDOW,
+        window: history.window(),
         format: rate,
         if_empty: "Waiting for samples",
         lines: vec![
@@ -169,7 +160,7 @@ fn charts(history: &History, classes: &[RequestClass]) -> Markup {
     };
     let latencies = Chart {
         title: "Latency".into(),
-        window: WINDOW,
+        window: history.window(),
         format: latency,
         if_empty: "No latency samples",
         lines: vec![
