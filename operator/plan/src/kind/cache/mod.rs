@@ -207,9 +207,9 @@ impl StatefulKind for Caches {
             &mut status.group
         });
         if decision.stage.is_some() {
-            decision
-                .actions
-                .extend(staging::clean_up(&view, &staging, observed).actions);
+            let step = staging::clean_up(&view, &staging, observed);
+            decision.actions.extend(step.actions);
+            decision.events.extend(step.events);
         }
         decision
     }

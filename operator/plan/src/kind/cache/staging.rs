@@ -210,7 +210,9 @@ pub(super) fn clean_up(members: &View<'_>, staging: &View<'_>, observed: &Observ
     let is_ready = |ordinal| members.member(ordinal).status.is_some_and(|it| it.ready);
     match staging.set {
         Some(set) if (0..members.wanted()).all(is_ready) => {
+            let message = "deleting the staging pod, because the members have loaded their keys";
             Step::with_actions([Object::StatefulSet(set.clone()).deletion()])
+                .and(Step::event(Reason::UPGRADING, message))
         }
         Some(_) => Step::default(),
         None => Step::with_actions(restart(&staging.member(0)))
