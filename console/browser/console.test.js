@@ -102,6 +102,7 @@ test("the console of `quorate up`", async (t) => {
     assert.equal((await resource()).metadata.annotations?.["quorate.dev/backup"], undefined);
     await page.keyboard.press("Enter");
     await page.shows("the volume backups", "dialog");
+    await tabTo("Close");
     await tabTo("Back up RaftCluster demo");
     await page.keyboard.press("Enter");
     await until(async () => (await page.rows("Backups"))[0][1] === "Good", "a backup");
