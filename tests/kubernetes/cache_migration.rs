@@ -5,20 +5,18 @@ use std::process::Command;
 use anyhow::{Result, ensure};
 use quorate_testkit::cache::migration_tools;
 
-use crate::cache::NAMESPACE;
-use crate::cluster::{RunningCluster, lock_machine};
-use crate::install::{install_crds, install_operator_chart, path};
+use crate::cluster::lock_machine;
+use crate::install::{path, start_cluster};
 use crate::service_load::NODE_NETWORK;
-use crate::stages::stage;
+
+const NAMESPACE: &str = "migration";
 
 #[test]
 #[ignore = "the long tier; it needs Debian's ruby-sidekiq"]
 fn sidekiq_and_celery_move_in_survive_crashes_and_move_back() -> Result<()> {
     let _lock = lock_machine();
     let tools = migration_tools()?;
-    let cluster = stage("the cluster starts", RunningCluster::up)?;
-    install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
+    let cluster = start_cluster()?;
     cluster.create_namespace(NAMESPACE)?;
     let folder = tempfile::tempdir()?;
     let status = Command::new("python3")

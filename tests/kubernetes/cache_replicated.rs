@@ -4,8 +4,8 @@ use anyhow::{Context, Result};
 use serde_json::json;
 
 use crate::cache::{NAMESPACE, expect_redis_reply, prepare};
-use crate::cluster::{RunningCluster, lock_machine, wait};
-use crate::install::{install_crds, install_operator_chart};
+use crate::cluster::{lock_machine, wait};
+use crate::install::start_cluster;
 use crate::resource::Resource;
 use crate::stages::stage;
 
@@ -13,9 +13,7 @@ use crate::stages::stage;
 #[ignore = "the long tier"]
 fn one_address_serves_a_cache_through_conversion_and_failovers() -> Result<()> {
     let _lock = lock_machine();
-    let cluster = stage("the cluster starts", RunningCluster::up)?;
-    install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
+    let cluster = start_cluster()?;
     prepare(&cluster)?;
     let demo = Resource {
         cluster: cluster.within(NAMESPACE),

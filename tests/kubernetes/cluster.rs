@@ -25,6 +25,9 @@ const NODE_GRACE: &str = "8";
 /// The variable with the command that loads an image archive into the nodes of an external cluster.
 const LOAD: &str = "QUORATE_LOAD";
 
+/// Set to use the test cluster that `KUBECONFIG` names, with the operator that it already has.
+const REUSE: &str = "QUORATE_REUSE_CLUSTER";
+
 /// The cluster's DNS server, which is also reachable from outside.
 pub const NAMESERVER: Ipv4Addr = Ipv4Addr::new(198, 18, 255, 1);
 
@@ -124,7 +127,7 @@ pub struct Cluster {
     api: ApiClient,
 }
 
-/// A cluster that is torn down on drop, unless it is external.
+/// A cluster that is torn down on drop, unless it is external or reused.
 pub struct RunningCluster(Cluster);
 
 impl Deref for RunningCluster {
@@ -137,7 +140,7 @@ impl Deref for RunningCluster {
 
 impl Drop for RunningCluster {
     fn drop(&mut self) {
-        if external_loader().is_some() {
+        if external_loader().is_some() || std::env::var_os(REUSE).is_some() {
             return;
         }
         if let Err(error) = run(cluster(&["down"])) {
@@ -147,6 +150,11 @@ impl Drop for RunningCluster {
 }
 
 impl RunningCluster {
+    pub fn reused() -> Result<Option<Self>> {
+        let reuse = std::env::var_os(REUSE);
+        reuse.map(|_| Cluster::external().map(Self)).transpose()
+    }
+
     /// Starts a cluster, or uses the external one. Quorate must not be installed on it.
     pub fn up() -> Result<Self> {
         Self::up_with(&[])

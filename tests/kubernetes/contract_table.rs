@@ -7,15 +7,11 @@ use crate::contract::table::{Cell, run_all, sample, selected};
 use crate::contract::{Host, HostType};
 use crate::install::{install_crds, install_operator_chart};
 
-/// Set to use the test cluster that `KUBECONFIG` names, with the operator that it already has.
-const REUSE: &str = "QUORATE_REUSE_CLUSTER";
-
 #[test]
 #[ignore = "make soak PART=contract-kubernetes"]
 fn the_contract_holds() -> Result<()> {
     let cells = selected(HostType::Kubernetes)?;
-    if std::env::var_os(REUSE).is_some() {
-        let cluster = Cluster::external()?;
+    if let Some(cluster) = RunningCluster::reused()? {
         return run_all(&cells, |cell| run(&cluster, cell));
     }
     let _lock = lock_machine();

@@ -196,6 +196,9 @@ pub fn path(name: &str) -> String {
 
 /// Starts a cluster with the CRDs and the operator.
 pub fn start_cluster() -> Result<RunningCluster> {
+    if let Some(cluster) = RunningCluster::reused()? {
+        return Ok(cluster);
+    }
     let cluster = stage("the cluster starts", RunningCluster::up)?;
     install_crds(&cluster)?;
     install_operator_chart(&cluster)?;

@@ -106,7 +106,8 @@ fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result
 #[ignore = "make soak PART=shop"]
 fn a_generated_user_reaches_declared_topics() -> Result<()> {
     let _lock = lock_machine();
-    let cluster = start_cluster()?.create_namespace("declared")?;
+    let running = start_cluster()?;
+    let cluster = running.create_namespace("declared")?;
     cluster.apply(&json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": { "name": "users" }, "stringData": { "admin": "the-password" },
     }))?;

@@ -52,8 +52,7 @@ const FAST_CHECKS: [Check; 9] = [
 ];
 
 /// The checks of a round run in parallel. Each needs its tenant's whole quota.
-const SOAK_ROUNDS: [&[Check]; 4] = [
-    &[("a held Job", BATCH, batch_jobs::check_hold)],
+const SOAK_ROUNDS: [&[Check]; 3] = [
     &[
         ("a LimitRange", LIMITED, admission::check_limit_range),
         ("a preempted Job", BATCH, batch_jobs::check_preemption),
@@ -147,6 +146,14 @@ fn run_checks(demo: &Resource, checks: &[Check]) -> Result<()> {
             .get(&["pods", "-l", "quorate.dev/job"])?;
         Ok((pods["items"] == json!([])).then_some(()))
     })
+}
+
+#[test]
+#[ignore = "the long tier"]
+fn a_kubernetes_job_is_held_and_resumed() -> Result<()> {
+    let _lock = lock_machine();
+    let cluster = start_cluster()?;
+    batch_jobs::check_hold(&Tenant::of(&create(&cluster)?, BATCH)?)
 }
 
 fn check_removed_tenant(demo: &Resource) -> Result<()> {

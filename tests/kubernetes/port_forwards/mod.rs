@@ -4,8 +4,8 @@ use std::process::Command;
 
 use anyhow::{Result, ensure};
 
-use crate::cluster::{Cluster, RunningCluster, lock_machine};
-use crate::install::{install_crds, install_operator_chart};
+use crate::cluster::{Cluster, lock_machine};
+use crate::install::start_cluster;
 
 const SCENARIOS: [(&str, &str); 4] = [
     ("kv", include_str!("kv.sh")),
@@ -18,9 +18,7 @@ const SCENARIOS: [(&str, &str); 4] = [
 #[ignore = "it kills ten pods in turn: make soak PART=port-forwards"]
 fn clients_outlive_their_port_forwards() -> Result<()> {
     let _lock = lock_machine();
-    let cluster = RunningCluster::up()?;
-    install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
+    let cluster = start_cluster()?;
     run_scenarios(&cluster)
 }
 

@@ -742,6 +742,7 @@ pub const PARTS: &[Part] = &[
                     "--include-ignored",
                     "--nocapture",
                     "a_job_queue_survives",
+                    "a_kubernetes_job_is_held",
                     "a_kv_store_survives",
                     "a_dynamodb_application_moves",
                     "a_stream_processor_survives",
