@@ -1346,8 +1346,10 @@ spec:
                 persistence.appendFsync Always needs replication.acknowledge Replica, or a
                 failover would lose synced writes
               rule: "!has(self.persistence) || !has(self.persistence.appendFsync) || self.persistence.appendFsync != 'Always' || self.mode == 'Standalone' || self.replicas == 0 || self.replication.acknowledge == 'Replica'"
-            - message: "backup and restoreFrom need persistence, and one shard unless mode is Cluster: add persistence: {}"
-              rule: "!has(self.backup) && !has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
+            - message: "backup needs persistence, and one shard unless mode is Cluster: add persistence: {}"
+              rule: "!has(self.backup) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
+            - message: "restoreFrom needs persistence, and one shard unless mode is Cluster: add persistence: {}"
+              rule: "!has(self.restoreFrom) || has(self.persistence) && (self.mode == 'Cluster' || self.shards == 1)"
             - message: "restoreFrom cannot be added to an existing resource: create a new one from the backup"
               rule: "!has(self.restoreFrom) || has(oldSelf.restoreFrom)"
           status:
@@ -2024,7 +2026,7 @@ spec:
                     - spec
                     type: object
                   waitingSince:
-                    description: Since when the phase has waited only for bound clients.
+                    description: Since when the phase has waited only for bound clients, or for the old CA.
                     format: date-time
                     nullable: true
                     type: string
@@ -2034,6 +2036,31 @@ spec:
                 items:
                   description: A resource that this one is a bound client of.
                   properties:
+                    access:
+                      description: The rights that their generated user needs.
+                      nullable: true
+                      properties:
+                        groups:
+                          description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                          items:
+                            type: string
+                          type: array
+                        read:
+                          description: The topics that it reads.
+                          items:
+                            type: string
+                          type: array
+                        transactionalIds:
+                          description: Its transactional IDs.
+                          items:
+                            type: string
+                          type: array
+                        write:
+                          description: The topics that it writes. It may also create them.
+                          items:
+                            type: string
+                          type: array
+                      type: object
                     kind:
                       description: Its kind.
                       type: string

@@ -236,6 +236,48 @@ spec:
                 minimum: 0.0
                 nullable: true
                 type: integer
+              declaredTopics:
+                description: >-
+                  Topics that the brokers create and keep as specified. Removing an entry keeps
+                  the topic.
+                items:
+                  description: A topic that the brokers keep as specified.
+                  properties:
+                    configs:
+                      additionalProperties:
+                        type: string
+                      description: |-
+                        Topic configs, such as `retention.ms: "60000"`. All others are reset to their defaults. If
+                        absent, clients may change them.
+                      nullable: true
+                      type: object
+                    name:
+                      description: Its name.
+                      maxLength: 249
+                      minLength: 1
+                      type: string
+                    partitions:
+                      description: The number of partitions, which can only grow. If absent, clients may change it.
+                      format: int32
+                      maximum: 65535.0
+                      minimum: 1.0
+                      nullable: true
+                      type: integer
+                  required:
+                  - name
+                  type: object
+                maxItems: 1000
+                type: array
+              deletedTopics:
+                description: >-
+                  Topics to delete with all their records. They cannot be created while they are
+                  listed.
+                items:
+                  maxLength: 249
+                  minLength: 1
+                  type: string
+                maxItems: 1000
+                type: array
               image:
                 description: >-
                   Container image of the brokers. Defaults to the operator's image. Set it to
@@ -1193,6 +1235,94 @@ spec:
                   rule: self.endpoint.matches('^https?://[^/@?# ]+(/[-a-zA-Z0-9._~/]*)?$')
                 - message: tracing.sampling must be from 0% to 100%
                   rule: "!has(self.sampling) || self.sampling.matches('^(100|[0-9]{1,2}([.][0-9]+)?)%$')"
+              users:
+                description: The ACLs and quotas of users. Removing an entry deletes them. Needs `auth`.
+                items:
+                  description: All ACLs and quotas of one user.
+                  properties:
+                    acls:
+                      description: Its ACLs. All others are deleted.
+                      items:
+                        description: Operations on the resources that match a name.
+                        properties:
+                          deny:
+                            default: false
+                            description: Whether the rule denies them, which overrides every rule that allows them.
+                            type: boolean
+                          host:
+                            description: The client's IP address. If absent, the rule applies to all.
+                            maxLength: 45
+                            nullable: true
+                            type: string
+                          name:
+                            description: A name, a prefix followed by `*`, or `*` for all. The cluster has none.
+                            maxLength: 250
+                            minLength: 1
+                            nullable: true
+                            type: string
+                          operations:
+                            description: The operations.
+                            items:
+                              description: Kafka's operations.
+                              enum:
+                              - All
+                              - Read
+                              - Write
+                              - Create
+                              - Delete
+                              - Alter
+                              - Describe
+                              - ClusterAction
+                              - DescribeConfigs
+                              - AlterConfigs
+                              - IdempotentWrite
+                              type: string
+                            maxItems: 11
+                            minItems: 1
+                            type: array
+                          resource:
+                            description: The resource type.
+                            enum:
+                            - Topic
+                            - Group
+                            - Cluster
+                            - TransactionalId
+                            type: string
+                        required:
+                        - operations
+                        - resource
+                        type: object
+                      maxItems: 100
+                      type: array
+                    name:
+                      description: >-
+                        A key of the users Secret, a certificate's subject, or a generated user.
+                        Without `User:`.
+                      maxLength: 253
+                      minLength: 1
+                      type: string
+                    quotas:
+                      description: Its quotas. All others of the user alone are deleted.
+                      nullable: true
+                      properties:
+                        consumerByteRate:
+                          description: Kafka's `consumer_byte_rate`.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                        producerByteRate:
+                          description: Kafka's `producer_byte_rate`.
+                          format: int64
+                          minimum: 1.0
+                          nullable: true
+                          type: integer
+                      type: object
+                  required:
+                  - name
+                  type: object
+                maxItems: 500
+                type: array
               version:
                 description: |-
                   The version that the image's binary must report. If set, an upgrade stops at the first broker that reports another
@@ -1536,6 +1666,88 @@ spec:
                       type: object
                     description: The volumes that are known to hold the data, by pod.
                     type: object
+                type: object
+              declarations:
+                description: The state of the declared topics and users.
+                nullable: true
+                properties:
+                  applications:
+                    description: The generated users of WebApps and StreamProcessors.
+                    items:
+                      description: The generated user of an application.
+                      properties:
+                        access:
+                          description: Its rights.
+                          properties:
+                            groups:
+                              description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                              items:
+                                type: string
+                              type: array
+                            read:
+                              description: The topics that it reads.
+                              items:
+                                type: string
+                              type: array
+                            transactionalIds:
+                              description: Its transactional IDs.
+                              items:
+                                type: string
+                              type: array
+                            write:
+                              description: The topics that it writes. It may also create them.
+                              items:
+                                type: string
+                              type: array
+                          type: object
+                        granted:
+                          description: Whether the brokers have its password and these rights.
+                          type: boolean
+                        user:
+                          description: Its name, such as `webapp/shop`.
+                          type: string
+                      required:
+                      - access
+                      - granted
+                      - user
+                      type: object
+                    type: array
+                  lastRepair:
+                    description: The latest drift that was repaired.
+                    nullable: true
+                    properties:
+                      message:
+                        description: What was restored.
+                        type: string
+                      time:
+                        description: When it was reverted.
+                        format: date-time
+                        type: string
+                    required:
+                    - message
+                    - time
+                    type: object
+                  observedDigest:
+                    description: A digest of the spec's declarations that the brokers last applied or refused.
+                    nullable: true
+                    type: string
+                  pending:
+                    description: What is not applied yet.
+                    nullable: true
+                    type: string
+                  revision:
+                    description: Increases with each change of `users` or `applications`.
+                    format: int64
+                    type: integer
+                  users:
+                    description: >-
+                      The users whose ACLs and quotas are managed. A removed one stays until it has
+                      none.
+                    items:
+                      type: string
+                    type: array
+                required:
+                - revision
                 type: object
               earlierTemplates:
                 description: >-
@@ -1906,7 +2118,7 @@ spec:
                     - spec
                     type: object
                   waitingSince:
-                    description: Since when the phase has waited only for bound clients.
+                    description: Since when the phase has waited only for bound clients, or for the old CA.
                     format: date-time
                     nullable: true
                     type: string
@@ -1916,6 +2128,31 @@ spec:
                 items:
                   description: A resource that this one is a bound client of.
                   properties:
+                    access:
+                      description: The rights that their generated user needs.
+                      nullable: true
+                      properties:
+                        groups:
+                          description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                          items:
+                            type: string
+                          type: array
+                        read:
+                          description: The topics that it reads.
+                          items:
+                            type: string
+                          type: array
+                        transactionalIds:
+                          description: Its transactional IDs.
+                          items:
+                            type: string
+                          type: array
+                        write:
+                          description: The topics that it writes. It may also create them.
+                          items:
+                            type: string
+                          type: array
+                      type: object
                     kind:
                       description: Its kind.
                       type: string

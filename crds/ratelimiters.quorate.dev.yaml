@@ -2048,7 +2048,7 @@ spec:
                     - spec
                     type: object
                   waitingSince:
-                    description: Since when the phase has waited only for bound clients.
+                    description: Since when the phase has waited only for bound clients, or for the old CA.
                     format: date-time
                     nullable: true
                     type: string
@@ -2058,6 +2058,31 @@ spec:
                 items:
                   description: A resource that this one is a bound client of.
                   properties:
+                    access:
+                      description: The rights that their generated user needs.
+                      nullable: true
+                      properties:
+                        groups:
+                          description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                          items:
+                            type: string
+                          type: array
+                        read:
+                          description: The topics that it reads.
+                          items:
+                            type: string
+                          type: array
+                        transactionalIds:
+                          description: Its transactional IDs.
+                          items:
+                            type: string
+                          type: array
+                        write:
+                          description: The topics that it writes. It may also create them.
+                          items:
+                            type: string
+                          type: array
+                      type: object
                     kind:
                       description: Its kind.
                       type: string

@@ -563,7 +563,9 @@ spec:
                 type: object
               replicas:
                 default: 2
-                description: The number of pods. With autoscaling, it is the initial number.
+                description: >-
+                  The number of pods. With autoscaling, it is the initial number, and 0 stops all
+                  pods.
                 format: int32
                 maximum: 10000.0
                 minimum: 0.0
@@ -1085,6 +1087,31 @@ spec:
                 items:
                   description: A resource that the application connects to.
                   properties:
+                    access:
+                      description: "For a CommitLog, instead of `user`: generates the user `webapp/NAME` with these rights."
+                      nullable: true
+                      properties:
+                        groups:
+                          description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                          items:
+                            type: string
+                          type: array
+                        read:
+                          description: The topics that it reads.
+                          items:
+                            type: string
+                          type: array
+                        transactionalIds:
+                          description: Its transactional IDs.
+                          items:
+                            type: string
+                          type: array
+                        write:
+                          description: The topics that it writes. It may also create them.
+                          items:
+                            type: string
+                          type: array
+                      type: object
                     kind:
                       description: Its kind, such as `Cache`.
                       maxLength: 32
@@ -1350,7 +1377,9 @@ spec:
                 nullable: true
                 type: string
               ignoredFields:
-                description: The spec fields that need Kubernetes, or a component that is not installed.
+                description: >-
+                  The spec fields that need Kubernetes or a missing component, or that
+                  autoscaling overrides.
                 items:
                   type: string
                 type: array
@@ -1630,7 +1659,7 @@ spec:
                     - spec
                     type: object
                   waitingSince:
-                    description: Since when the phase has waited only for bound clients.
+                    description: Since when the phase has waited only for bound clients, or for the old CA.
                     format: date-time
                     nullable: true
                     type: string
@@ -1640,6 +1669,31 @@ spec:
                 items:
                   description: A resource that this one is a bound client of.
                   properties:
+                    access:
+                      description: The rights that their generated user needs.
+                      nullable: true
+                      properties:
+                        groups:
+                          description: Its consumer groups. For a WebApp that reads, the default is the WebApp's name.
+                          items:
+                            type: string
+                          type: array
+                        read:
+                          description: The topics that it reads.
+                          items:
+                            type: string
+                          type: array
+                        transactionalIds:
+                          description: Its transactional IDs.
+                          items:
+                            type: string
+                          type: array
+                        write:
+                          description: The topics that it writes. It may also create them.
+                          items:
+                            type: string
+                          type: array
+                      type: object
                     kind:
                       description: Its kind.
                       type: string

@@ -841,3 +841,58 @@ spec:
         values: {{ toJson . }}
   {{- end }}
 {{- end }}
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-stream-processor-uses{{ $ | include `quorate.scope` }}
+spec:
+  failurePolicy: Fail
+  matchConditions:
+  - expression: oldObject == null || object.spec != oldObject.spec
+    name: spec-changes
+  matchConstraints:
+    resourceRules:
+    - apiGroups:
+      - quorate.dev
+      apiVersions:
+      - "*"
+      operations:
+      - CREATE
+      - UPDATE
+      resources:
+      - streamprocessors
+  validations:
+  - expression: >-
+      variables.used == '' ||
+      authorizer.group('quorate.dev').resource('commitlogs').namespace(request.namespace).name(variables.used).check('update').allowed()
+    messageExpression: "'spec.commitLog: you may not update commitlogs/' + variables.used + '; ask for that right'"
+    reason: Forbidden
+  variables:
+  - expression: "has(object.spec.commitLog) ? string(object.spec.commitLog.name) : ''"
+    name: used
+{{- end }}
+{{- if not .Values.namespacedInstall }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  labels:
+    app.kubernetes.io/name: quorate-operator
+  name: quorate-stream-processor-uses{{ $ | include `quorate.scope` }}
+spec:
+  policyName: quorate-stream-processor-uses{{ $ | include `quorate.scope` }}
+  validationActions:
+  - Deny
+  {{- with .Values.namespaces }}
+  matchResources:
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: {{ toJson . }}
+  {{- end }}
+{{- end }}
