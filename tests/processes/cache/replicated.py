@@ -156,6 +156,7 @@ def keyspace() -> None:
         assert isinstance(error_of(replica, "DEL", "a"), redis.ReadOnlyError)
     assert "No such master" in str(error_of(client, "SENTINEL", "MASTER", "other"))
     assert "cluster support disabled" in str(error_of(client, "CLUSTER", "SLOTS"))
+    assert eventually(lambda: service().info("replication").get("slave0"))["lag"] >= 0
 
 
 def faults() -> None:

@@ -311,6 +311,11 @@ impl NodeDriver {
         self.node.count_acked_replicas(wrote, self.clock.now())
     }
 
+    /// The time since a replica's latest acknowledgement.
+    pub fn replica_lag(&self, replica: &Name) -> Option<Duration> {
+        self.node.replica_lag(replica, self.clock.now())
+    }
+
     /// Whether all requests wait, until the node has caught up after a stall.
     pub fn pauses_all(&self) -> bool {
         let now = self.clock.now();

@@ -68,7 +68,7 @@ pub fn render(server: &Server, requested: &[String], now: Millis) -> String {
         ),
         ("Persistence", persistence_commands::info(server)),
         ("Stats", network),
-        ("Replication", replication(node)),
+        ("Replication", replication(server.driver.as_ref())),
         (
             "CPU",
             vec![
@@ -107,7 +107,8 @@ fn process_usage() -> [u64; 3] {
     })
 }
 
-fn replication(node: Option<&Node>) -> Vec<Field> {
+fn replication(driver: Option<&NodeDriver>) -> Vec<Field> {
+    let node = driver.map(NodeDriver::node);
     let is_replica = node.is_some_and(|node| matches!(node.role(), Role::Replica { .. }));
     let mut fields = vec![
         field("role", if is_replica { "slave" } else { "master" }),
@@ -134,10 +135,14 @@ fn replication(node: Option<&Node>) -> Vec<Field> {
             Health::Failed => "offline",
         };
         let to = endpoint(name);
+        let lag = driver
+            .and_then(|driver| driver.replica_lag(name))
+            .expect("a listed replica has a link")
+            .as_secs();
         fields.push(field(
             &format!("slave{number}"),
             format!(
-                "ip={},port={},state={state},offset={offset}",
+                "ip={},port={},state={state},offset={offset},lag={lag}",
                 to.host, to.client
             ),
         ));

@@ -694,6 +694,11 @@ impl Node {
         self.primary.iter().flat_map(Primary::replicas)
     }
 
+    /// The time since the latest acknowledgement of one of [`Self::replicas`].
+    pub fn replica_lag(&self, replica: &Name, now: Duration) -> Option<Duration> {
+        Some(now.saturating_sub(self.primary.as_ref()?.last_ack(replica)?))
+    }
+
     /// The memory used for replication. It counts against the budget.
     pub fn memory_bytes(&self) -> u64 {
         let held = self.replication.backlog.memory_bytes();

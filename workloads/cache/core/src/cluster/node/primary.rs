@@ -291,6 +291,10 @@ impl Primary {
         self.links.values().map(ReplicaLink::in_flight_bytes).sum()
     }
 
+    pub fn last_ack(&self, replica: &Name) -> Option<Duration> {
+        self.links.get(replica).map(|link| link.last_ack)
+    }
+
     pub fn replicas(&self) -> impl Iterator<Item = (&Name, u64)> {
         let links = self.links.iter();
         links.map(|(name, link)| (name, link.acked_offset().unwrap_or(0)))

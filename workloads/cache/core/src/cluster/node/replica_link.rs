@@ -32,6 +32,8 @@ pub(super) struct ReplicaLink {
     pub stream_id: u64,
     /// `None` if the replica is disconnected.
     pub last_heard: Option<Duration>,
+    /// The time of the latest acknowledgement. Unlike `last_heard`, it outlasts a disconnect.
+    pub last_ack: Duration,
     /// The migrating slots, if the receiver is an importing primary.
     slot_filter: Option<Slots>,
     sync_state: SyncState,
@@ -78,6 +80,7 @@ impl ReplicaLink {
             id,
             stream_id,
             last_heard: Some(now),
+            last_ack: now,
             slot_filter: None,
             sync_state: match offset {
                 Some(_) => SyncState::PartialResync,
@@ -134,6 +137,7 @@ impl ReplicaLink {
     /// Acknowledges all messages before `next`.
     pub fn on_ack(&mut self, next: u64, now: Duration) {
         self.last_heard = Some(now);
+        self.last_ack = now;
         while self.next_sequence - (self.in_flight.len() as u64) < next {
             let Some((acked_offset, _)) = self.in_flight.pop_front() else {
                 return;

@@ -260,6 +260,22 @@ fn a_reconnecting_replica_catches_up() {
 }
 
 #[test]
+fn replica_lag_is_the_time_since_the_latest_ack() {
+    let mut fixture = Fixture::new(Acknowledge::Primary);
+    let lag = |fixture: &Fixture| {
+        let replica = &fixture.nodes[1].node.id().name;
+        fixture.nodes[0].node.replica_lag(replica, fixture.now)
+    };
+    fixture.lease();
+    fixture.run();
+    fixture.now += LEASE / 10;
+    assert_eq!(lag(&fixture), Some(LEASE / 10));
+    fixture.set("1");
+    fixture.run();
+    assert_eq!(lag(&fixture), Some(Duration::ZERO));
+}
+
+#[test]
 fn wait_counts_only_healthy_replicas() {
     let mut fixture = Fixture::new(Acknowledge::Primary);
     let written = |fixture: &Fixture, by: usize, barrier| {
