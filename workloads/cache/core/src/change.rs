@@ -54,10 +54,13 @@ pub enum Change<'a> {
     },
     /// Moves a value to the receiver's tier, or deletes it if that is not possible (feature level 2).
     Demote { database: u8, key: &'a [u8] },
-    /// Copies or renames a large collection within its slot (feature level 3). A replica that lacks
-    /// the source only deletes the target, and gets it in the snapshot.
+    /// Copies or renames a large collection (feature level 3), in a shard only within its slot. A
+    /// replica that lacks the source only deletes the target, and gets it in the snapshot.
     Copy {
+        /// The target's database.
         database: u8,
+        /// The source's database. It differs only in the mode Replicated or with a log.
+        from_database: u8,
         /// The source's key.
         from: &'a [u8],
         /// The target's key.
@@ -85,6 +88,7 @@ const DROP: u8 = 5;
 const EDIT: u8 = 6;
 const DEMOTE: u8 = 7;
 const COPY: u8 = 8;
+const COPY_ACROSS_DATABASES: u8 = 9;
 
 /// The size of a frame's length prefix.
 const HEADER_LEN: usize = 4;
@@ -270,8 +274,22 @@ impl Journal {
         }
     }
 
-    pub(crate) fn copy_key(&mut self, database: u8, from: &[u8], to: &[u8], is_move: bool) {
-        if let Some(out) = self.begin(COPY, database) {
+    /// Each key is given as its database and name.
+    pub(crate) fn copy_key(
+        &mut self,
+        (from_database, from): (u8, &[u8]),
+        (database, to): (u8, &[u8]),
+        is_move: bool,
+    ) {
+        let tag = if from_database == database {
+            COPY
+        } else {
+            COPY_ACROSS_DATABASES
+        };
+        if let Some(out) = self.begin(tag, database) {
+            if tag == COPY_ACROSS_DATABASES {
+                out.push(from_database);
+            }
             write_bytes(out, from);
             write_bytes(out, to);
             out.push(is_move.into());
@@ -495,8 +513,13 @@ fn read_change<'a>(from: &mut &'a [u8]) -> Option<Change<'a>> {
             database,
             key: read_bytes(from)?,
         },
-        COPY => Change::Copy {
+        tag @ (COPY | COPY_ACROSS_DATABASES) => Change::Copy {
             database,
+            from_database: if tag == COPY {
+                database
+            } else {
+                read_byte(from)?
+            },
             from: read_bytes(from)?,
             key: read_bytes(from)?,
             is_move: read_byte(from)? != 0,

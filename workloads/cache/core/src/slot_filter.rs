@@ -46,6 +46,10 @@ impl SlotFilter {
                 Change::Put {
                     database: database @ 1..,
                     ..
+                }
+                | Change::Copy {
+                    database: database @ 1..,
+                    ..
                 } => {
                     return Err(SlotFilterError::Database(database));
                 }

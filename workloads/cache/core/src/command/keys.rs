@@ -135,11 +135,11 @@ fn copy_to(call: &mut Call<'_>, from: EntryAddr, database: u8, name: &[u8]) -> D
         }
         if call.keyspace.is_large(from) {
             let source = call.key(1);
-            // A resync or a migration may cover only one of two slots.
-            let is_same_stream = source.slot == key.slot
-                || call.keyspace.journal.is_saving()
-                || !call.keyspace.journal.is_replicated();
-            if source.database == database && is_same_stream {
+            // A migration may cover only one of two slots.
+            let is_same_stream = source.slot == key.slot || !call.is_sharded;
+            // A member with only snapshots may be rolled back to 0.4.0, which must read them.
+            let is_readable = source.database == database || call.keyspace.journal.is_replicated();
+            if is_same_stream && is_readable {
                 call.keyspace.release_transient();
                 let is_move = call.command.name != "copy";
                 return Ok(call.keyspace.copy_by_name(&source, &key, is_move)?);

@@ -23,13 +23,14 @@ const FRAME_BYTES: usize = 256 << 10;
 pub struct Snapshot {
     slots: Slots,
     database: u8,
-    /// Whether it covers all databases of a standalone member, where a copy may cross slots.
+    /// Whether it covers one database after the other, as a snapshot on disk does.
     is_standalone: bool,
     /// `None` before the first chunk.
     at: Option<Cursor>,
     /// Whether only `pending` remains of the cursor's slot.
     is_slot_scanned: bool,
-    /// The large collections that the receiver lacks in that slot. Only the first may be started.
+    /// The large collections that the receiver lacks: those in that slot, and copies of incomplete
+    /// ones in any slot. Only the first may be started.
     pending: VecDeque<PendingKey>,
 }
 
@@ -94,31 +95,53 @@ impl Snapshot {
                 (
                     Change::Copy {
                         database,
+                        from_database,
                         from,
                         key,
                         is_move,
                     },
                     _,
-                ) => self.observe_copy(database, from, key, is_move),
+                ) => self.observe_copy((from_database, from), (database, key), is_move),
                 _ => {}
             }
         }
     }
 
     /// The receiver's target is only as complete as its source was.
-    fn observe_copy(&mut self, database: u8, from: &[u8], to: &[u8], is_move: bool) {
-        let slot = slot::of(to);
-        let is_current =
-            self.at.is_some_and(|cursor| cursor.slot == slot) && self.slots.contains(slot);
-        if !is_current && !self.is_standalone {
-            return;
-        }
+    fn observe_copy(
+        &mut self,
+        (from_database, from): (u8, &[u8]),
+        (database, to): (u8, &[u8]),
+        is_move: bool,
+    ) {
         self.pending.retain(|key| !key.is(database, to));
-        match self.pending.iter_mut().find(|key| key.is(database, from)) {
-            Some(source) if is_move => source.name = to.to_vec(),
-            None if self.is_slot_scanned && !self.is_standalone => {}
+        let source = self
+            .pending
+            .iter()
+            .position(|key| key.is(from_database, from));
+        match source {
+            Some(index) if is_move => {
+                self.pending[index].database = database;
+                self.pending[index].name = to.to_vec();
+            }
+            _ if self.is_standalone => self.add_pending(database, to),
+            // The receiver has the whole source.
+            None if !self.is_unscanned(slot::of(from)) => {}
+            // The scan will find the target.
+            _ if self.is_ahead(slot::of(to)) => {}
             _ => self.add_pending(database, to),
         }
+    }
+
+    /// Whether the cursor has yet to reach a slot.
+    fn is_ahead(&self, slot: u16) -> bool {
+        self.slots.contains(slot) && self.at.is_none_or(|cursor| cursor.slot < slot)
+    }
+
+    /// Whether the receiver may lack keys of a slot that are not in `pending`.
+    fn is_unscanned(&self, slot: u16) -> bool {
+        let next = self.at.map_or(0, |cursor| cursor.slot) + u16::from(self.is_slot_scanned);
+        self.slots.contains(slot) && slot >= next
     }
 
     fn add_pending(&mut self, database: u8, name: &[u8]) {
@@ -134,7 +157,12 @@ impl Snapshot {
     /// The slots that have not been completely written.
     pub fn remaining_slots(&self) -> Slots {
         let next = self.at.map_or(0, |cursor| cursor.slot);
-        self.slots.iter().filter(|slot| *slot >= next).collect()
+        let pending = self.pending.iter().map(|key| slot::of(&key.name));
+        self.slots
+            .iter()
+            .filter(|slot| *slot >= next)
+            .chain(pending)
+            .collect()
     }
 }
 

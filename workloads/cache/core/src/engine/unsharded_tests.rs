@@ -4,6 +4,7 @@ use fastrand::Rng;
 
 use super::collection_tests::replicate;
 use super::large_collection_tests::{GENERIC, WRITES, contents, copy_step, draw};
+use super::script_tests::{eval, stopwatch};
 use super::tests::Client;
 use crate::{Outcome, Settings, Slots, Snapshot, slot};
 
@@ -14,6 +15,8 @@ fn member(seed: u64) -> Client {
         journal: true,
         piece_bytes: 2,
         seed,
+        stopwatch,
+        memory: 16 << 20,
         ..Settings::default()
     });
     client.session.address = Some(([127, 0, 0, 1], 1).into());
@@ -80,6 +83,82 @@ fn a_resync_converges_under_writes_across_databases_and_slots() {
             let [expected, copied] = [&mut primary, &mut replica].map(|client| {
                 client.session.database = database;
                 (client.request("dbsize"), contents(client))
+            });
+            assert_eq!(copied, expected, "seed {seed}, database {database}");
+        }
+    }
+}
+
+#[test]
+fn a_collection_larger_than_a_frame_is_renamed_copied_and_moved() {
+    let [mut primary, mut replica] = [1, 2].map(member);
+    primary.engine.set_size_limits(1 << 20, usize::MAX);
+    for _ in 0..200 {
+        primary.request(&format!("rpush a {}", "v".repeat(10_000)));
+        replicate(&mut primary, &mut replica);
+    }
+    primary.request("config set lua-time-limit 20");
+    let aborted = "redis.call('rename', 'a', 'b') redis.call('move', 'b', 1) while true do end";
+    assert!(eval(&mut primary, aborted).contains("time limit"));
+    primary.check(&[
+        ("rename a b", "+OK"),
+        ("renamenx b c", ":1"),
+        ("copy c d", ":1"),
+        ("copy c e db 1", ":1"),
+        ("move c 1", ":1"),
+    ]);
+    assert!(primary.engine.journal().bytes().len() < 100);
+    replicate(&mut primary, &mut replica);
+    for client in [&mut primary, &mut replica] {
+        client.check(&[
+            ("dbsize", ":1"),
+            ("llen d", ":200"),
+            ("select 1", "+OK"),
+            ("dbsize", ":2"),
+            ("llen c", ":200"),
+            ("llen e", ":200"),
+        ]);
+    }
+}
+
+#[test]
+fn an_interrupted_resync_of_some_slots_converges_under_renames() {
+    const KEYS: [&str; 4] = ["a", "b", "c", "d"];
+    for seed in 0..300 {
+        let mut random = Rng::with_seed(seed);
+        let [mut primary, mut replica] = [seed, !seed].map(member);
+        for key in KEYS {
+            primary.request(&draw(
+                &format!("rpush {key}{}", " N".repeat(20)),
+                &mut random,
+            ));
+        }
+        replicate(&mut primary, &mut replica);
+        let slots = KEYS.map(|key| slot::of(key.as_bytes())).into_iter();
+        let mut snapshot = Snapshot::of(&slots.filter(|_| random.bool()).collect());
+        for _ in 0..random.u8(1..30) {
+            let [from, to] = [(); 2].map(|()| random.choice(KEYS).unwrap());
+            let database = random.u8(..2);
+            let writes = format!(
+                "rename {from} {to},copy {from} {to} db {database} replace,move {from} {database},\
+                 select {database},lpush {from} N,rpush {from} N"
+            );
+            primary.request(&draw(&writes, &mut random));
+            if random.u8(..8) == 0 {
+                // The replica falls out of the backlog, and misses this write.
+                let mut missing = snapshot.remaining_slots();
+                missing.extend(primary.engine.journal().touched().iter().copied());
+                primary.engine.journal().clear();
+                snapshot = Snapshot::of(&missing);
+            } else {
+                copy_step(&mut snapshot, &mut primary, &mut replica);
+            }
+        }
+        while copy_step(&mut snapshot, &mut primary, &mut replica).1 {}
+        for database in [0, 1] {
+            let [expected, copied] = [&mut primary, &mut replica].map(|client| {
+                client.session.database = database;
+                KEYS.map(|key| client.request(&format!("lrange {key} 0 -1")))
             });
             assert_eq!(copied, expected, "seed {seed}, database {database}");
         }

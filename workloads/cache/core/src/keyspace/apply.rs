@@ -51,11 +51,12 @@ impl Keyspace {
             }
             Change::Copy {
                 database,
+                from_database,
                 from,
                 key,
                 is_move,
             } => {
-                let from = self.checked_key(database, from)?;
+                let from = self.checked_key(from_database, from)?;
                 self.copy_by_name(&from, &self.key(database, key), is_move)
             }
             Change::Demote { database, key } => {

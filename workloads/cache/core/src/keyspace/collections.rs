@@ -232,8 +232,8 @@ impl Keyspace {
             && self.is_too_large_to_save_whole(&collection)
         {
             // A copy onto itself deletes the key at the receiver, and makes the snapshot send it in pieces.
-            self.journal
-                .copy_key(key.database, key.name, key.name, false);
+            let name = (key.database, key.name);
+            self.journal.copy_key(name, name, false);
         } else if self.journal.is_enabled() {
             self.journal.touch(key.slot);
             self.journal

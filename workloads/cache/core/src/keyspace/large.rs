@@ -63,7 +63,7 @@ impl Keyspace {
         self.check_collection_limit(0, bytes)
     }
 
-    /// Renames or copies a collection within its database, and journals only the two names.
+    /// Renames or copies a collection, and journals only the two names.
     pub fn copy_by_name(
         &mut self,
         from: &Key<'_>,
@@ -79,14 +79,17 @@ impl Keyspace {
         };
         self.undo.record(|log| {
             if is_move {
-                log.copy_key(to.database, to.name, from.name, true);
+                log.copy_key((to.database, to.name), (from.database, from.name), true);
             } else {
                 log.delete(to.database, to.name);
             }
         });
         self.journal.touch(to.slot);
+        if is_move {
+            self.journal.touch(from.slot);
+        }
         self.journal
-            .copy_key(to.database, from.name, to.name, is_move);
+            .copy_key((from.database, from.name), (to.database, to.name), is_move);
         let was_enabled = self.journal.pause();
         let was_active = std::mem::take(&mut self.undo.is_active);
         let expires = self.entry(addr).expires();
