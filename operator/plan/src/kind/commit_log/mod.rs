@@ -99,6 +99,17 @@ impl StatefulKind for CommitLogs {
         validate(resource, env)
     }
 
+    fn warnings(resource: &CommitLog) -> Vec<String> {
+        let topics = &resource.spec.deleted_topics;
+        if topics.is_empty() {
+            return Vec::new();
+        }
+        vec![format!(
+            "spec.deletedTopics permanently deletes these topics and all their records: {}",
+            topics.join(", ")
+        )]
+    }
+
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {
         let ports = match valid.is_cluster() {
             true => &PORTS[..CLUSTER_PORT_COUNT],
