@@ -48,6 +48,9 @@ broker=$(field pod demo-clg-1 .status.podIP)
 pods=$(field pod demo-clg-2 .metadata.uid)
 app="$(binding username):$(binding password)"
 expect written produce "$app" orders
+for topic in orders copies; do
+  KAFKA_PASSWORD=${app#*:} eventually retention.ms quorate kafka --user webapp/shop configs $topic
+done
 expect 'authorization failed' produce "$app" audit
 expect 'HTTP 403' http "$app" topics/orders/records
 eventually tea kafka "$app" -G shop -o beginning -c 1 copies
@@ -85,7 +88,7 @@ eventually 'authorization failed' kafka ada:b -C -t orders -e
 expect tea kafka admin:a -C -t orders -e
 
 step "topics and users are deleted"
-log "deletedTopics: [audit]"
+expect 'all their records: audit' log "deletedTopics: [audit]"
 quorate delete webapp shop
 ready commitlog/demo
 expect 'HTTP 404' http admin:a topics/audit

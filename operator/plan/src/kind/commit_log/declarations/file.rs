@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_api::commit_log::AclOperation::{Create, Read, Write};
+use quorate_api::commit_log::AclOperation::{Create, DescribeConfigs, Read, Write};
 use quorate_api::commit_log::{AclResource, AclRule, DeclaredUser};
 use quorate_api::{CommitLog, CommitLogSpec, TopicAccess};
 use serde_json::{Value, json};
@@ -96,11 +96,20 @@ fn digest(value: &Value) -> String {
 }
 
 /// The rights of `kafka-acls.sh --consumer` and `--producer`. Read and Write imply Describe.
+/// DescribeConfigs is added because Quix Streams exits if it cannot read its topics' configs.
 fn acls(access: &TopicAccess) -> Vec<AclRule> {
     let mut rules = Vec::new();
     for (resource, names, operations) in [
-        (AclResource::Topic, &access.read, vec![Read]),
-        (AclResource::Topic, &access.write, vec![Write, Create]),
+        (
+            AclResource::Topic,
+            &access.read,
+            vec![Read, DescribeConfigs],
+        ),
+        (
+            AclResource::Topic,
+            &access.write,
+            vec![Write, Create, DescribeConfigs],
+        ),
         (AclResource::Group, &access.groups, vec![Read]),
         (
             AclResource::TransactionalId,
