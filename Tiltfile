@@ -1,4 +1,4 @@
-# Rebuilds on every save and deploys to kind. See docs/start/quickstart-kind.md.
+# Rebuilds on every save and deploys to kind. See docs/internals/tilt.md.
 #
 #   tilt up                          a RaftCluster
 #   tilt up -- cache commit-log      these kinds
