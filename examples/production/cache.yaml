@@ -1,0 +1,42 @@
+# A production Cache for sessions, queues and locks.
+# docs/kinds/cache.md explains the choices. Replace the image, the storage class,
+# the bucket, the clients and the sizes. Create these Secrets first:
+#   sessions-auth, with password
+#   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+apiVersion: quorate.dev/v1alpha1
+kind: Cache
+metadata:
+  name: sessions
+spec:
+  mode: Replicated
+  replicas: 2 # in addition to the primary
+  memory: 2Gi
+  eviction: NoEviction
+  replication: { acknowledge: Replica }
+  persistence: { appendFsync: Always } # the volume needs three times `memory`, plus 256Mi
+
+  image: registry.example.com/quorate:0.5.0
+  resources:
+    requests: { cpu: "1" } # the operator derives the memory
+  storage:
+    size: 10Gi
+    storageClassName: encrypted-ssd
+    retention: { whenDeleted: Retain, whenScaled: Delete }
+  pods: { spread: Required } # one node per member
+
+  tls: { issuer: Operator }
+  auth: { secretName: sessions-auth }
+  allowedHosts: []
+  networkPolicy:
+    clients:
+      - podSelector: { matchLabels: { app: shop } }
+      - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+
+  backup:
+    schedule: "0 3 * * *"
+    keep: 7
+    s3: { bucket: my-backups, prefix: sessions, region: eu-central-1, secretName: s3-credentials }
+  logging: { format: Json }
+  slo: { availability: 99.9%, latency: 99%, withinMs: 100 }
+  rollout:
+    steps: [{ members: 1, analyseSeconds: 300 }]

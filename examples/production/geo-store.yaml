@@ -1,0 +1,39 @@
+# A production GeoStore in a Kubernetes cluster that spans two regions.
+# docs/kinds/geo-store.md explains the choices. Replace the image, the storage class,
+# the bucket, the clients and the sizes. Create these Secrets first:
+#   carts-auth, with password
+#   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+apiVersion: quorate.dev/v1alpha1
+kind: GeoStore
+metadata:
+  name: carts
+spec:
+  storeId: carts # lets other clusters join later; it can be set only at creation
+  regions:
+    - { name: eu, members: 3, nodeSelector: { topology.kubernetes.io/region: eu-central-1 } }
+    - { name: us, members: 3, nodeSelector: { topology.kubernetes.io/region: us-east-1 } }
+  strictIsolation: true
+  cacheSize: 1Gi
+
+  image: registry.example.com/quorate:0.5.0
+  resources:
+    requests: { cpu: "1" } # the operator derives the memory
+  storage: { size: 50Gi, storageClassName: encrypted-ssd }
+  pods: { spread: Required } # one node per member
+
+  tls: { issuer: Operator }
+  auth: { secretName: carts-auth }
+  allowedHosts: []
+  networkPolicy:
+    clients:
+      - podSelector: { matchLabels: { app: shop } }
+      - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+
+  backup:
+    schedule: "0 3 * * *"
+    keep: 7
+    s3: { bucket: my-backups, prefix: carts, region: eu-central-1, secretName: s3-credentials }
+  logging: { format: Json }
+  slo: { availability: 99.9%, latency: 99%, withinMs: 100 }
+  rollout:
+    steps: [{ members: 1, analyseSeconds: 300 }]

@@ -1,0 +1,50 @@
+# A production JobQueue for two tenants that distrust each other.
+# docs/kinds/job-queue.md explains the choices. Replace the image, the storage class,
+# the bucket, the clients and the sizes. Create these Secrets first:
+#   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+apiVersion: quorate.dev/v1alpha1
+kind: JobQueue
+metadata:
+  name: batch
+spec:
+  replicas: 3
+  tenants:
+    - { name: etl, quota: { cpu: "16" } }
+    - { name: reports, quota: { cpu: "8" } }
+  workerPools:
+    - name: etl
+      tenant: etl
+      minReplicas: 1
+      maxReplicas: 4
+      capacity: { cpu: "4", memory: 8Gi }
+      resources: { requests: { cpu: "4", memory: 8Gi } }
+    - name: reports
+      tenant: reports
+      minReplicas: 1
+      maxReplicas: 2
+      capacity: { cpu: "4", memory: 8Gi }
+      resources: { requests: { cpu: "4", memory: 8Gi } }
+  files:
+    s3: { bucket: my-job-files, region: eu-central-1, secretName: s3-credentials }
+
+  image: registry.example.com/quorate:0.5.0
+  resources:
+    requests: { cpu: "1", memory: 1Gi }
+  storage: { size: 20Gi, storageClassName: encrypted-ssd }
+  pods: { spread: Required } # one node per member
+
+  tls: { issuer: Operator }
+  allowedHosts: []
+  networkPolicy:
+    clients:
+      - podSelector: { matchLabels: { app: shop } }
+      - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+
+  backup:
+    schedule: "0 3 * * *"
+    keep: 7
+    s3: { bucket: my-backups, prefix: batch, region: eu-central-1, secretName: s3-credentials }
+  logging: { format: Json }
+  slo: { availability: 99.9%, latency: 99%, withinMs: 100 }
+  rollout:
+    steps: [{ members: 1, analyseSeconds: 300 }]

@@ -1,0 +1,35 @@
+# A production replacement for etcd.
+# docs/kinds/raft-cluster.md explains the choices. Replace the image, the storage class,
+# the bucket, the clients and the sizes. Create these Secrets first:
+#   config-auth, with password
+#   s3-credentials, with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+apiVersion: quorate.dev/v1alpha1
+kind: RaftCluster
+metadata:
+  name: config
+spec:
+  members: 3
+  etcd: {}
+
+  image: registry.example.com/quorate:0.5.0
+  resources:
+    requests: { cpu: "1", memory: 1Gi }
+  storage: { size: 20Gi, storageClassName: encrypted-ssd }
+  pods: { spread: Required } # one node per member
+
+  tls: { issuer: Operator }
+  auth: { secretName: config-auth }
+  allowedHosts: []
+  networkPolicy:
+    clients:
+      - podSelector: { matchLabels: { app: shop } }
+      - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+
+  backup:
+    schedule: "@hourly"
+    keep: 48
+    s3: { bucket: my-backups, prefix: config, region: eu-central-1, secretName: s3-credentials }
+  logging: { format: Json }
+  slo: { availability: 99.9%, latency: 99%, withinMs: 100 }
+  rollout:
+    steps: [{ members: 1, analyseSeconds: 300 }]

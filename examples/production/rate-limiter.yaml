@@ -1,0 +1,43 @@
+# A production RateLimiter whose members share their limits.
+# docs/kinds/rate-limiter.md explains the choices. Replace the image, the storage class,
+# the clients and the sizes. Create these Secrets first:
+#   limits-auth, with password
+apiVersion: quorate.dev/v1alpha1
+kind: RateLimiter
+metadata:
+  name: limits
+spec:
+  mode: Cluster
+  replicas: 3
+  rules:
+    - { name: tenant, by: [tenant], limit: 6000, unit: Minute, sharing: Lease, onPartition: Local }
+    - name: login
+      when: [{ key: path, prefix: /login }]
+      by: [remote_address]
+      limit: 5
+      unit: Minute
+      algorithm: SlidingLog
+      sharing: Owner
+      onPartition: Deny
+
+  image: registry.example.com/quorate:0.5.0
+  resources:
+    requests: { cpu: "1" } # the operator derives the memory
+  storage:
+    size: 1Gi
+    storageClassName: encrypted-ssd
+    retention: { whenDeleted: Retain, whenScaled: Delete }
+  pods: { spread: Required } # one node per member
+
+  tls: { issuer: Operator }
+  auth: { secretName: limits-auth }
+  allowedHosts: []
+  networkPolicy:
+    clients:
+      - podSelector: { matchLabels: { app: shop } }
+      - namespaceSelector: { matchLabels: { kubernetes.io/metadata.name: monitoring } }
+
+  logging: { format: Json }
+  slo: { availability: 99.9%, latency: 99%, withinMs: 100 }
+  rollout:
+    steps: [{ members: 1, analyseSeconds: 300 }]
