@@ -80,8 +80,8 @@ pub(crate) fn next_steps(
         "  quorate get {} {name}{flag} -o yaml",
         resource_type.singular
     ));
-    // `scale` sets the shards of a Cache, and a replicated one has exactly one.
-    if resource_type.kind != "Cache" || resource["spec"]["mode"] != "Replicated" {
+    // `scale` sets the number of shards, and this mode has exactly one.
+    if resource["spec"]["mode"] != "Replicated" {
         lines.push(format!(
             "  quorate scale {}/{name}{flag} --replicas N",
             resource_type.singular

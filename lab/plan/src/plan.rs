@@ -151,7 +151,7 @@ fn field_errors(document: &Value) -> Vec<String> {
             _ => errors.extend(error(field, value.clone())),
         }
     }
-    for (field, example) in [("target", "RaftCluster"), ("workload", "register")] {
+    for (field, example) in [("target", "KIND"), ("workload", "register")] {
         if document.get(field).is_none() {
             errors.push(format!(
                 "{field}: is missing; add a line such as `{field}: {example}`"

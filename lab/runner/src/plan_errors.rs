@@ -130,7 +130,7 @@ nemeses:
 checkers: linearizable
 ";
         let expected = [
-            "p.yaml: target: is missing; add a line such as `target: RaftCluster`",
+            "p.yaml: target: is missing; add a line such as `target: KIND`",
             "p.yaml:1: workload.type: unknown value `regster`; did you mean `register`?",
             "p.yaml:2: concurency: unknown field; did you mean `concurrency`?",
             r#"p.yaml:3: seed: must be a whole number of 0 or more, not "abc""#,

@@ -20,8 +20,9 @@ const SHARED: [&str; 10] = [
 ];
 
 /// The files that register the kinds, and may name them.
-const REGISTRIES: [&str; 15] = [
+const REGISTRIES: [&str; 16] = [
     "cli/src/connect/kinds/mod.rs",
+    "cli/src/help.rs",
     "console/src/kinds/mod.rs",
     "xtask/bench/src/lib.rs",
     "lab/check/src/dispatch.rs",
@@ -42,6 +43,9 @@ const REGISTRIES: [&str; 15] = [
 const KIND_SPECIFIC: &[&str] = &[
     // The import from Redis also fills a GeoStore.
     "cli/src/cache",
+    // A CommitLog's users, which WebApps and StreamProcessors ask for.
+    "operator/plan/src/binding/generated_user.rs",
+    "operator/plan/src/common/kafka_names.rs",
     // Only RaftCluster can replace the test cluster's etcd.
     "tests/cluster/src/storage.rs",
     // The SQL of a StreamProcessor. Its errors point to that spec.
