@@ -74,7 +74,8 @@ pub(crate) async fn scale(client: &ResourceClient, args: &ScaleArgs) -> anyhow::
     for warning in resource.custom.iter().flat_map(|it| it.warnings(&object)) {
         crate::warn(&warning);
     }
-    let is_autoscaled = resource.custom.is_some_and(|it| !it.has_members()) && object["spec"]["autoscaling"]["enabled"] == true;
+    let is_autoscaled = resource.custom.is_some_and(|it| !it.has_members())
+        && object["spec"]["autoscaling"]["enabled"] == true;
     if is_autoscaled && client.kube().is_some() && args.replicas > 0 {
         eprintln!(
             "Note: the autoscaler sets the number of pods of a running application. To change it, edit \

@@ -145,14 +145,17 @@ fn a_generated_user_reaches_declared_topics() -> Result<()> {
     };
     let edit = || {
         let patch = r#"--patch={"spec":{"paused":true}}"#;
-        cluster.kubectl(&[
+        let mut command = cluster.command(&[
             "patch",
             "streamprocessor/demo",
             "--type=merge",
             patch,
             "--as=author",
             "--dry-run=server",
-        ])
+        ]);
+        let output = command.output()?;
+        ensure!(output.status.success(), "{output:?}");
+        Ok(())
     };
     grant("streamprocessors")?;
     wait("an author without rights on the brokers is refused", || {

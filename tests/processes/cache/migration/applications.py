@@ -27,7 +27,11 @@ def running(commands, url):
     environment = os.environ | {"REDIS_URL": url, "PYTHONPATH": os.pathsep.join(sys.path)}
     with open("applications.log", "a") as log:
         processes = [spawn(*it, env=environment, stdout=log, stderr=log) for it in commands]
-    yield processes
+    try:
+        yield processes
+    except AssertionError:
+        print([it.poll() for it in processes], Path("applications.log").read_text()[-20_000:])
+        raise
     for process in processes:
         assert process.poll() is None, Path("applications.log").read_text()
         process.terminate()

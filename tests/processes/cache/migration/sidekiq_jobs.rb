@@ -29,7 +29,7 @@ if $PROGRAM_NAME == __FILE__
     id = "#{queue}-#{SecureRandom.hex}"
     RecordJob.set(queue: queue).perform_async(id)
     record("sidekiq.acknowledged", id)
-  rescue Redis::BaseError => error
+  rescue Redis::BaseError, SystemCallError => error # redis-rb does not wrap EALREADY
     warn error
   end
 end
