@@ -22,6 +22,7 @@ pub struct DeclaredTopic {
     /// Topic configs, such as `retention.ms: "60000"`. All others are reset to their defaults. If
     /// absent, clients may change them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(extend("maxProperties" = 64))]
     pub configs: Option<BTreeMap<String, String>>,
 }
 
