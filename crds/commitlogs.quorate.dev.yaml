@@ -249,6 +249,7 @@ spec:
                       description: |-
                         Topic configs, such as `retention.ms: "60000"`. All others are reset to their defaults. If
                         absent, clients may change them.
+                      maxProperties: 64
                       nullable: true
                       type: object
                     name:
