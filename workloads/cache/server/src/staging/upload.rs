@@ -50,7 +50,7 @@ async fn step(
     }
     let data = Arc::clone(data);
     let Some(file) = file.filter(|_| uploaded.is_none()) else {
-        // The change was taken back, or the staging volume was replaced.
+        // The change was reverted, or the staging volume was replaced.
         status.send_modify(|status| status.volume = None);
         return spawn_blocking(move || data.serve_without_persistence()).await?;
     };
