@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_history::{History, Outcome};
 use quorate_lab_plan::WorkloadName;
 use serde_json::{Value, json};
@@ -25,6 +25,10 @@ pub const SHARES: usize = (MEMBERS - 1) * (LIMIT / MEMBERS);
 const USERS: usize = 40;
 /// One for each member of the largest cluster, so that a member that hangs blocks no other.
 const CLIENTS: u32 = 7;
+const METRICS_PORT: u16 = 7073;
+/// How often the final check may meet a local fallback, and the pause before it is repeated.
+const FALLBACK_ROUNDS: usize = 10;
+const FALLBACK_PAUSE: Duration = Duration::from_secs(2);
 
 /// The `PYTHONPATH` with Envoy and http_sfv, which the first call installs.
 pub fn envoy_tools() -> Result<String> {
@@ -96,13 +100,19 @@ fn allowed_for(
 }
 
 fn post(endpoint: &str, path: &str, body: &Value) -> Result<Value> {
+    let url = format!("{endpoint}/api/v1/{path}");
+    let response = curl(&url, &["--data", &body.to_string()])?;
+    Ok(serde_json::from_str(&response)?)
+}
+
+fn curl(url: &str, options: &[&str]) -> Result<String> {
     let output = Command::new("curl")
-        .args(["-sS", "--max-time", "5", "--data", &body.to_string()])
-        .arg(format!("{endpoint}/api/v1/{path}"))
+        .args(["-sS", "--max-time", "5", url])
+        .args(options)
         .output()?;
     let detail = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{endpoint}: {detail}");
-    Ok(serde_json::from_slice(&output.stdout)?)
+    ensure!(output.status.success(), "{url}: {detail}");
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// The owner of each user's counter, with the user's name under the descriptor key `key`.
@@ -173,6 +183,8 @@ fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
             usize::from(take.result == true || take.outcome == Outcome::Info);
     }
     let (users, mut sum): (Vec<_>, Vec<_>) = charged.into_iter().unzip();
+    // A port-forward does not reach the metrics, so this error matters only when they are needed.
+    let mut fallbacks = local_fallbacks(endpoints);
     add(
         &mut sum,
         &allowed_for("user", &users, &endpoints[..1], LIMIT)?,
@@ -181,10 +193,34 @@ fn check_exhausted(history: &History, endpoints: &[String]) -> Result<()> {
         sum.iter().all(|it| *it >= LIMIT),
         "users were refused below their limit: {sum:?}"
     );
-    let beyond = allowed_for("user", &users, endpoints, 1)?;
-    ensure!(
-        beyond.iter().all(|it| *it == 0),
-        "users were allowed beyond their limit: {beyond:?}"
-    );
-    Ok(())
+    for _ in 0..FALLBACK_ROUNDS {
+        let beyond = allowed_for("user", &users, endpoints, 1)?;
+        if beyond.iter().all(|it| *it == 0) {
+            return Ok(());
+        }
+        // When an owner is 100 ms late, as on a busy machine, a member allows its local share and
+        // counts that. Only such a round is repeated.
+        let excess = format!("users were allowed beyond their limit: {beyond:?}");
+        let counted = local_fallbacks(endpoints).context(excess.clone())?;
+        ensure!(counted != fallbacks?, excess);
+        println!("by local fallback, {excess}");
+        std::thread::sleep(FALLBACK_PAUSE);
+        fallbacks = local_fallbacks(endpoints);
+        allowed_for("user", &users, &endpoints[..1], LIMIT)?;
+    }
+    bail!("members still decide by local fallback after {FALLBACK_ROUNDS} rounds")
+}
+
+/// Each member's sample of the local fallback counter, under the name that every release exports.
+fn local_fallbacks(endpoints: &[String]) -> Result<Vec<String>> {
+    let sample = |endpoint: &String| {
+        let (host, _) = endpoint.rsplit_once(':').context("no port")?;
+        let url = format!("{host}:{METRICS_PORT}/metrics");
+        let metrics = curl(&url, &[])?;
+        let mut lines = metrics.lines();
+        let line = lines.find(|it| it.starts_with("quorate_rate_limiter_alone_total"));
+        let line = line.with_context(|| format!("{url} lacks the local fallback counter"))?;
+        Ok(line.to_owned())
+    };
+    endpoints.iter().map(sample).collect()
 }
