@@ -15,6 +15,8 @@
 //! | schedule any other event, such as a client's | [`World::after`], then [`Kind::handle`] |
 //! | read a node's clocks and files | [`World::clock`], `nodes[at].clock`, `nodes[at].disk` |
 //! | inject faults | list the harness's and your own in [`Nemesis::faults`] |
+//! | vary limits, faults and run length by seed | [`draw_size`], [`FaultMix`], [`draw_run_length`] |
+//! | make everything slow | [`World::slow_down`] |
 //! | attract faults to an operation | [`Kind::OPERATIONS`], [`World::in_progress`] |
 //! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
@@ -38,6 +40,7 @@ mod run;
 mod script;
 mod scripted_run;
 mod shape;
+mod swarm;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -57,6 +60,7 @@ pub(crate) use injector::ActiveFault;
 pub(crate) use network::FaultRates;
 pub(crate) use script::{Action, Call, ListStep, Response};
 pub(crate) use shape::DataShape;
+pub(crate) use swarm::{FaultMix, draw_raft_limits, draw_run_length, draw_size};
 pub(crate) use work::metered;
 pub(crate) use work_bounds::MAX_COPIES;
 pub(crate) use world::{Config, Kind, Nemesis, Phase, World};

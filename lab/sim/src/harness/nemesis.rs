@@ -17,16 +17,24 @@ impl<K: Kind> World<K> {
         K::fault(self, victim);
     }
 
-    /// Draws one of `Nemesis::faults` and injects it if it is enabled. An aimed fault is always an enabled one.
+    /// Injects one of the enabled `Nemesis::faults`.
     pub fn random_fault(&mut self, victim: usize) {
-        let faults = self
-            .nemesis
-            .faults
-            .iter()
-            .filter(|fault| fault.1 || self.aim.peer.is_none());
-        let weighted = faults.flat_map(|fault| std::iter::repeat_n(*fault, fault.0 as usize));
-        if let Some((_, true, fault)) = self.rng.choice(weighted.collect::<Vec<_>>()) {
+        let enabled = self.nemesis.faults.iter().filter(|fault| fault.1);
+        let weighted = enabled.flat_map(|fault| std::iter::repeat_n(fault.2, fault.0 as usize));
+        if let Some(fault) = self.rng.choice(weighted.collect::<Vec<_>>()) {
             fault(self, victim);
+        }
+    }
+
+    /// Adds about `delay` to every message and every sync. It outlasts the faults, so the liveness
+    /// checks require progress from a cluster that is still slow. A delay of 0 ends it.
+    pub fn slow_down(&mut self, delay: Time) {
+        self.counters.add_if("slow clusters", delay > 0);
+        for link in self.network.links.iter_mut().flatten() {
+            link.latency = self.rng.u64(delay / 2..=delay);
+        }
+        for node in &mut self.nodes {
+            node.disk.sync_latency = self.rng.u64(delay / 2..=delay);
         }
     }
 

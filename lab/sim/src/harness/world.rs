@@ -316,8 +316,7 @@ pub(crate) type Fault<K> = fn(&mut World<K>, usize);
 
 /// Which faults a seed has, and when.
 pub(crate) struct Nemesis<K: Kind> {
-    /// Each fault's weight, and whether this seed enables it. Disabling a random subset keeps faults from masking each
-    /// other (Groce and others, "Swarm testing", 2012). Drawing a disabled fault does nothing.
+    /// Each fault's weight, and whether this seed enables it.
     pub faults: Vec<(u32, bool, Fault<K>)>,
     /// When faults begin. The cluster forms before, so that there is data to lose.
     pub start: Time,

@@ -29,6 +29,12 @@ pub struct Config {
     pub max_log_bytes: u64,
     /// Maximum number of data groups that send a snapshot at the same time.
     pub max_snapshot_sends: usize,
+    /// See [`quorate_raft::Config::max_append_bytes`].
+    pub max_append_bytes: usize,
+    /// See [`quorate_raft::Config::max_inflight_appends`].
+    pub max_inflight_appends: usize,
+    /// Maximum number of entries per apply task.
+    pub max_apply_entries: usize,
     /// How many entries a member may be behind and still count as caught up.
     pub lag_bound_entries: u64,
     /// Maximum number of pending client requests across all groups.
@@ -79,6 +85,9 @@ impl Config {
             metadata_group: None,
             max_log_bytes: 48 << 20,
             max_snapshot_sends: 2,
+            max_append_bytes: 1 << 20,
+            max_inflight_appends: 256,
+            max_apply_entries: 4096,
             lag_bound_entries: limits::LAG_BOUND_ENTRIES.default as u64,
             max_pending_requests: limits::MAX_PENDING_REQUESTS.default as usize,
             max_pending_bytes: limits::MAX_PENDING_BYTES.default as usize,
@@ -117,6 +126,8 @@ impl Config {
         quorate_raft::Config {
             election_timeout: self.election_timeout,
             heartbeat_interval: self.heartbeat_interval,
+            max_append_bytes: self.max_append_bytes,
+            max_inflight_appends: self.max_inflight_appends,
             max_uncommitted_bytes: self.max_pending_bytes,
             lag_bound: self.lag_bound_entries,
             members_may_rejoin: self.is_data_group(group),

@@ -11,8 +11,6 @@ use crate::step_context::StepContext;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
-/// Maximum number of entries in one [`Task::Apply`], which bounds its write batch.
-const MAX_APPLY: usize = 4096;
 
 /// While a snapshot is being sent, the log may grow to this multiple of `compact_after_bytes`.
 const HOLD_FACTOR: u64 = 4;
@@ -63,7 +61,7 @@ impl Group {
     pub(super) fn schedule_apply(&mut self, ctx: &mut StepContext<'_>) {
         if !self.queue.is_empty() {
             self.state_busy = true;
-            let count = self.queue.len().min(MAX_APPLY);
+            let count = self.queue.len().min(ctx.shared.config.max_apply_entries);
             let entries: Vec<Entry> = self.queue.drain(..count).collect();
             self.compaction.applying(&entries, &ctx.shared.config);
             ctx.task(Task::Apply(entries));
