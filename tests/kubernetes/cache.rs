@@ -103,13 +103,23 @@ fn redis(endpoint: &str, command: &[&str]) -> Result<String> {
     run(client)
 }
 
-/// Runs redis-cli in a pod, and waits until its output ends with `expected`. The image has redis-cli as the member binary.
+/// Runs redis-cli in a pod, and waits until its output ends with `expected`.
 pub fn expect_redis_reply(
     cluster: &Cluster,
     pod: &str,
     arguments: &[&str],
     expected: &str,
 ) -> Result<()> {
+    redis_reply(cluster, pod, arguments, |it| it.ends_with(expected)).map(drop)
+}
+
+/// Runs redis-cli in a pod, and returns its output. The image has redis-cli as the member binary.
+pub fn redis_reply(
+    cluster: &Cluster,
+    pod: &str,
+    arguments: &[&str],
+    is_complete: impl Fn(&str) -> bool,
+) -> Result<String> {
     let command = [&["quorate-cache"], arguments].concat();
     let reader = json!({
         "apiVersion": "v1", "kind": "Pod", "metadata": { "name": pod },
@@ -126,7 +136,7 @@ pub fn expect_redis_reply(
     cluster.apply(&reader)?;
     wait("a pod is answered by DNS name", || {
         let printed = cluster.kubectl(&["logs", pod])?;
-        ensure!(printed.ends_with(expected), "{printed}");
-        Ok(Some(()))
+        ensure!(is_complete(&printed), "{printed}");
+        Ok(Some(printed))
     })
 }

@@ -3,12 +3,12 @@
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use quorate_kind_clients::rate_limiter::{Envoy, ModelService};
 use quorate_testkit::rate_limiter::{RateLimitWorkload, envoy, owners, spec};
 use serde_json::json;
 
-use crate::cache::{NAMESPACE, expect_redis_reply};
+use crate::cache::{NAMESPACE, redis_reply};
 use crate::cluster::{Cluster, run, skipped, wait};
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::raft_fixture::curl;
@@ -19,6 +19,7 @@ const KIND: &str = "ratelimiter";
 const EXAMPLE: &str = "examples/rate-limiter.yaml";
 /// A node is partitioned, killed and drained, and a member is paused. Each fault may lose counters.
 const FAULTS: usize = 4;
+const THROTTLE_ATTEMPTS: usize = 4;
 
 /// Creates the RateLimiter, in the namespace of a Cache with the same name.
 pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
@@ -28,9 +29,7 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
         name: "demo",
     };
     let demo = demo.create_from_example(EXAMPLE, spec())?;
-    let host = format!("demo-rlm-client.{NAMESPACE}.svc.cluster.local");
-    let throttle = ["-h", &host, "cl.throttle", "user123", "0", "1", "3600"];
-    expect_redis_reply(&demo.cluster, "asker", &throttle, "0\n1\n0\n-1\n3600\n")?;
+    throttle_from_pod(&demo.cluster)?;
     let hooks = KindHooks {
         program: Some("quorate-rate-limiter"),
         // The sixth member is a non-voter.
@@ -53,6 +52,23 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
         faults: FAULTS,
     };
     Ok(IdleFixture::new(demo, hooks, workload))
+}
+
+/// Takes a limit of one through the Service. When the owner is 100 ms late, a member refuses,
+/// because its share is zero. The owner may still count that request, so each attempt has its key.
+fn throttle_from_pod(cluster: &Cluster) -> Result<()> {
+    let host = format!("demo-rlm-client.{NAMESPACE}.svc.cluster.local");
+    for attempt in 0..THROTTLE_ATTEMPTS {
+        let name = format!("asker-{attempt}");
+        let throttle = ["-h", &host, "cl.throttle", &name, "0", "1", "3600"];
+        let reply = redis_reply(cluster, &name, &throttle, |it| it.lines().count() >= 5)?;
+        if reply.ends_with("0\n1\n0\n-1\n3600\n") {
+            return Ok(());
+        }
+        // No wait would help against a limit of zero, so that refusal has no retry time.
+        ensure!(reply.contains("1\n1\n0\n-1\n"), "{reply}");
+    }
+    bail!("{THROTTLE_ATTEMPTS} requests were refused by local fallback")
 }
 
 /// Checks that planned membership changes lost no counter.
