@@ -14,7 +14,7 @@ use crate::install::{delete_with_data, start_cluster};
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
 use crate::node_faults::FaultTarget;
 use crate::pods::process;
-use crate::raft_fixture::curl;
+use crate::raft_fixture::{curl, put_with_retries};
 use crate::resource::Resource;
 use crate::service_load::fails_no_request;
 
@@ -48,9 +48,12 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     });
     let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;
     let url = demo.served_by(3)?.remove(0);
-    put(&url, ACCOUNT, "100", "204")?;
+    let put_strong = |key: &str, value: &str| {
+        put_with_retries(&["--data", value, &format!("{url}/kv/{key}")], "204")
+    };
+    put_strong(ACCOUNT, "100")?;
     put(&url, THEME, "light", "204")?;
-    put(&url, FILLER_KEYS, &filler(), &"204".repeat(20))?;
+    put_strong(FILLER_KEYS, &filler())?;
     let endpoint = demo.resource()?["status"]["endpoints"]["dynamodb"][0].take();
     check_with_boto3(endpoint.as_str().context("no DynamoDB endpoint")?)?;
     wait("the range splits", || {

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::Command;
 use std::time::Duration;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use quorate_testkit::raft_cluster::ClientOptions;
 use quorate_testkit::{Load, condition, is_soak, signal};
 use rustix::process::Signal;
@@ -16,6 +16,9 @@ use crate::cluster::{Cluster, run, skipped, wait};
 use crate::install::SYSTEM;
 use crate::pods::process;
 use crate::resource::Resource;
+
+const PUT_ATTEMPTS: usize = 5;
+const PUT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// A RaftCluster.
 pub struct RaftFixture(Resource);
@@ -160,6 +163,24 @@ pub fn wait_exited(pid: i32) -> Result<()> {
     wait("the operator's process has ended", || {
         Ok((!folder.exists()).then_some(()))
     })
+}
+
+/// Sends idempotent PUT requests with curl, which must all get the status `expected`. They are
+/// repeated only after a 503 or 504, which an election causes.
+pub fn put_with_retries(arguments: &[&str], expected: &str) -> Result<()> {
+    let options = ["-XPUT", "-o", "/dev/null", "-w", "%{http_code}\n"];
+    for _ in 0..PUT_ATTEMPTS {
+        let codes = curl(&[&options[..], arguments].concat())?;
+        let failed = Vec::from_iter(codes.lines().filter(|code| *code != expected));
+        if failed.is_empty() {
+            return Ok(());
+        }
+        let is_transient = failed.iter().all(|code| matches!(*code, "503" | "504"));
+        ensure!(is_transient, "PUT {arguments:?}: {failed:?}");
+        println!("repeating a PUT after {failed:?}");
+        std::thread::sleep(PUT_RETRY_INTERVAL);
+    }
+    bail!("PUT {arguments:?}: unavailable in {PUT_ATTEMPTS} attempts")
 }
 
 /// Runs curl, which must succeed, and returns its output.

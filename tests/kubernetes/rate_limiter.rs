@@ -11,7 +11,7 @@ use serde_json::json;
 use crate::cache::{NAMESPACE, redis_reply};
 use crate::cluster::{Cluster, run, skipped, wait};
 use crate::kind_fixture::{IdleFixture, KindFixture, KindHooks};
-use crate::raft_fixture::curl;
+use crate::raft_fixture::{curl, put_with_retries};
 use crate::resource::Resource;
 use crate::stages::in_parallel;
 
@@ -126,14 +126,14 @@ fn check_backpressure(cluster: &Cluster) -> Result<()> {
     let shop = shop.create_from_example("examples/rate-limiter/backpressure.yaml", spec)?;
     let urls = shop.served_by(3)?;
     let route = format!("{}/api/v1/policy/overrides/user/ann", urls[0]);
-    curl(&[
-        "-XPUT",
+    let request = [
         "--oauth2-bearer",
         "sesame",
         "--data",
         r#"{"limit": 0}"#,
         &route,
-    ])?;
+    ];
+    put_with_retries(&request, "200")?;
 
     let runtime = tokio::runtime::Runtime::new()?;
     let service = runtime.block_on(async { ModelService::start(1, Duration::ZERO) })?;
