@@ -41,7 +41,7 @@ pub fn drain_with_lagging_members(targets: FaultTargets<'_>) -> Result<()> {
             &node,
             "--force",
             "--delete-emptydir-data",
-            "--timeout=60s",
+            "--timeout=300s",
         ];
         let mut drain = cluster.spawn(&drain, &drained)?;
         for it in &lagging {

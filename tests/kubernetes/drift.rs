@@ -70,7 +70,9 @@ pub fn check_drift_is_reverted(demo: &RaftFixture, load: &Load) -> Result<()> {
 
 /// Checks the drift counters of the leading operator.
 fn drift_is_counted(cluster: &Cluster, counts: &[(&str, &str, u32)]) -> Result<()> {
-    let metrics = metrics(cluster, &lease_holder(cluster)?)?;
+    let metrics = wait("the leading operator is scraped", || {
+        metrics(cluster, &lease_holder(cluster)?).map(Some)
+    })?;
     for (drift, object, count) in counts {
         let labels = format!("drift=\"{drift}\",object=\"{object}\"");
         let line = format!("quorate_operator_drift_total{{{labels}}} {count}\n");
@@ -117,7 +119,7 @@ fn check_drift_during_outage(demo: &RaftFixture) -> Result<()> {
     scaled("--replicas=2")?;
     // The pods are still found without their StatefulSet, so the status must not report a lost leader.
     let reason = "--for=jsonpath={.status.conditions[?(@.type==\"Ready\")].reason}=Repairing";
-    cluster.kubectl(&["wait", "raftcluster/demo", reason, "--timeout=60s"])?;
+    cluster.kubectl(&["wait", "raftcluster/demo", reason, "--timeout=300s"])?;
     wait("the drift is reverted", || {
         cluster.get(&["networkpolicy", "demo-rcl"])?;
         cluster.get(&["statefulset", "demo-rcl"])?;

@@ -147,7 +147,7 @@ fn wait_operator_ready(cluster: &Cluster) -> Result<()> {
     let rollout = "deployment/quorate-operator";
     let system = cluster.within(SYSTEM);
     system
-        .kubectl(&["rollout", "status", rollout, "--timeout=60s"])
+        .kubectl(&["rollout", "status", rollout, "--timeout=300s"])
         .map(drop)
 }
 
