@@ -22,7 +22,7 @@ test: ## Run every check and test
 e2e: ## Start a real Kubernetes on this machine, test it under faults and take it down (as root)
 	@.ci/e2e
 
-soak: ## Run the long versions of `test` and `e2e`, for hours (PART=name for one part; as root)
+soak: ## Run the long versions of `test` and `e2e`, for hours (PART=NAME for one part or step; as root)
 	@.ci/soak $(PART)
 
 gen: ## Regenerate the generated files

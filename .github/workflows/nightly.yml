@@ -32,7 +32,7 @@ jobs:
       - id: list
         run: |
           parts=$(.ci/soak --list)
-          echo "names=$(jq -Rnc '[inputs | split(" ")[0]]' <<<"$parts")" >>"$GITHUB_OUTPUT"
+          echo "names=$(jq -Rnc '[inputs | split(" ")[0] | select(. != "")]' <<<"$parts")" >>"$GITHUB_OUTPUT"
 
   soak:
     needs: parts
@@ -51,6 +51,6 @@ jobs:
           persist-credentials: false
       - uses: ./.github/actions/setup
       - uses: Swatinem/rust-cache@v2
-      - name: Build outside the part's time limit
+      - name: Build outside the steps' time limits
         run: . .ci/prepare && cargo build --locked --workspace --bins --tests
       - run: make soak PART=${{ matrix.part }}

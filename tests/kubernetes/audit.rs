@@ -165,7 +165,7 @@ pub fn check_least_privilege(cluster: &Cluster, tier: Tier) -> Result<()> {
     });
     // Only an admission plugin checks these, so the log never shows them. `clusters_pods` runs with that plugin.
     rights.retain(|(_, resource, _)| !resource.ends_with("/finalizers"));
-    // Most of these belong to optional components, which only the soak's part `web-app` installs.
+    // Most of these belong to optional components, which only the soak's part `gitops` installs.
     rights.retain(|(_, resource, _)| {
         quorate_plan::APPLICATION_TYPES
             .iter()

@@ -12,7 +12,7 @@ use crate::service_load::NODE_NETWORK;
 const NAMESPACE: &str = "migration";
 
 #[test]
-#[ignore = "the long tier; it needs Debian's ruby-sidekiq"]
+#[ignore = "it needs Debian's ruby-sidekiq: make soak PART=kubernetes/cache"]
 fn sidekiq_and_celery_move_in_survive_crashes_and_move_back() -> Result<()> {
     let _lock = lock_machine();
     let tools = migration_tools()?;

@@ -10,7 +10,7 @@ use crate::resource::Resource;
 use crate::stages::stage;
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/cache"]
 fn one_address_serves_a_cache_through_conversion_and_failovers() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;

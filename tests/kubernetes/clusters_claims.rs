@@ -16,7 +16,7 @@ use crate::raft_fixture::curl;
 use crate::resource::Resource;
 
 #[test]
-#[ignore = "make soak PART=clusters"]
+#[ignore = "make soak PART=recovery/restore"]
 fn claims_are_adopted_and_a_cache_scales_by_shards() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;

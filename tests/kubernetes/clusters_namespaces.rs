@@ -17,7 +17,7 @@ const OPERATOR: &str = "system:serviceaccount:listed:quorate-operator";
 const INSTALLER: &str = "installer";
 
 #[test]
-#[ignore = "it starts its own cluster: make soak PART=clusters"]
+#[ignore = "it starts its own cluster: make soak PART=kubernetes/operator"]
 fn an_operator_with_roles_serves_a_list_of_namespaces() -> Result<()> {
     let _lock = lock_machine();
     // An external cluster must have the CRDs and the image, and no operator for all namespaces.

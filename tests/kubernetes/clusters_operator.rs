@@ -14,7 +14,7 @@ const OLDER_CHART: &str = "tests/kubernetes/older/quorate-0.1.0.tgz";
 const SECOND_SYSTEM: &str = "quorate-second";
 
 #[test]
-#[ignore = "make soak PART=clusters"]
+#[ignore = "make soak PART=kubernetes/operator"]
 fn two_releases_work_side_by_side_with_their_own_settings() -> Result<()> {
     if skipped("two releases") {
         return Ok(());

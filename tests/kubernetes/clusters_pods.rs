@@ -35,7 +35,7 @@ const KAFKA_METADATA: &[u8] = b"\0\0\0\x0e\0\x03\0\x01\0\0\0\x01\xff\xff\0\0\0\0
 
 /// The API server checks owner references as OpenShift's does, so every step also tests the operator's rights under that plugin.
 #[test]
-#[ignore = "make soak PART=clusters"]
+#[ignore = "make soak PART=kubernetes/operator"]
 fn pods_are_reachable_placed_and_restarted_as_documented() -> Result<()> {
     if skipped("pods on known nodes") {
         return Ok(());

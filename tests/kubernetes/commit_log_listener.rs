@@ -17,7 +17,7 @@ const LOGIN: &str = "-X security.protocol=sasl_plaintext -X sasl.mechanism=SCRAM
 const PARTITIONS: usize = 4;
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/commit-log"]
 fn outside_clients_follow_a_commit_log() -> Result<()> {
     let _lock = lock_machine();
     let cluster = stage("the cluster starts", RunningCluster::up)?;

@@ -8,7 +8,7 @@ use crate::contract::{Host, HostType};
 use crate::install::{install_crds, install_operator_chart};
 
 #[test]
-#[ignore = "make soak PART=contract-kubernetes"]
+#[ignore = "make soak PART=contract/kubernetes"]
 fn the_contract_holds() -> Result<()> {
     let cells = selected(HostType::Kubernetes)?;
     if let Some(cluster) = RunningCluster::reused()? {

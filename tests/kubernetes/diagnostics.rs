@@ -12,7 +12,7 @@ const IMAGE: &str = "quorate.local/prometheus:test";
 const BINARY: &str = "quorate-operator";
 
 #[test]
-#[ignore = "it loads an image of Prometheus: make soak PART=recovery"]
+#[ignore = "it loads an image of Prometheus: make soak PART=kubernetes/cli"]
 fn an_in_cluster_prometheus_is_found() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;

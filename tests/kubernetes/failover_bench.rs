@@ -14,7 +14,7 @@ use crate::raft_cluster::RaftCluster;
 const RUNS: usize = 10;
 
 #[test]
-#[ignore = "it measures, for about ten minutes"]
+#[ignore = "a benchmark: see docs/performance.md"]
 fn ten_runs_of_a_pods_deletion_and_a_nodes_loss() -> Result<()> {
     let _lock = lock_machine();
     if skipped("nodes are killed") {

@@ -55,7 +55,7 @@ pub fn start_clients(idle: [IdleFixture; 5]) -> Result<[KindFixture; 5]> {
 
 /// The kinds run in parallel, because each mostly waits.
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/kinds"]
 fn every_kind_is_upgraded_and_scaled_under_load() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;

@@ -75,7 +75,7 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/kv-store"]
 fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
@@ -95,7 +95,7 @@ fn a_kv_store_survives_an_upgrade_scaling_and_a_partition() -> Result<()> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/kv-store"]
 fn a_dynamodb_application_moves_to_a_kv_store() -> Result<()> {
     let migration = Migration::install()?;
     let _lock = lock_machine();

@@ -58,7 +58,7 @@ enum State {
 }
 
 #[test]
-#[ignore = "a benchmark: make soak PART=many"]
+#[ignore = "a benchmark: see docs/performance.md"]
 fn many_clusters_benchmark() -> Result<()> {
     let _lock = lock_machine();
     if skipped("nodes and pods are simulated") {

@@ -15,7 +15,7 @@ pub const NAMESPACE: &str = "recovery";
 const CERT_MANAGER: &str = "github.com/cert-manager/cert-manager@v1.21.2";
 
 #[test]
-#[ignore = "the fast tier lacks the CommitLog and the rebuild: make soak PART=recovery"]
+#[ignore = "the fast tier lacks the CommitLog and the rebuild: make soak PART=recovery/restore"]
 fn certificates_restore_and_rebuild() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;

@@ -26,7 +26,7 @@ const OLD_IMAGE: &str = "quorate.local/quorate:released";
 const CLIENT_PAUSE: Duration = Duration::from_millis(100);
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/kubernetes"]
 fn every_kind_is_upgraded_from_every_release() -> Result<()> {
     let _lock = lock_machine();
     for release in Release::all(Path::new(&path("")))? {

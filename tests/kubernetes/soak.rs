@@ -23,7 +23,7 @@ use crate::upgrades::{load_build, load_release, with_new_cluster};
 
 /// Uses all bad images, and kills three operators in each scenario.
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=recovery/kills"]
 fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;
@@ -45,7 +45,7 @@ fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
 
 /// Starts with the older charts, and upgrades them to the next build under load.
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=upgrades/charts"]
 fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
     let _lock = lock_machine();
     // The build takes several times as long beside a cluster under load.
@@ -79,7 +79,7 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
 
 /// Three runs, each of which kills the operator at a different point.
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=upgrades/analyses"]
 fn argo_rollouts_analyses_each_build() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;
@@ -105,7 +105,7 @@ fn argo_rollouts_analyses_each_build() -> Result<()> {
 
 /// Covers every request and both faults.
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=recovery/requests"]
 fn an_interrupted_operator_ends_in_the_same_state() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;
@@ -114,7 +114,7 @@ fn an_interrupted_operator_ends_in_the_same_state() -> Result<()> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/operator"]
 fn the_stateful_set_model_matches_the_real_controller() -> Result<()> {
     let _lock = lock_machine();
     check_model_matches_controller(&*RunningCluster::up()?)

@@ -79,7 +79,7 @@ fn quorate(cluster: &Cluster, namespace: &str, arguments: &str) -> Result<String
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/stream-processor"]
 fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
@@ -103,7 +103,7 @@ fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result
 }
 
 #[test]
-#[ignore = "make soak PART=shop"]
+#[ignore = "make soak PART=kubernetes/stream-processor"]
 fn a_generated_user_reaches_declared_topics() -> Result<()> {
     let _lock = lock_machine();
     let running = start_cluster()?;

@@ -35,7 +35,7 @@ fn claims_of_the_first_release_are_adopted_and_survive_a_restore() -> Result<()>
 }
 
 #[test]
-#[ignore = "starts every kind: make soak PART=upgrades"]
+#[ignore = "starts every kind: make soak PART=upgrades/processes"]
 fn claims_of_every_kind_are_adopted_and_later_edits_take_effect() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = adopt(&release(2)?, &folder.path().join("state"))?;

@@ -216,7 +216,7 @@ fn scheduled_backups_are_measured_and_a_damaged_one_is_refused_by_name() -> Resu
 }
 
 #[test]
-#[ignore = "slow: make soak PART=processes"]
+#[ignore = "slow: make soak PART=processes/job-queue"]
 fn a_job_queue_returns_with_its_history_and_its_unfinished_jobs() -> Result<()> {
     let (host, tls) = (
         LocalHost::start("JobQueue")?,

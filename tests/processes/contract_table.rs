@@ -17,7 +17,7 @@ fn the_sample_holds() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make soak PART=contract"]
+#[ignore = "make soak PART=contract/processes"]
 fn the_contract_holds() -> Result<()> {
     run_all(&selected(HostType::Processes)?, run)
 }

@@ -21,14 +21,7 @@ fn run_demo(arguments: &[&str]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=demonstrations"]
-fn a_brief_demo_passes() -> Result<()> {
-    let _lock = lock_machine();
-    run_demo(&["cache", "failover", "--brief"])
-}
-
-#[test]
-#[ignore = "each takes a minute: make soak PART=demonstrations"]
+#[ignore = "each takes a minute: make soak PART=lab/demos"]
 fn every_demo_passes() -> Result<()> {
     let _lock = lock_machine();
     let listed = Command::new(quorate()).arg("demo").output()?;

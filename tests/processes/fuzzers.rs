@@ -10,7 +10,7 @@ use crate::test_lock::lock_machine;
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/fuzz");
 
 #[test]
-#[ignore = "it takes twenty minutes: make soak PART=fuzzers"]
+#[ignore = "it takes twenty minutes: make soak PART=units/fuzzers"]
 fn the_rdb_parser_and_lua_survive_fuzzing() -> Result<()> {
     let _lock = lock_machine();
     run(Path::new(FOLDER), "./run rdb 600 && ./run lua 600", &[]).map(drop)

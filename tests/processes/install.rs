@@ -13,7 +13,7 @@ use crate::quick_starts::{self, user_path};
 use crate::test_lock::lock_machine;
 
 #[test]
-#[ignore = "needs a release build: make soak PART=install"]
+#[ignore = "needs a release build: make soak PART=install/tarball"]
 fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
     let _lock = lock_machine();
     let printed = run(&mut shell(&repository()?, &readme_command("make dist")?))?;
@@ -44,7 +44,7 @@ fn the_tarball_serves_every_kind_without_the_checkout() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs a release build: make soak PART=install"]
+#[ignore = "needs a release build: make soak PART=install/cargo"]
 fn cargo_install_serves_every_kind_without_the_checkout() -> Result<()> {
     let _lock = lock_machine();
     let root = tempfile::tempdir()?;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
-#[ignore = "waits for a certificate's renewal: make soak PART=recovery"]
+#[ignore = "waits for a certificate's renewal: make soak PART=recovery/invalid-spec"]
 fn backups_and_renewal_continue_under_an_invalid_spec() -> Result<()> {
     let mut host = LocalHost::start("RaftCluster")?;
     let backup = json!({ "volume": { "claimName": "backups" }, "schedule": "*/2 * * * * *" });

@@ -42,7 +42,7 @@ fn clients_verify_members_with_the_config_map_and_pods_lack_the_ca_key() -> Resu
 }
 
 #[test]
-#[ignore = "it outlives a CA of two minutes: make soak PART=processes"]
+#[ignore = "it outlives a CA of two minutes: make soak PART=processes/connections"]
 fn no_write_fails_while_certificates_and_the_ca_rotate() -> Result<()> {
     let host = LocalHost::start("RaftCluster")?;
     host.create(
@@ -76,7 +76,7 @@ fn no_write_fails_while_certificates_and_the_ca_rotate() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it starts a cluster of each kind: make soak PART=processes"]
+#[ignore = "it starts a cluster of each kind: make soak PART=processes/connections"]
 fn every_other_kind_forms_its_cluster_with_issued_certificates() -> Result<()> {
     for (kind, mut spec) in [
         ("Cache", json!({ "mode": "Cluster", "shards": 2 })),

@@ -112,7 +112,7 @@ impl Monitored {
 }
 
 #[test]
-#[ignore = "each of its faults must last: make soak PART=processes"]
+#[ignore = "each of its faults must last: make soak PART=processes/telemetry"]
 fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let state = folder.path().join("state");

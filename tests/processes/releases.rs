@@ -66,7 +66,7 @@ fn verify(fixture: &Fixture) -> Result<usize> {
 
 /// Covers the kinds that no release has yet, which are the last in the registry.
 #[test]
-#[ignore = "starts every kind twice: make soak PART=upgrades"]
+#[ignore = "starts every kind twice: make soak PART=upgrades/processes"]
 fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()> {
     let _lock = lock_machine();
     for kind in quorate_plan::stateful_kinds().iter().rev() {
@@ -92,7 +92,7 @@ fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()>
 
 /// The second release could not open the first one's RaftClusters, and started empty members beside them.
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn data_that_the_second_release_failed_to_open_is_intact() -> Result<()> {
     let (_lock, releases, folder) = (lock_machine(), releases()?, tempfile::tempdir()?);
     let (fixture, state) = (releases[0].fixture(), folder.path().join("state"));
@@ -108,7 +108,7 @@ fn data_that_the_second_release_failed_to_open_is_intact() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
     let clients = ClientOptions {
         pause: CLIENT_PAUSE,
@@ -123,7 +123,7 @@ fn a_raft_cluster_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_cache_is_upgraded_from_every_release() -> Result<()> {
     let spec = json!({
         "mode": "Cluster", "shards": 2, "replicas": 1, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
@@ -136,7 +136,7 @@ fn a_cache_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
     let clients = rate_limiter::RateLimitWorkload {
         pause: CLIENT_PAUSE,
@@ -151,7 +151,7 @@ fn a_rate_limiter_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
     let clients = commit_log::Numbers {
         pause: CLIENT_PAUSE,
@@ -169,7 +169,7 @@ fn a_commit_log_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_geo_store_is_upgraded_from_every_release() -> Result<()> {
     let clients = GeoWorkload {
         pause: CLIENT_PAUSE,
@@ -182,7 +182,7 @@ fn a_geo_store_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
     let spec = json!({
         "replicas": 3,
@@ -200,7 +200,7 @@ fn a_job_queue_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
     let clients = KvWorkload {
         pause: CLIENT_PAUSE,
@@ -216,7 +216,7 @@ fn a_kv_store_is_upgraded_from_every_release() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds earlier releases: make soak PART=upgrades"]
+#[ignore = "builds earlier releases: make soak PART=upgrades/processes"]
 fn a_stream_processor_is_upgraded_from_every_release() -> Result<()> {
     let spec = json!({ "sql": PipelineWorkload::SQL, "commitLog": { "name": "events" } });
     upgrade("StreamProcessor", "quorate-stream-processor", &spec, |up| {

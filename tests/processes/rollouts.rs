@@ -21,13 +21,7 @@ const DEADLINE: Duration = Duration::from_secs(180);
 const CLIENT_PAUSE: Duration = Duration::from_millis(10);
 
 #[test]
-#[ignore = "slow: make soak PART=rollouts"]
-fn a_good_build_is_promoted() -> Result<()> {
-    try_builds(&[], KillPoint::Analysed)
-}
-
-#[test]
-#[ignore = "a quarter of an hour: make soak PART=rollouts"]
+#[ignore = "a quarter of an hour: make soak PART=upgrades/rollouts"]
 fn each_bad_build_is_rolled_back_whenever_the_operator_is_killed() -> Result<()> {
     let mut kill_points = KillPoint::ALL.into_iter();
     kill_points.try_for_each(|kills| try_builds(&BAD, kills))
@@ -69,7 +63,7 @@ fn try_builds(bad: &[(&str, &str)], kills: KillPoint) -> Result<()> {
 
 /// The first upgraded member is a non-voter here, and returns as a replica, which receives no requests.
 #[test]
-#[ignore = "make soak PART=rollouts"]
+#[ignore = "make soak PART=upgrades/rollouts"]
 fn a_cache_canary_receives_traffic() -> Result<()> {
     let spec = json!({
         "mode": "Cluster", "shards": 2, "replicas": 2, "memory": "64Mi", "replication": { "acknowledge": "Replica" },
@@ -83,7 +77,7 @@ fn a_cache_canary_receives_traffic() -> Result<()> {
 
 /// The canary restarts without leading any partition.
 #[test]
-#[ignore = "make soak PART=rollouts"]
+#[ignore = "make soak PART=upgrades/rollouts"]
 fn a_commit_log_canary_receives_traffic() -> Result<()> {
     let fixture = RolloutFixture::start("CommitLog", &json!({ "brokers": 3 }), ["broken"])?;
     // After these eight partitions, the last broker is next in turn to lead the load's partition.
@@ -100,7 +94,7 @@ fn a_commit_log_canary_receives_traffic() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make soak PART=rollouts"]
+#[ignore = "make soak PART=upgrades/rollouts"]
 fn a_rate_limiter_canary_receives_traffic() -> Result<()> {
     let fixture = RolloutFixture::start("RateLimiter", &rate_limiter::spec(), ["broken"])?;
     promote_then_roll_back(

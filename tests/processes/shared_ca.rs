@@ -84,7 +84,7 @@ fn members_start_and_connect_after_their_ca_has_expired() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it starts a cluster of each kind: make soak PART=processes"]
+#[ignore = "it starts a cluster of each kind: make soak PART=processes/connections"]
 fn every_peer_and_admin_port_refuses_another_workload() -> Result<()> {
     let issuer = Authority::new("shared")?;
     for (kind, set, mut spec) in [

@@ -31,7 +31,7 @@ fn stdout_of(folder: &Path, command: &str) -> String {
 }
 
 #[test]
-#[ignore = "it fetches 26 MB, and needs npm: make soak PART=forms"]
+#[ignore = "it fetches 26 MB, and needs npm: make soak PART=units/slow"]
 fn dashboards_match_the_grafana_schema() {
     let folder = tempfile::tempdir().unwrap();
     let folder = folder.path();
@@ -62,7 +62,7 @@ fn dashboards_match_the_grafana_schema() {
 
 /// Uses kubeconform's strict mode: no unknown fields and no wrong types.
 #[test]
-#[ignore = "it fetches kubeconform, and builds helm: make soak PART=forms"]
+#[ignore = "it fetches kubeconform, and builds helm: make soak PART=units/slow"]
 fn helm_output_matches_the_kubernetes_schema() {
     let root = crate::root().unwrap();
     let modules = root.join("xtask/modules");

@@ -47,9 +47,9 @@ enum Task {
     /// Builds the member variants that tests start.
     #[command(after_help = "Example:\n  cargo xtask variants")]
     Variants,
-    /// Runs the long versions of `make test` and `make e2e`. Parts that have passed for this commit are skipped.
+    /// Runs the long versions of `make test` and `make e2e`. Steps that have passed for this commit are skipped.
     #[command(
-        after_help = "Examples:\n  cargo xtask soak\n  cargo xtask soak hunts processes\n  cargo xtask soak --list"
+        after_help = "Examples:\n  cargo xtask soak\n  cargo xtask soak planted lab/demos\n  cargo xtask soak --list"
     )]
     Soak(soak::Soak),
     /// Mutation testing: checks that the simulations detect small changes to the code that they run.

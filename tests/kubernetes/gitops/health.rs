@@ -88,7 +88,7 @@ fn every_kind_has_the_same_health_check() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds Argo CD: make soak PART=gitops"]
+#[ignore = "builds Argo CD: make soak PART=gitops/argo-cd"]
 fn argo_cd_assesses_each_state() -> Result<()> {
     let program = program()?;
     let assess = |kind: &str, status: Value| -> Result<String> {

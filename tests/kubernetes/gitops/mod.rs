@@ -26,7 +26,7 @@ pub fn check_without_operator(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds Argo CD: make soak PART=gitops"]
+#[ignore = "builds Argo CD: make soak PART=gitops/argo-cd"]
 fn helm_and_argo_cd_follow_the_status() -> Result<()> {
     let _lock = lock_machine();
     // The build would starve a running cluster.

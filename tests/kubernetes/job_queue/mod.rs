@@ -149,7 +149,7 @@ fn run_checks(demo: &Resource, checks: &[Check]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/job-queue"]
 fn a_kubernetes_job_is_held_and_resumed() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
@@ -198,7 +198,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/job-queue"]
 fn a_job_queue_survives_a_lost_node_an_upgrade_and_scaling() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;
@@ -229,7 +229,7 @@ fn a_job_queue_survives_a_lost_node_an_upgrade_and_scaling() -> Result<()> {
 }
 
 #[test]
-#[ignore = "the long tier"]
+#[ignore = "make soak PART=kubernetes/job-queue"]
 fn a_job_queue_survives_an_upgrade_during_the_nightly_example() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;

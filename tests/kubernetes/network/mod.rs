@@ -18,7 +18,7 @@ const IMAGE_NAMES: [&str; 3] = [
 ];
 
 #[test]
-#[ignore = "make soak PART=network"]
+#[ignore = "make soak PART=kubernetes/network"]
 fn cyclonus_passes() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start()?;
@@ -29,7 +29,7 @@ fn cyclonus_passes() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make soak PART=network"]
+#[ignore = "make soak PART=kubernetes/network"]
 fn the_service_tests_of_kubernetes_pass() -> Result<()> {
     let _lock = lock_machine();
     let suite = binary("service-tests")?;
@@ -38,7 +38,7 @@ fn the_service_tests_of_kubernetes_pass() -> Result<()> {
 }
 
 #[test]
-#[ignore = "make soak PART=network"]
+#[ignore = "make soak PART=kubernetes/network"]
 fn every_kind_works_under_default_deny() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start()?;

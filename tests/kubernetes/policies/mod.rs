@@ -9,7 +9,7 @@ use crate::cluster::{Cluster, RunningCluster, lock_machine, run};
 use crate::install::{SYSTEM, install_crds, path};
 
 #[test]
-#[ignore = "builds Gatekeeper's CLI: make soak PART=shop"]
+#[ignore = "builds Gatekeeper's CLI: make soak PART=gitops/shop"]
 fn admission_policies_refuse_what_they_should() -> Result<()> {
     let _lock = lock_machine();
     let gator = quorate_cluster::binary(path("").as_ref(), "gator")?;

@@ -15,7 +15,7 @@ const SCENARIOS: [(&str, &str); 4] = [
 ];
 
 #[test]
-#[ignore = "it kills ten pods in turn: make soak PART=port-forwards"]
+#[ignore = "it kills ten pods in turn: make soak PART=kubernetes/cli"]
 fn clients_outlive_their_port_forwards() -> Result<()> {
     let _lock = lock_machine();
     let cluster = start_cluster()?;

@@ -20,7 +20,7 @@ use crate::stages::{poll_during, stage};
 use delivery::Delivery;
 
 #[test]
-#[ignore = "builds Argo CD, Argo Rollouts and metrics-server: make soak PART=shop"]
+#[ignore = "builds Argo CD, Argo Rollouts and metrics-server: make soak PART=gitops/shop"]
 fn the_shop_is_deployed_scaled_rolled_back_and_promoted() -> Result<()> {
     let _lock = lock_machine();
     // The builds would starve a running cluster.

@@ -79,7 +79,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds Argo Rollouts: make soak PART=web-app"]
+#[ignore = "builds Argo Rollouts: make soak PART=gitops/web-app"]
 fn objects_autoscaling_and_rollouts() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;

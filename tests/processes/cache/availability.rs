@@ -14,19 +14,19 @@ fn run(scenario: &str, acknowledge: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=processes"]
+#[ignore = "slow: make soak PART=processes/cache"]
 fn a_busy_primary_keeps_its_lease() -> Result<()> {
     run("busy-primary", "Replica")
 }
 
 #[test]
-#[ignore = "it takes half a minute: make soak PART=processes"]
+#[ignore = "it takes half a minute: make soak PART=processes/cache"]
 fn a_busy_member_still_grants_leases() -> Result<()> {
     run("busy-members", "Primary")
 }
 
 #[test]
-#[ignore = "it takes minutes: make soak PART=processes"]
+#[ignore = "it takes minutes: make soak PART=processes/cache"]
 fn planned_restarts_refuse_no_write() -> Result<()> {
     run("restarts", "Replica")?;
     run("restarts", "Primary")

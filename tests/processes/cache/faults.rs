@@ -16,7 +16,7 @@ fn spec(acknowledge: &str) -> Value {
 }
 
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/cache"]
 fn replica_acknowledged_writes_survive_a_pause_a_partition_and_an_upgrade() -> Result<()> {
     let _lock = lock_machine();
     let cache = Cache::of(&spec("Replica"), tempfile::tempdir()?)?;
@@ -37,7 +37,7 @@ fn replica_acknowledged_writes_survive_a_pause_a_partition_and_an_upgrade() -> R
 
 /// Also shows that the checker detects lost writes.
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/cache"]
 fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Result<()> {
     let _lock = lock_machine();
     let cache = Cache::of(&spec("Primary"), tempfile::tempdir()?)?;
@@ -58,7 +58,7 @@ fn primary_acknowledged_writes_survive_an_upgrade_but_not_a_partition() -> Resul
 }
 
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/cache"]
 fn a_cache_starts_empty_after_power_loss() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

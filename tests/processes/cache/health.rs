@@ -14,7 +14,7 @@ fn cli(cache: &Cache, member: &Member, command: &str) -> Result<String> {
 }
 
 #[test]
-#[ignore = "it takes half a minute: make soak PART=processes"]
+#[ignore = "it takes half a minute: make soak PART=processes/cache"]
 fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary() -> Result<()> {
     let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;

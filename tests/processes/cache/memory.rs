@@ -167,7 +167,7 @@ impl Client {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=memory"]
+#[ignore = "slow: make soak PART=processes/cache-memory"]
 fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "shards": LOADS.len(), "memory": format!("{MEGABYTES}Mi") });
@@ -212,7 +212,7 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=processes"]
+#[ignore = "slow: make soak PART=processes/cache-memory"]
 fn strings_get_the_memory_of_freed_collections() -> Result<()> {
     const MEGABYTES: u64 = 128;
     const SETS: usize = 80_000;
@@ -256,7 +256,7 @@ fn strings_get_the_memory_of_freed_collections() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it moves gigabytes: make soak PART=processes"]
+#[ignore = "it moves gigabytes: make soak PART=processes/cache-memory"]
 fn the_replication_backlog_counts_against_the_memory_budget() -> Result<()> {
     // The clients have more in flight than a quarter of the small budget.
     const MEGABYTES: u64 = 384;

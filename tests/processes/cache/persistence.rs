@@ -15,7 +15,7 @@ fn a_planned_restart_keeps_the_keys_and_the_tier() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it waits for many snapshots and restarts: make soak PART=processes"]
+#[ignore = "it waits for many snapshots and restarts: make soak PART=processes/cache"]
 fn crashes_and_restores_return_to_one_point_in_time() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "persistence": { "intervalSeconds": 1 }, "backup": { "volume": { "claimName": "backups" } } });
@@ -31,7 +31,7 @@ fn the_log_keeps_the_writes_after_the_last_snapshot() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it restarts a cluster three times: make soak PART=processes"]
+#[ignore = "it restarts a cluster three times: make soak PART=processes/cache"]
 fn a_cluster_gains_persistence_survives_all_its_processes_and_is_restored() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({

@@ -25,14 +25,14 @@ fn every_member_leads_to_one_keyspace_and_answers_sentinel() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it restarts every member several times: make soak PART=processes"]
+#[ignore = "it restarts every member several times: make soak PART=processes/cache"]
 fn a_client_with_one_address_loses_no_write() -> Result<()> {
     let _lock = lock_machine();
     start(&durable())?.run_python("replicated.py faults")
 }
 
 #[test]
-#[ignore = "ioredis and go-redis must be fetched: make soak PART=processes"]
+#[ignore = "ioredis and go-redis must be fetched: make soak PART=processes/cache"]
 fn sentinel_clients_follow_a_failover() -> Result<()> {
     let _lock = lock_machine();
     let cache = start(&durable())?;
@@ -41,21 +41,21 @@ fn sentinel_clients_follow_a_failover() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it replaces the StatefulSet twice: make soak PART=processes"]
+#[ignore = "it replaces the StatefulSet twice: make soak PART=processes/cache"]
 fn a_standalone_cache_gets_persistence_and_then_replicas() -> Result<()> {
     let _lock = lock_machine();
     start(&json!({}))?.run_python("replicated.py persistence_then_replicas")
 }
 
 #[test]
-#[ignore = "it replaces the StatefulSet: make soak PART=processes"]
+#[ignore = "it replaces the StatefulSet: make soak PART=processes/cache"]
 fn a_standalone_cache_gets_replicas_without_persistence() -> Result<()> {
     let _lock = lock_machine();
     start(&json!({}))?.run_python("replicated.py replicas_alone")
 }
 
 #[test]
-#[ignore = "it replaces the StatefulSet: make soak PART=processes"]
+#[ignore = "it replaces the StatefulSet: make soak PART=processes/cache"]
 fn standalone_shards_with_tls_and_a_tier_get_persistence() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "shards": 2, "tls": { "issuer": "Operator" }, "tier": { "size": "64Mi" } });
@@ -63,7 +63,7 @@ fn standalone_shards_with_tls_and_a_tier_get_persistence() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it upgrades a cluster and starts another: make soak PART=processes"]
+#[ignore = "it upgrades a cluster and starts another: make soak PART=processes/cache"]
 fn a_running_cluster_gets_persistence_and_is_restored_from_its_backup() -> Result<()> {
     let _lock = lock_machine();
     start(&json!({ "mode": "Cluster", "shards": 2 }))?.run_python("replicated.py sharded")

@@ -82,7 +82,7 @@ fn wait_restore_failed(host: &LocalHost) -> Result<()> {
 }
 
 #[test]
-#[ignore = "starts several clusters: make soak PART=processes"]
+#[ignore = "starts several clusters: make soak PART=processes/commit-log"]
 fn every_backup_in_s3_has_whole_transactions_and_the_acls() -> Result<()> {
     let host = LocalHost::start("CommitLog")?;
     let (_server, client) = (Seaweed::start(&host)?, confluent_kafka()?);

@@ -68,7 +68,7 @@ impl Log {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/commit-log"]
 fn killed_and_restarted_brokers_lose_no_records() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

@@ -5,7 +5,7 @@ use anyhow::Result;
 use crate::local_host::LocalHost;
 
 #[test]
-#[ignore = "takes a minute: make soak PART=shop"]
+#[ignore = "takes a minute: make soak PART=processes/commit-log"]
 fn topics_and_rights_follow_the_manifests() -> Result<()> {
     quorate_requirements::require!(KCAT);
     let script = std::fs::canonicalize("../tests/processes/commit_log/declarations.sh")?;

@@ -31,7 +31,7 @@ impl Log {
 }
 
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/commit-log"]
 fn records_survive_full_disks_and_power_loss() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;
@@ -64,7 +64,7 @@ fn records_survive_full_disks_and_power_loss() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/commit-log"]
 fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
     let _lock = lock_machine();
     let log = Log::start_cluster(tempfile::tempdir()?)?;

@@ -17,7 +17,7 @@ use crate::test_lock::lock_machine;
 const CONNECTIONS: usize = 9_980;
 
 #[test]
-#[ignore = "it wants 10,000 files: make soak PART=processes"]
+#[ignore = "it wants 10,000 files: make soak PART=processes/commit-log"]
 fn ten_thousand_unfinished_requests_do_not_block_producers() -> Result<()> {
     let _lock = lock_machine();
     let maximum = getrlimit(Resource::Nofile).maximum;
@@ -45,7 +45,7 @@ fn ten_thousand_unfinished_requests_do_not_block_producers() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it takes a minute: make soak PART=processes"]
+#[ignore = "it takes a minute: make soak PART=processes/commit-log"]
 fn a_thousand_partitions_survive_a_broker_failure() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

@@ -99,7 +99,7 @@ fn credentials_reach_only_the_users_own_clients() -> Result<()> {
 }
 
 #[test]
-#[ignore = "runs 15 members: make soak PART=connect"]
+#[ignore = "runs 15 members: make soak PART=processes/connections"]
 fn real_clients_reach_every_kind() -> Result<()> {
     let host = start()?;
     for kind in stateful_kinds() {
@@ -111,7 +111,7 @@ fn real_clients_reach_every_kind() -> Result<()> {
 }
 
 #[test]
-#[ignore = "restarts and scales two clusters: make soak PART=connect"]
+#[ignore = "restarts and scales two clusters: make soak PART=processes/connections"]
 fn ports_survive_restarts_and_scaling() -> Result<()> {
     let host = start()?;
     let (cache, log) = (

@@ -21,7 +21,7 @@ npm install --silent --ignore-scripts --prefix . ioredis@6.2.0 redis@6.4.0 keyv@
 const REDIS_HOST: &str = "127.0.79.30";
 
 #[test]
-#[ignore = "installs the libraries: make soak PART=regions"]
+#[ignore = "installs the libraries: make soak PART=processes/geo-store"]
 fn libraries_get_the_replies_of_redis() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     // Debian's redis-check-rdb is also the server, selected by argv[0].

@@ -23,7 +23,7 @@ fn copy(store: &Store, from: &Path, to: &Path) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=regions"]
+#[ignore = "takes a minute: make soak PART=processes/geo-store"]
 fn a_region_that_is_lost_with_its_disks_refills_from_the_others() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let store = Store::start(folder.path(), &json!({ "replicas": 3 }))?;
@@ -48,7 +48,7 @@ fn a_region_that_is_lost_with_its_disks_refills_from_the_others() -> Result<()> 
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=regions"]
+#[ignore = "takes a minute: make soak PART=processes/geo-store"]
 fn an_old_disk_resurrects_nothing_after_pruning_and_its_new_writes_count() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let regions = json!([{ "name": "eu", "members": 3 }, { "name": "ap" }]);

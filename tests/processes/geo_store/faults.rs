@@ -12,7 +12,7 @@ const DISK_BYTES: u64 = 8 << 30;
 const LOW_SPACE_BYTES: u64 = 32 << 20;
 
 #[test]
-#[ignore = "takes a minute: make soak PART=regions"]
+#[ignore = "takes a minute: make soak PART=processes/geo-store"]
 fn a_full_disk_refuses_writes_serves_reads_and_catches_up() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), DISK_BYTES)?;

@@ -83,7 +83,7 @@ impl Side {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=regions"]
+#[ignore = "takes a minute: make soak PART=processes/geo-store"]
 fn two_resources_with_one_ca_form_one_store() -> Result<()> {
     let (_lock, folders) = (lock_machine(), [tempfile::tempdir()?, tempfile::tempdir()?]);
     let (authority, other_authority) = (Authority::new("shared")?, Authority::new("other")?);

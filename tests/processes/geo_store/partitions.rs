@@ -35,13 +35,13 @@ fn a_region_is_cut_off_under_load() {
 }
 
 #[test]
-#[ignore = "runs nine members: make soak PART=regions"]
+#[ignore = "runs nine members: make soak PART=processes/geo-store"]
 fn one_of_three_regions_of_three_is_cut_off_under_load() {
     cut_off_under_load(3);
 }
 
 #[test]
-#[ignore = "takes two minutes: make soak PART=regions"]
+#[ignore = "takes two minutes: make soak PART=processes/geo-store"]
 fn a_partition_outlasts_every_retention_and_loses_nothing() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     // The spec has no field for the hint age, so the image sets it.

@@ -40,19 +40,19 @@ fn scale(replication_factor: u64, sizes: &[usize]) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes two minutes: make soak PART=regions"]
+#[ignore = "takes two minutes: make soak PART=processes/geo-store"]
 fn a_region_scales_out_and_in_with_three_replicas() -> Result<()> {
     scale(3, &[3, 5, 2])
 }
 
 #[test]
-#[ignore = "takes two minutes: make soak PART=regions"]
+#[ignore = "takes two minutes: make soak PART=processes/geo-store"]
 fn a_region_scales_out_and_in_with_one_replica() -> Result<()> {
     scale(1, &[1, 4, 2, 1])
 }
 
 #[test]
-#[ignore = "takes two minutes: make soak PART=regions"]
+#[ignore = "takes two minutes: make soak PART=processes/geo-store"]
 fn a_removed_region_hands_off_its_writes_and_rejoins_empty() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let with_ap = |members: u32| json!({ "sessionTimeoutMs": 100, "regions": [{ "name": "eu" }, { "name": "us" }, { "name": "ap", "members": members }] });

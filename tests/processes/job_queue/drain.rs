@@ -77,7 +77,7 @@ fn a_new_grant_drains_the_pool_and_is_then_mounted() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it rolls out, loses the leader and rolls back: make soak PART=processes"]
+#[ignore = "it rolls out, loses the leader and rolls back: make soak PART=processes/job-queue"]
 fn a_canary_and_its_rollback_interrupt_a_job_once() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let mut spec = json!({
@@ -111,7 +111,7 @@ fn a_canary_and_its_rollback_interrupt_a_job_once() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it restarts every member twice: make soak PART=processes"]
+#[ignore = "it restarts every member twice: make soak PART=processes/job-queue"]
 fn each_rollout_interrupts_an_endless_job_once() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let mut spec = json!({ "replicas": 1, "scheduling": { "drainTimeoutSeconds": 0 } });
@@ -127,7 +127,7 @@ fn each_rollout_interrupts_an_endless_job_once() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it restarts the scheduler twice: make soak PART=processes"]
+#[ignore = "it restarts the scheduler twice: make soak PART=processes/job-queue"]
 fn the_generated_token_of_a_removed_tenant_is_deleted() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let spec = |names: &[&str]| {

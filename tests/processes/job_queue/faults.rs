@@ -51,7 +51,7 @@ fn no_job_is_lost_or_runs_twice_when_members_are_killed_or_paused() -> Result<()
 }
 
 #[test]
-#[ignore = "takes two minutes: make soak PART=processes"]
+#[ignore = "takes two minutes: make soak PART=processes/job-queue"]
 fn jobs_survive_an_upgrade_scaling_and_the_replacement_of_a_pool() -> Result<()> {
     let (_lock, folder, mut spec) = (lock_machine(), tempfile::tempdir()?, spec());
     let queue = Queue::start(folder.path(), &spec, &[])?;

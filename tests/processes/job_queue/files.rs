@@ -106,7 +106,7 @@ fn files_are_replicated_and_limited_and_tokens_are_scoped() -> Result<()> {
 }
 
 #[test]
-#[ignore = "scales a group: make soak PART=processes"]
+#[ignore = "scales a group: make soak PART=processes/job-queue"]
 fn scaling_in_keeps_a_file_that_the_remaining_scheduler_lacked() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let queue = Queue::start(folder.path(), &json!({}), &[])?;
@@ -236,7 +236,7 @@ fn a_full_store_fails_only_declared_outputs(queue: &Queue, bytes: usize) -> Resu
 }
 
 #[test]
-#[ignore = "needs FUSE: make soak PART=processes"]
+#[ignore = "needs FUSE: make soak PART=processes/job-queue"]
 fn files_leave_room_for_the_raft_log_and_survive_a_power_loss() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), 1 << 30)?;
@@ -253,7 +253,7 @@ fn files_leave_room_for_the_raft_log_and_survive_a_power_loss() -> Result<()> {
 }
 
 #[test]
-#[ignore = "restarts the schedulers: make soak PART=processes"]
+#[ignore = "restarts the schedulers: make soak PART=processes/job-queue"]
 fn new_files_move_to_a_shared_volume_and_old_ones_stay_readable() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let queue = Queue::start(folder.path(), &json!({}), &[])?;
@@ -277,7 +277,7 @@ fn new_files_move_to_a_shared_volume_and_old_ones_stay_readable() -> Result<()> 
 }
 
 #[test]
-#[ignore = "transfers gigabytes: make soak PART=processes"]
+#[ignore = "transfers gigabytes: make soak PART=processes/job-queue"]
 fn a_gigabyte_streams_over_tls_while_schedulers_fail() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let queue = Queue::start(
@@ -337,7 +337,7 @@ fn a_gigabyte_streams_over_tls_while_schedulers_fail() -> Result<()> {
 }
 
 #[test]
-#[ignore = "runs 10,000 jobs: make soak PART=processes"]
+#[ignore = "runs 10,000 jobs: make soak PART=processes/job-queue"]
 fn a_task_merges_ten_thousand_outputs_after_the_leader_is_lost() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let queue = Queue::start(folder.path(), &json!({}), &[])?;

@@ -13,7 +13,7 @@ use crate::test_lock::{lock_machine, quorate};
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/job-queue/nightly");
 
 #[test]
-#[ignore = "slow: make soak PART=processes"]
+#[ignore = "slow: make soak PART=processes/job-queue"]
 fn the_nightly_example_survives_an_upgrade_and_a_lost_scratch_disk() -> Result<()> {
     let _lock = lock_machine();
     let (folder, example) = (tempfile::tempdir()?, Path::new(EXAMPLE));

@@ -279,7 +279,7 @@ fn a_lost_scratch_folder_loses_the_attempt_and_takes_the_worker_out_until_it_is_
 }
 
 #[test]
-#[ignore = "takes ten seconds: make soak PART=processes"]
+#[ignore = "takes ten seconds: make soak PART=processes/job-queue"]
 fn neither_success_nor_failure_counts_on_a_full_or_read_only_disk() -> Result<()> {
     let _lock = lock_machine();
     for (fault, message) in [

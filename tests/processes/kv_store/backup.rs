@@ -104,7 +104,7 @@ fn a_restored_backup_has_whole_transactions_and_new_versions() -> Result<()> {
 }
 
 #[test]
-#[ignore = "starts two clusters: make soak PART=processes"]
+#[ignore = "starts two clusters: make soak PART=processes/kv-store"]
 fn a_restore_waits_for_an_intact_backup_is_replicated_and_survives_a_crash() -> Result<()> {
     back_up_and_restore(4, true)
 }

@@ -60,7 +60,7 @@ fn a_cut_off_member_accepts_only_eventual_writes_and_all_agree_after_the_heal() 
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=processes"]
+#[ignore = "takes a minute: make soak PART=processes/kv-store"]
 fn scaling_and_an_upgrade_fail_no_request() -> Result<()> {
     let host = LocalHost::start("KvStore")?;
     host.create(small_ranges())?;
@@ -127,7 +127,7 @@ fn on_running_member<T>(
 }
 
 #[test]
-#[ignore = "runs five members: make soak PART=processes"]
+#[ignore = "runs five members: make soak PART=processes/kv-store"]
 fn the_ranges_of_a_lost_member_are_replicated_again() -> Result<()> {
     let (host, mut spec) = (LocalHost::start("KvStore")?, small_ranges());
     spec["replicas"] = json!(5);

@@ -8,7 +8,7 @@ use super::client::{Client, fill, small_ranges, wait_status};
 use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
-#[ignore = "replaces three members in turn: make soak PART=processes"]
+#[ignore = "replaces three members in turn: make soak PART=processes/kv-store"]
 fn members_with_damaged_or_empty_volumes_are_replaced() -> Result<()> {
     let (host, mut spec) = (LocalHost::start("KvStore")?, small_ranges());
     // The fourth member is outside the metadata group.

@@ -37,7 +37,7 @@ fn hooks_proxy_and_file_system_work_together() {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=lab"]
+#[ignore = "takes a minute: make soak PART=lab/faults"]
 fn the_remaining_faults_take_effect() {
     let nemeses = [
         "{fault: corrupt-messages, nodes: leader}",

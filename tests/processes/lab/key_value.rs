@@ -30,7 +30,7 @@ pub(super) const WORKLOADS: &[&str] = &[
 ];
 
 #[test]
-#[ignore = "slow: make soak PART=lab"]
+#[ignore = "slow: make soak PART=lab/faults"]
 fn every_workload_is_valid_on_each_healthy_store() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let regions = json!({ "regions": [{ "name": "eu" }, { "name": "us" }] });

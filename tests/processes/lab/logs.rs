@@ -33,7 +33,7 @@ nemeses: [{fault: kill, interval: 2s, duration: 500ms}]";
 }
 
 #[test]
-#[ignore = "downloads Kafka and takes two minutes: make soak PART=lab"]
+#[ignore = "downloads Kafka and takes two minutes: make soak PART=lab/faults"]
 fn apache_kafka_is_a_valid_log() -> Result<()> {
     let _lock = lock_machine();
     let env = format!(

@@ -59,7 +59,7 @@ fn run_redis(plan: &str) -> Result<LabRun> {
 }
 
 #[test]
-#[ignore = "downloads etcd and takes four minutes: make soak PART=lab"]
+#[ignore = "downloads etcd and takes four minutes: make soak PART=lab/faults"]
 fn etcd_is_valid_under_every_workload_but_not_with_stale_reads() -> Result<()> {
     let _lock = lock_machine();
     let run = |workload: &str| {
@@ -73,7 +73,7 @@ fn etcd_is_valid_under_every_workload_but_not_with_stale_reads() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=lab"]
+#[ignore = "takes a minute: make soak PART=lab/faults"]
 fn the_report_lists_the_writes_that_redis_with_sentinel_loses() -> Result<()> {
     let _lock = lock_machine();
     let run = run_redis("redis-sentinel")?;
@@ -104,7 +104,7 @@ fn the_report_lists_the_writes_that_redis_with_sentinel_loses() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=lab"]
+#[ignore = "takes a minute: make soak PART=lab/faults"]
 fn a_redis_cluster_without_failovers_is_valid_under_every_workload() -> Result<()> {
     let _lock = lock_machine();
     for workload in WORKLOADS {

@@ -79,7 +79,7 @@ fn assert_nothing_is_left(run: &LabRun) {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=lab"]
+#[ignore = "slow: make soak PART=lab/faults"]
 fn without_root_a_register_is_valid_and_stale_reads_are_invalid() {
     let (_lock, bin) = (lock_machine(), tempfile::tempdir().unwrap());
     // In a run this short, only a partition makes certain that members lag.
@@ -226,7 +226,7 @@ fn the_printed_command_repeats_a_simulated_run_exactly() -> Result<()> {
 
 /// The plans of other systems have their own tests, which install those systems.
 #[test]
-#[ignore = "each takes up to a minute: make soak PART=lab"]
+#[ignore = "each takes up to a minute: make soak PART=lab/plans"]
 fn every_example_plan_has_its_expected_verdict() {
     let _lock = lock_machine();
     let (mut passed, mut failed) = (0, Vec::new());

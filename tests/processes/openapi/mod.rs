@@ -122,7 +122,7 @@ fn every_kind_serves_a_complete_document() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs schemathesis and takes minutes: make soak PART=openapi"]
+#[ignore = "installs schemathesis and takes minutes: make soak PART=clients/openapi"]
 fn schemathesis_finds_no_server_error_or_undocumented_response() -> Result<()> {
     let tools = tempfile::tempdir()?;
     let install = format!("python3 -m pip install --quiet --no-compile --target . {SCHEMATHESIS}");

@@ -47,7 +47,7 @@ fn segments(folder: &Path) -> Result<Vec<u64>> {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn a_log_rolls_to_a_smaller_segment_when_space_is_short() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("short", &spec, &[], CAPACITY_BYTES)?;

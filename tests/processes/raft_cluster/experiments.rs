@@ -16,7 +16,7 @@ const DISKS_SLOW: &str = "../chaos-mesh/raft-cluster/disks-slow.yaml";
 const NO_QUORUM: &str = "../chaos-mesh/raft-cluster/no-quorum.yaml";
 
 #[test]
-#[ignore = "slow: make soak PART=processes"]
+#[ignore = "slow: make soak PART=processes/raft-cluster"]
 fn an_experiment_is_checked_and_its_fault_is_always_removed() -> Result<()> {
     // The experiments select the resource `demo`.
     let mut cluster = Cluster::start("demo", &Spec::default(), &["--chaos"])?;

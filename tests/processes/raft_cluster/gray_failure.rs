@@ -68,7 +68,7 @@ fn a_leader_with_a_frozen_or_full_disk_steps_down() -> Result<()> {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn a_leader_with_a_failing_disk_slow_disk_or_slow_cpu_steps_down() -> Result<()> {
     let spec = Spec::default();
     let (mut cluster, disk) = Cluster::start_on_disk("slow", &spec, &[], CAPACITY_BYTES)?;

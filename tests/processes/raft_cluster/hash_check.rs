@@ -27,7 +27,7 @@ fn diverge(host: &LocalHost, members: usize) -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=etcd"]
+#[ignore = "slow: make soak PART=processes/raft-cluster"]
 fn a_member_that_differs_from_the_majority_is_repaired() -> Result<()> {
     let host = start()?;
     let keys = host.sh("quorate kv list")?;
@@ -43,7 +43,7 @@ fn a_member_that_differs_from_the_majority_is_repaired() -> Result<()> {
 }
 
 #[test]
-#[ignore = "slow: make soak PART=etcd"]
+#[ignore = "slow: make soak PART=processes/raft-cluster"]
 fn without_a_majority_the_alarm_stops_writes() -> Result<()> {
     let host = start()?;
     diverge(&host, 2)?;

@@ -12,7 +12,7 @@ const H2SPEC: &str = "github.com/summerwind/h2spec/cmd/h2spec@v2.2.1+incompatibl
 const KNOWN: [&str; 1] = ["× 2: Sends invalid connection preface"];
 
 #[test]
-#[ignore = "h2spec must be compiled, for a minute or two: make soak PART=processes"]
+#[ignore = "h2spec must be compiled, for a minute or two: make soak PART=processes/raft-cluster"]
 fn h2spec_passes_except_for_known_failures() -> Result<()> {
     let one = Spec {
         members: 1,

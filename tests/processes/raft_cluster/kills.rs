@@ -21,7 +21,7 @@ nemeses: [{{fault: {fault}, nodes: {nodes}, interval: 1s, duration: 6s}}]"
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn a_follower_and_then_the_leader_is_paused_and_resumed() {
     serves_without_a_restart("pause", "follower");
     serves_without_a_restart("pause", "leader");

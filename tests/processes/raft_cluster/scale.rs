@@ -61,7 +61,7 @@ fn grow(cluster: &mut Cluster, size: &'static str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn volumes_grow_and_the_group_scales_up_down_and_up() -> Result<()> {
     let mut cluster = Cluster::start("scaling", &Spec::default(), &[])?;
     grow(&mut cluster, "11Gi")?;
@@ -152,7 +152,7 @@ fn fail_a_disk(
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn a_member_with_a_failed_disk_rejoins_with_a_new_identity() -> Result<()> {
     let mut cluster = Cluster::start("lost", &Spec::default(), &[])?;
     fail_a_disk(

@@ -52,7 +52,7 @@ fn refused(quorate: &Path, cluster: &Cluster) -> Result<String> {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn a_restarted_up_does_not_trust_a_stored_ready_status() -> Result<()> {
     let spec = Spec {
         members: 1,
@@ -117,7 +117,7 @@ fn has_its_own_data(up: &Up, name: &str, mark: &str) -> Result<BTreeSet<IpAddr>>
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn groups_do_not_collide_in_one_up_nor_in_two() -> Result<()> {
     let mut cluster = Cluster::start("side", &Spec::default(), &[])?;
     cluster.measure_fault("two more groups came and went", |cluster| {

@@ -36,7 +36,7 @@ fn pods_with_image(cluster: &Cluster, image: &str) -> Result<usize> {
 }
 
 #[test]
-#[ignore = "a long fault run: make soak PART=processes"]
+#[ignore = "a long fault run: make soak PART=processes/raft-cluster"]
 fn an_upgrade_to_a_second_build_and_a_broken_build_reverted() -> Result<()> {
     let next = format!("{NEXT}={}", variant("next").display());
     let broken = format!("{BROKEN}={}", variant("broken").display());

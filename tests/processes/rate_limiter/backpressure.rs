@@ -172,7 +172,7 @@ fn envoy_queues_by_priority_and_no_permit_leaks() -> Result<()> {
 }
 
 #[test]
-#[ignore = "a cluster and two Envoys: make soak PART=limits"]
+#[ignore = "a cluster and two Envoys: make soak PART=processes/rate-limiter"]
 fn the_example_works_with_tls_and_a_password_and_fails_open_or_closed() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let mut spec = serde_saphyr::from_str::<Value>(EXAMPLE)?["spec"].take();

@@ -27,7 +27,7 @@ echo "$folder/{name}""#
 }
 
 #[test]
-#[ignore = "ghz, grpcurl and Envoy's client must be compiled, for minutes: make soak PART=processes"]
+#[ignore = "ghz, grpcurl and Envoy's client must be compiled, for minutes: make soak PART=processes/rate-limiter"]
 fn third_party_clients_find_the_service_and_its_limits() -> Result<()> {
     let _lock = lock_machine();
     let (ghz, client) = (built("ghz", GHZ)?, built("client_cmd", CLIENT)?);

@@ -172,7 +172,7 @@ fn wait_written(up: &Up, disk: &CrashFs) -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes minutes: make soak PART=processes"]
+#[ignore = "takes minutes: make soak PART=processes/rate-limiter"]
 fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let disk = CrashFs::mount(&folder.path().join("state/volumes"), 4 << 30)?;
@@ -225,7 +225,7 @@ fn limits_keep_their_bounds_through_every_fault() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=processes"]
+#[ignore = "takes a minute: make soak PART=processes/rate-limiter"]
 fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let limiter = Limiter::start(&folder, 1)?;
@@ -252,7 +252,7 @@ fn scaling_and_upgrades_do_not_reset_counters() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes half a minute: make soak PART=processes"]
+#[ignore = "takes half a minute: make soak PART=processes/rate-limiter"]
 fn without_a_majority_a_member_serves_its_share() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = start(folder.path(), &spec())?;
@@ -281,7 +281,7 @@ fn without_a_majority_a_member_serves_its_share() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes half a minute: make soak PART=processes"]
+#[ignore = "takes half a minute: make soak PART=processes/rate-limiter"]
 fn non_voters_own_counters_and_their_failure_is_detected() -> Result<()> {
     let (_lock, folder, mut spec) = (lock_machine(), tempfile::tempdir()?, strict());
     spec["replicas"] = 7.into();

@@ -89,7 +89,7 @@ fn an_override_needs_the_administrator_keeps_usage_and_expires() -> Result<()> {
 }
 
 #[test]
-#[ignore = "six members, restarted twice: make soak PART=limits"]
+#[ignore = "six members, restarted twice: make soak PART=processes/rate-limiter"]
 fn overrides_are_replicated_and_survive_the_loss_of_all_processes() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let up = start(folder.path(), &spec(6))?;

@@ -113,7 +113,7 @@ fn await_output(host: &LocalHost, topic: &str, sort: &str, count: u32) -> Result
 }
 
 #[test]
-#[ignore = "starts Apache Kafka; part of the soak"]
+#[ignore = "starts Apache Kafka: make soak PART=processes/stream-processor"]
 fn a_job_on_apache_kafka_logs_in_and_publishes_each_record_once() -> Result<()> {
     let host = LocalHost::start("StreamProcessor")?;
     let (authority, stranger) = (Authority::new("kafka")?, Authority::new("stranger")?);

@@ -12,7 +12,7 @@ const COLUMNS: &str = "id BIGINT NOT NULL, paid BOOLEAN, ratio FLOAT, score DOUB
   counts MAP<STRING, INT>, address ROW<city STRING, zip INT>, note STRING";
 
 #[test]
-#[ignore = "installs Confluent's client: make soak PART=pipelines"]
+#[ignore = "installs Confluent's client: make soak PART=processes/stream-processor"]
 fn avro_records_match_confluents_serializers() -> Result<()> {
     let python = cached(
         "confluent-avro-2.16.2",

@@ -90,7 +90,7 @@ fn state_returns_from_other_members_a_savepoint_and_a_shared_volume() -> Result<
 }
 
 #[test]
-#[ignore = "starts an S3 server: make soak PART=pipelines"]
+#[ignore = "starts an S3 server: make soak PART=processes/stream-processor"]
 fn state_returns_from_s3() -> Result<()> {
     let host = LocalHost::start("StreamProcessor")?;
     let _server = Seaweed::start(&host)?;
@@ -100,7 +100,7 @@ fn state_returns_from_s3() -> Result<()> {
 }
 
 #[test]
-#[ignore = "needs FUSE: make soak PART=pipelines"]
+#[ignore = "needs FUSE: make soak PART=processes/stream-processor"]
 fn checkpoints_continue_while_one_disk_hangs() -> Result<()> {
     // The sixth member is outside the metadata group.
     [3, 6].into_iter().try_for_each(hang_last_disk)

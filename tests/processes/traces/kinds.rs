@@ -137,7 +137,7 @@ fn check_trace(spans: &[Span], case: &Case) -> Result<()> {
 }
 
 #[test]
-#[ignore = "it builds the OpenTelemetry Collector with Go: make soak PART=processes"]
+#[ignore = "it builds the OpenTelemetry Collector with Go: make soak PART=processes/telemetry"]
 fn a_request_gives_one_trace_in_every_kind() -> Result<()> {
     for kind in quorate_plan::stateful_kinds() {
         let mut host = LocalHost::start(&kind.names().kind)?;
@@ -168,7 +168,7 @@ fn a_request_gives_one_trace_in_every_kind() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it builds the OpenTelemetry Collector and a release: make soak PART=processes"]
+#[ignore = "it builds the OpenTelemetry Collector and a release: make soak PART=processes/telemetry"]
 fn a_member_of_release_3_serves_traced_requests_of_its_peers() -> Result<()> {
     let old = Release::all(&Path::new("..").canonicalize()?)?[2].build()?;
     for kind in quorate_plan::stateful_kinds() {

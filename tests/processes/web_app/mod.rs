@@ -90,7 +90,7 @@ fn wait_for_greeting(host: &LocalHost, text: &str) -> Result<Vec<Value>> {
 }
 
 #[test]
-#[ignore = "installs the shop's packages: make soak PART=shop"]
+#[ignore = "installs the shop's packages: make soak PART=gitops/tutorial"]
 fn the_tutorial_runs_as_written() -> Result<()> {
     let _lock = lock_machine();
     let shop = Path::new("../examples/shop").canonicalize()?;

@@ -1,16 +1,16 @@
-//! The cache of the parts of `cargo xtask soak` that have passed for a commit, one `PART SECONDS` line each.
+//! The soak steps that have passed for a commit, one `PART/STEP SECONDS` line each.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
 
-/// The parts that have passed, and how many seconds each took.
+/// The steps that have passed, and how many seconds each took.
 #[derive(Debug, Default)]
 pub struct Passed {
     /// `None` with uncommitted changes, for which nothing is recorded.
     file: Option<PathBuf>,
-    parts: BTreeMap<String, u64>,
+    steps: BTreeMap<String, u64>,
 }
 
 impl Passed {
@@ -21,28 +21,28 @@ impl Passed {
         };
         let file = folder()?.join(commit);
         let text = std::fs::read_to_string(&file).unwrap_or_default();
-        let parts = parse(&text);
+        let steps = parse(&text);
         Ok(Self {
             file: Some(file),
-            parts,
+            steps,
         })
     }
 
-    /// The duration in seconds of a part that has passed.
-    pub fn seconds(&self, part: &str) -> Option<u64> {
-        self.parts.get(part).copied()
+    /// The duration in seconds of a step that has passed.
+    pub fn seconds(&self, step: &str) -> Option<u64> {
+        self.steps.get(step).copied()
     }
 
-    /// Records that a part has passed.
-    pub fn add(&mut self, part: &str, seconds: u64) -> Result<()> {
-        self.parts.insert(part.to_owned(), seconds);
+    /// Records that a step has passed.
+    pub fn add(&mut self, step: &str, seconds: u64) -> Result<()> {
+        self.steps.insert(step.to_owned(), seconds);
         let Some(file) = &self.file else {
             return Ok(());
         };
         let lines = self
-            .parts
+            .steps
             .iter()
-            .map(|(part, took)| format!("{part} {took}\n"));
+            .map(|(step, took)| format!("{step} {took}\n"));
         std::fs::create_dir_all(file.parent().context("no parent folder")?)?;
         std::fs::write(file, lines.collect::<String>())
             .with_context(|| format!("cannot write {}", file.display()))
@@ -51,8 +51,8 @@ impl Passed {
 
 fn parse(text: &str) -> BTreeMap<String, u64> {
     let line = |line: &str| {
-        let (part, seconds) = line.split_once(' ')?;
-        Some((part.to_owned(), seconds.parse().ok()?))
+        let (step, seconds) = line.split_once(' ')?;
+        Some((step.to_owned(), seconds.parse().ok()?))
     };
     text.lines().filter_map(line).collect()
 }
@@ -70,17 +70,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn passed_parts_are_saved_for_the_next_run() {
+    fn passed_steps_are_saved_for_the_next_run() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("soak/commit");
         let mut passed = Passed {
             file: Some(file.clone()),
             ..Passed::default()
         };
-        passed.add("hunts", 7).unwrap();
-        passed.add("many", 300).unwrap();
+        passed.add("lab/plans", 7).unwrap();
+        passed.add("lab/demos", 300).unwrap();
         let read = parse(&std::fs::read_to_string(file).unwrap());
-        assert_eq!(read, passed.parts);
-        assert_eq!(passed.seconds("hunts"), Some(7));
+        assert_eq!(read, passed.steps);
+        assert_eq!(passed.seconds("lab/plans"), Some(7));
     }
 }

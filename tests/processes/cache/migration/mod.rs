@@ -34,19 +34,19 @@ fn a_redis_is_followed_and_loads_the_export() -> Result<()> {
 }
 
 #[test]
-#[ignore = "the servers must be fetched: make soak PART=redis-migration"]
+#[ignore = "the servers must be fetched: make soak PART=clients/redis-migration"]
 fn every_source_and_target_survives_faults() -> Result<()> {
     run_with_fetched_servers("imports.py")
 }
 
 #[test]
-#[ignore = "it needs Debian's ruby-sidekiq: make soak PART=redis-migration"]
+#[ignore = "it needs Debian's ruby-sidekiq: make soak PART=clients/redis-migration"]
 fn sidekiq_and_celery_move_in_survive_crashes_and_move_back() -> Result<()> {
     run_with_fetched_servers("queues.py")
 }
 
 #[test]
-#[ignore = "the servers must be fetched: make soak PART=redis-migration"]
+#[ignore = "the servers must be fetched: make soak PART=clients/redis-migration"]
 fn celery_loses_an_interrupted_fetch_on_valkey_too() -> Result<()> {
     run_with_fetched_servers("interrupted_fetch.py")
 }

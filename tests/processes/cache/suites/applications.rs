@@ -15,7 +15,7 @@ const SOURCES: &str = concat!(
 const EXPECTED: &str = include_str!("applications/expected.txt");
 
 #[test]
-#[ignore = "libraries in five languages must be fetched: make soak PART=processes"]
+#[ignore = "libraries in five languages must be fetched: make soak PART=clients/redis"]
 fn applications_behave_as_on_redis() -> Result<()> {
     let _lock = lock_machine();
     let folder = cached(

@@ -14,7 +14,7 @@ const SCRIPT: &str = concat!(
 const SEEDS: u32 = 100;
 
 #[test]
-#[ignore = "Valkey must be fetched with micromamba: make soak PART=processes"]
+#[ignore = "Valkey must be fetched with micromamba: make soak PART=clients/redis"]
 fn random_commands_get_the_replies_of_valkey() -> Result<()> {
     let _lock = lock_machine();
     let folder = cached(

@@ -20,7 +20,7 @@ const GROUPS: &str = "^go-redis (Commands (server|debugging|keys|scanning|string
 const SKIPPED: &str = "races should BLPop";
 
 #[test]
-#[ignore = "go-redis must be compiled, for minutes: make soak PART=processes"]
+#[ignore = "go-redis must be compiled, for minutes: make soak PART=clients/redis"]
 fn the_go_redis_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

@@ -16,7 +16,7 @@ const SCRIPT: &str = concat!(
 );
 
 #[test]
-#[ignore = "ioredis must be fetched: make soak PART=processes"]
+#[ignore = "ioredis must be fetched: make soak PART=clients/redis"]
 fn ioredis_works_in_standalone_and_cluster_mode() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

@@ -14,7 +14,7 @@ npm install --silent --prefix . bullmq@5.61.0
 ";
 
 #[test]
-#[ignore = "the libraries must be fetched: make soak PART=processes"]
+#[ignore = "the libraries must be fetched: make soak PART=clients/redis"]
 fn rq_and_bullmq_behave_as_on_redis() -> Result<()> {
     let _lock = lock_machine();
     let (folder, sources) = (

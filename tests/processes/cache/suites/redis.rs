@@ -58,7 +58,7 @@ fn redis_own_tests_of_its_protocol_and_of_numbers_pass() -> Result<()> {
 }
 
 #[test]
-#[ignore = "they take minutes: make soak PART=processes"]
+#[ignore = "they take minutes: make soak PART=clients/redis"]
 fn the_redis_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

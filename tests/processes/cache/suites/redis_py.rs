@@ -18,7 +18,7 @@ const FILES: &str = "tests/test_commands.py tests/test_connection_pool.py tests/
 const PYTHON: &str = "python/bin/python -m";
 
 #[test]
-#[ignore = "they take minutes: make soak PART=processes"]
+#[ignore = "they take minutes: make soak PART=clients/redis"]
 fn the_redis_py_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

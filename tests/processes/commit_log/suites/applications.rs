@@ -88,7 +88,7 @@ fn on_registry(script: &str) -> Result<()> {
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn transactions_stay_atomic_while_brokers_are_killed() -> Result<()> {
     let (history, mut checker, mut all) = (
         on_cluster("transactions.sh")?,
@@ -112,43 +112,43 @@ fn transactions_stay_atomic_while_brokers_are_killed() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn kafka_streams_counts_exactly_while_brokers_and_it_are_killed() -> Result<()> {
     on_cluster("streams.sh").map(drop)
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn new_producers_keep_their_order_while_brokers_are_killed() -> Result<()> {
     on_cluster("new_producers.sh").map(drop)
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn kafkas_tools_abort_transactions_and_move_partitions() -> Result<()> {
     on_cluster("tools.sh").map(drop)
 }
 
 #[test]
-#[ignore = "it wants Java and Node: make soak PART=clients"]
+#[ignore = "it wants Java and Node: make soak PART=clients/kafka"]
 fn confluents_serializers_use_the_registry() -> Result<()> {
     on_registry("registry.sh")
 }
 
 #[test]
-#[ignore = "it wants Java and Node: make soak PART=clients"]
+#[ignore = "it wants Java and Node: make soak PART=clients/kafka"]
 fn serializers_find_files_in_the_registry() -> Result<()> {
     on_registry("preregistered.sh")
 }
 
 #[test]
-#[ignore = "it wants Java and Node: make soak PART=clients"]
+#[ignore = "it wants Java and Node: make soak PART=clients/kafka"]
 fn the_registry_agrees_with_javas_avro() -> Result<()> {
     on_registry("avro_pairs.sh")
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn clients_log_in_with_scram_and_obey_acls_and_quotas() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "brokers": BROKERS, "auth": { "usersSecretName": "users", "superUsers": ["User:admin"] } });
@@ -156,7 +156,7 @@ fn clients_log_in_with_scram_and_obey_acls_and_quotas() -> Result<()> {
 }
 
 #[test]
-#[ignore = "it wants Java, Go and Node: make soak PART=clients"]
+#[ignore = "it wants Java, Go and Node: make soak PART=clients/kafka"]
 fn mirror_maker_copies_to_and_from_kafka() -> Result<()> {
     let _lock = lock_machine();
     let log = Log::start_cluster(tempfile::tempdir()?)?;

@@ -12,13 +12,13 @@ const MIGRATION: &str = include_str!("group_migration.py");
 const SCRIPT: &str = include_str!("confluent.py");
 
 #[test]
-#[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
+#[ignore = "it wants Java 17 and Maven: make soak PART=clients/kafka"]
 fn confluent_kafka_behaves_as_on_kafka() -> Result<()> {
     compare_script("commit log: confluent-kafka", SCRIPT)
 }
 
 #[test]
-#[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
+#[ignore = "it wants Java 17 and Maven: make soak PART=clients/kafka"]
 fn a_running_group_changes_its_protocol_as_on_kafka() -> Result<()> {
     compare_script("commit log: group migration", MIGRATION)
 }

@@ -11,7 +11,7 @@ const MODULE: &str = "github.com/twmb/franz-go@v1.22.3";
 const KNOWN: &str = include_str!("franz_go.txt");
 
 #[test]
-#[ignore = "franz-go must be compiled, for minutes: make soak PART=clients"]
+#[ignore = "franz-go must be compiled, for minutes: make soak PART=clients/kafka"]
 fn the_franz_go_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let folder = tempfile::tempdir()?;

@@ -18,7 +18,7 @@ const RECORDS: usize = 20_000;
 type Record = (Option<i64>, Option<i64>, String);
 
 #[test]
-#[ignore = "it wants Java 17 and Maven: make soak PART=clients"]
+#[ignore = "it wants Java 17 and Maven: make soak PART=clients/kafka"]
 fn the_java_clients_read_what_they_wrote_while_a_leader_is_killed() -> Result<()> {
     let _lock = lock_machine();
     let libraries = Kafka::get()?.libraries;

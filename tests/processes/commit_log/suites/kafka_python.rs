@@ -30,7 +30,7 @@ class SpawnedService: pass' >test/service.py
 ";
 
 #[test]
-#[ignore = "kafka-python's tests take minutes: make soak PART=clients"]
+#[ignore = "kafka-python's tests take minutes: make soak PART=clients/kafka"]
 fn the_kafka_python_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let folder = cached("kafka-python-3.0.12", GET)?;

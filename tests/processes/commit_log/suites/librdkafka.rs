@@ -48,7 +48,7 @@ chmod +x bin/* java/*.sh
 "#;
 
 #[test]
-#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=librdkafka"]
+#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=clients/librdkafka"]
 fn the_librdkafka_suite_passes_except_for_known_failures() -> Result<()> {
     let _lock = lock_machine();
     let source = cached("librdkafka-2.12.1", BUILD)?;
@@ -82,7 +82,7 @@ fn the_librdkafka_suite_passes_except_for_known_failures() -> Result<()> {
 }
 
 #[test]
-#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=librdkafka"]
+#[ignore = "librdkafka must be compiled, and its tests take minutes: make soak PART=clients/librdkafka"]
 fn the_librdkafka_tests_for_three_brokers_pass() -> Result<()> {
     let _lock = lock_machine();
     let (source, log) = (

@@ -59,7 +59,7 @@ fn signed_transactions_span_ranges_and_contended_items_queue() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=ranges"]
+#[ignore = "takes a minute: make soak PART=clients/dynamodb"]
 fn transactions_apply_once_while_members_are_killed() -> Result<()> {
     let (host, clients) = start_bank()?;
     let members = host.up.members()?;
@@ -72,7 +72,7 @@ fn transactions_apply_once_while_members_are_killed() -> Result<()> {
 }
 
 #[test]
-#[ignore = "waits for background jobs: make soak PART=ranges"]
+#[ignore = "waits for background jobs: make soak PART=clients/dynamodb"]
 fn backfills_and_the_largest_requests_complete() -> Result<()> {
     let (host, clients) = start_with_auth(json!({ "ranges": { "splitBytes": 4 << 20 } }))?;
     scenarios(&clients, "backfill largest_requests most_indexes")?;
@@ -80,7 +80,7 @@ fn backfills_and_the_largest_requests_complete() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs OpenTofu, and needs root: make soak PART=ranges"]
+#[ignore = "installs OpenTofu, and needs root: make soak PART=clients/dynamodb"]
 fn an_application_moves_in_with_its_definition_data_and_stream() -> Result<()> {
     quorate_requirements::require!(PIP, MICROMAMBA);
     let migration = Migration::install()?;

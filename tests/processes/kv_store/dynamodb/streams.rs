@@ -26,7 +26,7 @@ fn scenario(host: &LocalHost, clients: &Clients, arguments: &str) -> Result<()> 
 }
 
 #[test]
-#[ignore = "installs the library, and needs root: make soak PART=ranges"]
+#[ignore = "installs the library, and needs root: make soak PART=clients/dynamodb"]
 fn the_kinesis_client_library_follows_splits_a_killed_leader_and_merges() -> Result<()> {
     let adapter = "dynamodb-streams-kinesis-adapter";
     let libraries = maven_libraries(adapter, "com.amazonaws", &[adapter], "1.6.0")?;
@@ -42,7 +42,7 @@ fn the_kinesis_client_library_follows_splits_a_killed_leader_and_merges() -> Res
 }
 
 #[test]
-#[ignore = "takes a minute: make soak PART=ranges"]
+#[ignore = "takes a minute: make soak PART=clients/dynamodb"]
 fn an_interrupted_import_follows_its_source_and_an_export_returns_it() -> Result<()> {
     let (host, clients) = start_with_auth(json!({ "limits": spec()["limits"] }))?;
     host.apply_document(json!({

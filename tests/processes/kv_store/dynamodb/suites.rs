@@ -48,13 +48,13 @@ fn python_tools() -> Result<PathBuf> {
 }
 
 #[test]
-#[ignore = "installs moto, and needs root: make soak PART=ranges"]
+#[ignore = "installs moto, and needs root: make soak PART=clients/dynamodb"]
 fn motos_aws_verified_tests_pass_except_for_known_failures() -> Result<()> {
     run_suite("moto", &python_tools()?, 169)
 }
 
 #[test]
-#[ignore = "compiles the Go SDK, and needs root: make soak PART=ranges"]
+#[ignore = "compiles the Go SDK, and needs root: make soak PART=clients/dynamodb"]
 fn guregu_dynamos_tests_pass() -> Result<()> {
     let tools = cached(
         "guregu-dynamo-2.1.1",
@@ -66,7 +66,7 @@ fn guregu_dynamos_tests_pass() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs the clients, and needs root: make soak PART=ranges"]
+#[ignore = "installs the clients, and needs root: make soak PART=clients/dynamodb"]
 fn the_aws_cli_and_pynamodb_work() -> Result<()> {
     let command =
         r#"export PYTHONPATH=python; bash "$SOURCES/cli.sh"; python3 "$SOURCES/forum.py""#;
@@ -74,7 +74,7 @@ fn the_aws_cli_and_pynamodb_work() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs the SDK, and needs root: make soak PART=ranges"]
+#[ignore = "installs the SDK, and needs root: make soak PART=clients/dynamodb"]
 fn the_javascript_sdk_works() -> Result<()> {
     let tools = cached(
         "aws-sdk-js-3.1186.0",
@@ -88,7 +88,7 @@ fn the_javascript_sdk_works() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs the tools, and needs root: make soak PART=ranges"]
+#[ignore = "installs the tools, and needs root: make soak PART=clients/dynamodb"]
 fn electrodb_and_dynamodb_admin_work() -> Result<()> {
     let tools = cached(
         "dynamodb-node-tools-1",
@@ -102,7 +102,7 @@ fn electrodb_and_dynamodb_admin_work() -> Result<()> {
 }
 
 #[test]
-#[ignore = "installs the tools, and needs root: make soak PART=ranges"]
+#[ignore = "installs the tools, and needs root: make soak PART=clients/dynamodb"]
 fn awswrangler_and_dynamodump_work() -> Result<()> {
     let tools = cached(
         "dynamodb-python-tools-1",

@@ -31,26 +31,26 @@ fn the_semantics_and_the_quick_start_hold() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn old_clients_work_and_idle_watches_survive() -> Result<()> {
     scenario("etcdctl-and-coredns-3.4", "old_clients.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn the_semantics_hold_on_etcd() -> Result<()> {
     let variables = [("SERVER", "etcd"), ("PROGRESS_INTERVAL_MS", "200")];
     run_script(ETCD, &format!("server.sh {}", semantics()), &variables).map(drop)
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn authentication_covers_both_apis() -> Result<()> {
     scenario(ETCD, "access.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn etcdctl_works_and_its_snapshot_restores() -> Result<()> {
     scenario(ETCD, "etcdctl.sh")
 }

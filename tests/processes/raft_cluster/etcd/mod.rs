@@ -86,67 +86,67 @@ fn keys_and_ttls_are_imported_through_connect() -> Result<()> {
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn the_storage_tests_of_kubernetes_pass() -> Result<()> {
     suite(STORAGE_TESTS, "etcd3", "")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn the_watch_cache_tests_of_kubernetes_pass() -> Result<()> {
     suite(STORAGE_TESTS, "cacher", "")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn the_rust_clients_tests_pass() -> Result<()> {
     suite("rust-etcd-client-0.21.1", "rust", "")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn the_python_clients_tests_pass() -> Result<()> {
     suite("python-etcd3-0.12.0", "python", include_str!("python.txt"))
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn patroni_keeps_its_primary_through_an_upgrade_and_fails_over() -> Result<()> {
     scenario("patroni-4.1.6", "patroni.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn a_running_etcd_is_imported() -> Result<()> {
     scenario(ETCD, "import.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn etcds_alerts_fire_and_its_dashboard_has_values() -> Result<()> {
     scenario("etcd-mixin-3.6.8", "alerts.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn space_returns_and_the_alarm_clears_itself() -> Result<()> {
     scenario(ETCD, "space.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn slow_watchers_and_huge_ranges_cost_bounded_memory() -> Result<()> {
     scenario(ETCD, "memory.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn a_stalled_leader_expires_no_live_lease() -> Result<()> {
     scenario(ETCD, "stalled_leader.sh")
 }
 
 #[test]
-#[ignore = "builds tools, and needs root: make soak PART=etcd"]
+#[ignore = "builds tools, and needs root: make soak PART=clients/etcd"]
 fn a_released_cluster_migrates_online() -> Result<()> {
     let releases = Release::all(&Path::new("..").canonicalize()?)?;
     let release = releases
@@ -165,7 +165,7 @@ fn a_released_cluster_migrates_online() -> Result<()> {
 }
 
 #[test]
-#[ignore = "takes ten minutes: make soak PART=etcd"]
+#[ignore = "takes ten minutes: make soak PART=clients/etcd"]
 fn the_etcd_workloads_are_valid_under_every_fault() {
     let _lock = lock_machine();
     for workload in ["register", "lock", "watch"] {

@@ -49,7 +49,7 @@ fn programs() -> Result<BTreeMap<String, Value>> {
 }
 
 #[test]
-#[ignore = "needs Java and Maven: make soak PART=streams"]
+#[ignore = "needs Java and Maven: make soak PART=clients/flink"]
 fn flinks_test_programs_give_flinks_rows_or_are_refused() -> Result<()> {
     let programs = programs()?;
     assert_eq!(programs.len(), SQL_PROGRAMS);
