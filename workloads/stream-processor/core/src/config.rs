@@ -27,8 +27,15 @@ pub struct Config {
     pub capture_sinks: bool,
     /// The time between a worker's reports. The other timeouts are multiples of it.
     pub heartbeat_interval: Duration,
+    /// The missed reports after which a member counts as failed.
+    pub failure_heartbeats: u32,
     /// The size at which checkpoint files are split. Other sizes are proportional to it.
     pub file_bytes: usize,
+    /// The size of the output that requests an early checkpoint. The other sizes of the sinks are
+    /// proportional to it.
+    pub output_bytes: usize,
+    /// The rows that pass through the operators together. They should fit into the CPU's cache.
+    pub batch_rows: usize,
     /// The number of deltas after which the base of a small state is rewritten.
     pub min_chain_length: usize,
     /// The feature level at which a new job starts, if all members support it. Tests of upgrades
@@ -50,7 +57,10 @@ impl Config {
             mode: Mode::Resource,
             capture_sinks: false,
             heartbeat_interval: Duration::from_millis(200),
+            failure_heartbeats: 15,
             file_bytes: 2 << 20,
+            output_bytes: 2 << 20,
+            batch_rows: 256,
             min_chain_length: 32,
             initial_level: FEATURE_LEVEL,
             active_node: ActiveNode::default(),
@@ -59,7 +69,7 @@ impl Config {
 
     /// The silence after which a member counts as failed.
     pub(crate) fn failure_timeout(&self) -> Duration {
-        self.heartbeat_interval * 15
+        self.heartbeat_interval * self.failure_heartbeats
     }
 
     /// The delay before a failed task runs again.

@@ -11,7 +11,8 @@ use std::collections::BTreeMap;
 
 use quorate_kafka::apis::*;
 use quorate_kafka::{
-    NewRecord, ProducerStamp, Reader, Request, RequestHeader, build_batch, read_request,
+    NewRecord, ProducerStamp, READ_COMMITTED, Reader, Request, RequestHeader, build_batch,
+    read_request,
 };
 
 use crate::error::Error;
@@ -137,6 +138,20 @@ impl FakeCluster {
             })
         });
         records.collect()
+    }
+
+    /// The response to a `read_committed` fetch, if the partition has this offset.
+    pub fn fetch(&mut self, topic: &str, index: i32, offset: i64) -> Option<FetchedPartition> {
+        let wanted = FetchPartition {
+            index,
+            offset,
+            max_bytes: i32::MAX,
+            ..FetchPartition::default()
+        };
+        self.state
+            .log(topic, index)?
+            .fetch(&wanted, READ_COMMITTED)
+            .ok()
     }
 
     /// A group's committed offsets.

@@ -22,6 +22,8 @@ pub struct ConnectorConfig {
     pub exactly_once: bool,
     /// The topic for records that cannot be processed.
     pub dead_letter_topic: Option<String>,
+    /// See [`crate::Config::output_bytes`].
+    pub output_bytes: usize,
     /// Call IDs count up from here, and must differ from those of earlier attempts.
     pub first_call_id: u64,
     /// Where the sources publish which of them decodes records.

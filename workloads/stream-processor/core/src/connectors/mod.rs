@@ -23,8 +23,8 @@ use quorate_stream_processor_operators::{Change, Rejected, Rejection};
 use quorate_stream_sql::{Field, Operation, Plan, SinkConnector, Value};
 
 pub use config::ConnectorConfig;
-pub(crate) use sink::OutputMerge;
 pub use sink::SINK_SHARDS;
+pub(crate) use sink::{CHUNKS_PER_CHECKPOINT, OutputMerge};
 pub(crate) use source::FAR_AHEAD_MS;
 pub use source::{MergeProgress, SourceWatermark};
 pub use status::{ConnectorStatus, Halt};

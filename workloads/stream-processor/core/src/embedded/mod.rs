@@ -17,7 +17,7 @@ pub use test_cluster::TestCluster;
 use crate::coordinator::{Coordinator, Event, Output};
 use crate::metadata::{Metadata, ordinal};
 use crate::savepoint::{Import, Savepoint};
-use crate::{Config, Effect, Input, MemoryCheckpoints, Now, Worker};
+use crate::{CheckpointStore, Config, Effect, Input, MemoryCheckpoints, Now, Worker};
 
 #[derive(Default)]
 struct Member {
@@ -73,7 +73,7 @@ impl Cluster {
     }
 
     /// Starts from a savepoint. It must precede the first poll.
-    pub fn restore(&mut self, savepoint: &Savepoint, from: &MemoryCheckpoints) -> io::Result<()> {
+    pub fn restore(&mut self, savepoint: &Savepoint, from: &dyn CheckpointStore) -> io::Result<()> {
         let mut import = Import::new(&self.config);
         savepoint.export(from, &mut |key, value| {
             import.add(&self.checkpoints, key, value)

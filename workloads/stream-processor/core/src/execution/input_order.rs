@@ -14,6 +14,7 @@ use quorate_stream_processor_operators::{Change, Output, StateError};
 
 use super::Execution;
 use super::graph::Queued;
+use crate::connectors::CHUNKS_PER_CHECKPOINT;
 use crate::message::MergePosition;
 
 impl Execution {
@@ -196,7 +197,8 @@ impl Execution {
     pub(super) fn release_output(&mut self) {
         if self.queued_output.bytes() > 0 {
             let until = self.release_limit(self.last_stage);
-            for (group, chunk) in self.queued_output.release(until) {
+            let chunk_bytes = self.config.output_bytes / CHUNKS_PER_CHECKPOINT;
+            for (group, chunk) in self.queued_output.release(until, chunk_bytes) {
                 self.accept_output(group as usize, chunk);
             }
         }

@@ -129,6 +129,7 @@ impl Execution {
             default_registry: job.registry_url,
             exactly_once: job.guarantee == Guarantee::ExactlyOnce,
             dead_letter_topic: job.dead_letter_topic,
+            output_bytes: config.output_bytes,
             first_call_id,
             active_node: config.active_node.clone(),
         };
@@ -215,7 +216,7 @@ impl Execution {
     fn apply_level(&mut self) {
         if self.has_ordered_output() {
             self.connectors
-                .enable_ordered_output(self.config.file_bytes);
+                .enable_ordered_output(self.config.file_bytes.min(self.config.output_bytes));
             self.connectors
                 .enable_merge(|node| self.vertices[node].is_merged);
         }

@@ -15,10 +15,8 @@ use crate::io::Effect;
 use crate::message::{Batch, OutputChunk, Results, Rows};
 use crate::planted::planted;
 
-/// The rows that pass through the operators together. They should fit into the CPU's cache.
-const BATCH_ROWS: usize = 256;
-/// The source rows of one poll.
-const POLL_ROWS: usize = 2048;
+/// The batches of source rows in one poll.
+const POLL_BATCHES: usize = 8;
 
 /// Input for a key group that does not run yet.
 pub enum Held {
@@ -36,8 +34,11 @@ impl Execution {
     pub(super) fn read_sources(&mut self) -> Result<(), StateError> {
         let mut rows = 0;
         while self.barrier == 0 && !self.has_work && !self.are_sources_stopped() {
-            let mut read = self.read_merged(BATCH_ROWS)?;
-            if let Some(batch) = self.connectors.read(BATCH_ROWS, self.now.unix_ms) {
+            let mut read = self.read_merged(self.config.batch_rows)?;
+            if let Some(batch) = self
+                .connectors
+                .read(self.config.batch_rows, self.now.unix_ms)
+            {
                 read += batch.changes.len().max(1);
                 self.forward(batch.node, batch.changes)?;
             }
@@ -47,7 +48,7 @@ impl Execution {
                 break;
             }
             rows += read;
-            self.has_work |= rows >= POLL_ROWS || self.is_budget_low();
+            self.has_work |= rows >= POLL_BATCHES * self.config.batch_rows || self.is_budget_low();
         }
         Ok(())
     }
@@ -238,7 +239,8 @@ impl Execution {
         last_input: ChangeKind,
         output: &mut Output,
     ) -> Result<(), StateError> {
-        if output.changes.len() >= BATCH_ROWS && last_input != ChangeKind::UpdateBefore {
+        if output.changes.len() >= self.config.batch_rows && last_input != ChangeKind::UpdateBefore
+        {
             self.emit(node, std::mem::take(output))?;
         }
         Ok(())

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::{Buf, Bytes};
 
-use super::{CHUNK_BYTES, SINK_SHARDS, close, records};
+use super::{SINK_SHARDS, close, records};
 use crate::merge_queue::MergeQueue;
 
 /// A chunk's partition count and sticky partition.
@@ -36,7 +36,7 @@ impl OutputMerge {
     }
 
     /// The records up to this time, as chunks without times, each with its key group.
-    pub fn release(&mut self, until: i64) -> Vec<(u32, Bytes)> {
+    pub fn release(&mut self, until: i64, chunk_bytes: usize) -> Vec<(u32, Bytes)> {
         let mut chunks = Vec::new();
         let mut chunk = Vec::new();
         for (&[group, target, shard], queue) in &mut self.shards {
@@ -44,7 +44,7 @@ impl OutputMerge {
             while let Some((_, ([partitions, sticky], record))) = queue.pop(until) {
                 // A record without a key may go to any partition of the same shard.
                 let routing = Some((partitions, sticky % SINK_SHARDS));
-                if routing != current || chunk.len() >= CHUNK_BYTES {
+                if routing != current || chunk.len() >= chunk_bytes {
                     chunks.extend(current.map(|_| (group, close(&mut chunk))));
                     let header = [target, shard, partitions, sticky].map(u32::to_be_bytes);
                     chunk.extend(header.as_flattened());

@@ -27,11 +27,10 @@ use outbox::{OPEN, Outbox};
 use target::Target;
 use writer::Writer;
 
-const CHUNK_BYTES: usize = 256 << 10;
-/// A worker's output since the last barrier from which it asks for an early checkpoint.
-const CHECKPOINT_BYTES: usize = 2 << 20;
-/// A worker's unpublished output from which the sources stop.
-const MAX_UNPUBLISHED_BYTES: usize = 8 << 20;
+/// The full chunks in [`ConnectorConfig::output_bytes`].
+pub(crate) const CHUNKS_PER_CHECKPOINT: usize = 8;
+/// The multiple of that size from which a worker's unpublished output stops the sources.
+const MAX_UNPUBLISHED_CHECKPOINTS: usize = 4;
 
 pub(super) struct Sinks {
     config: ConnectorConfig,
@@ -157,7 +156,7 @@ impl Sinks {
         }
         records::put(chunk, record);
         chunk.extend(time);
-        if chunk.len() >= CHUNK_BYTES {
+        if chunk.len() >= self.config.output_bytes / CHUNKS_PER_CHECKPOINT {
             self.closed
                 .push((shard % self.config.key_groups, close(chunk)));
         }
@@ -340,14 +339,15 @@ impl Sinks {
     pub fn is_full(&self) -> bool {
         let unpartitioned = self.targets.iter().map(|it| it.unpartitioned.len());
         let stored = self.outboxes().map(|it| it.bytes);
-        stored.chain(unpartitioned).sum::<usize>() >= MAX_UNPUBLISHED_BYTES
+        stored.chain(unpartitioned).sum::<usize>()
+            >= MAX_UNPUBLISHED_CHECKPOINTS * self.config.output_bytes
     }
 
     /// False while an earlier epoch is unpublished, because the checkpoint would store it again.
     pub fn wants_checkpoint(&self) -> bool {
         let waiting = self.writers.iter().filter(|it| it.destination.exactly_once);
         let mut outboxes = waiting.flat_map(|it| it.outboxes.values());
-        outboxes.clone().map(|it| it.open_bytes).sum::<usize>() >= CHECKPOINT_BYTES
+        outboxes.clone().map(|it| it.open_bytes).sum::<usize>() >= self.config.output_bytes
             && outboxes.all(|it| it.open_bytes == it.bytes)
     }
 

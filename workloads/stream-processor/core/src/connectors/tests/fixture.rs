@@ -31,6 +31,7 @@ impl Fixture {
             key_groups: 1,
             default_brokers: Some(kafka.bootstrap_servers()),
             exactly_once: true,
+            output_bytes: 2 << 20,
             ..ConnectorConfig::default()
         };
         Self {
