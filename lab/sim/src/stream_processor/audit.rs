@@ -1,151 +1,278 @@
-//! Checks the metadata, the checkpoint files and the members' local copies.
+//! Checks each change of the metadata, and the members' local copies after each task.
 
+use prost::Message;
 use quorate_store::Read;
-use quorate_stream_processor_core::{KEY_GROUPS, state_keys};
+use quorate_stream_processor_core::{FEATURE_LEVEL, KEY_GROUPS, Metadata, state_keys};
 use quorate_wire::stream_processor::JobPhase;
 
+use super::checkpoint::{CheckpointState, is_in_use};
 use super::parameters::NODES;
-use super::state::{CHECKPOINT, MOVE, RESTORE, World};
+use super::state::{CHECKPOINT, COMPACTION, MOVE, RESTORE, World};
 use super::volumes::index_of;
+
+/// The start of a metadata command.
+#[derive(Message)]
+struct Command {
+    /// The version that its coordinator knew.
+    #[prost(uint64, tag = "1")]
+    version: u64,
+}
 
 impl World {
     /// Follows a committed command, and aims faults at what it starts.
     pub(super) fn on_metadata_command(&mut self, command: &[u8]) {
-        let (old, now) = (self.kind.metadata.clone(), self.now());
+        self.check_output();
+        let now = self.now();
+        let old = self.kind.metadata.clone();
         self.kind
             .metadata
             .apply(command)
             .expect("the command decodes");
         let new = &self.kind.metadata;
-        self.kind.oracle.has_restarted = new.attempt > 1;
-        new.validate().expect("the metadata is valid");
         self.trace
             .event(now, &[2, new.version], || format!("-- {new:?}"));
-        assert!(
-            self.kind.parameters.has_failures || new.attempt <= 1,
-            "a planned change restarted the job"
-        );
-        if let Some(file) = self
-            .missing_files()
-            .iter()
-            .find(|file| !self.kind.lost_copies.contains(*file))
+        if Command::decode(command)
+            .expect("the command decodes")
+            .version
+            != old.version
         {
-            panic!("a file of the checkpoint was deleted: {file}");
+            assert!(*new == old, "an outdated command changed the metadata");
+            return self.counters.add("outdated commands");
         }
-        let is_replaced = |at: usize| {
-            new.attempt > old.attempt && !old.assignment.groups_of(&self.nodes[at].name).is_empty()
+        self.kind.oracle.has_restarted = new.attempt > 1;
+        new.validate().expect("the metadata is valid");
+        self.check_job(&old);
+        self.check_owners(&old);
+        self.check_segments(&old);
+        self.count_changes(&old);
+        let new = &self.kind.metadata;
+        let operation = if new.attempt > old.attempt {
+            Some(RESTORE)
+        } else if new.checkpoint == old.checkpoint && new.segments != old.segments {
+            Some(COMPACTION)
+        } else {
+            barrier_operation(new).or(barrier_operation(&old))
         };
-        self.counters.add_if(
-            "paused owners replaced",
-            (0..NODES).any(|at| is_replaced(at) && self.nodes[at].is_paused()),
-        );
-        self.counters.add_if(
-            "checkpoints aborted",
-            new.attempt > old.attempt && old.barrier.is_some(),
-        );
-        self.counters
-            .add_if("compactions", new.segments.len() < old.segments.len());
-        self.counters.add_if(
-            "compatible edits",
-            old.is_configured && new.slots != old.slots,
-        );
-        self.counters.add_if(
-            "feature levels raised in a running job",
-            old.attempt > 0 && new.assignment.level > old.assignment.level,
-        );
-        self.counters.add_if(
-            "refused edits",
-            new.refusal.is_some() && old.refusal.is_none(),
-        );
-        let operation = match &new.barrier {
-            Some(next) if *next != new.assignment => MOVE,
-            Some(_) => CHECKPOINT,
-            None if new.attempt > old.attempt => RESTORE,
-            None => return,
-        };
-        let nodes: Vec<_> = new
+        let nodes: Vec<_> = old
             .participants()
-            .map(|owner| index_of(&owner.name))
+            .chain(new.participants())
+            .map(|it| index_of(&it.name))
             .collect();
-        let nodes = [(); 2].map(|()| nodes[self.rng.usize(..nodes.len())]);
-        self.in_progress(operation, nodes);
+        if let Some(operation) = operation.filter(|_| !nodes.is_empty()) {
+            let nodes = [(); 2].map(|()| nodes[self.rng.usize(..nodes.len())]);
+            self.in_progress(operation, nodes);
+        }
     }
 
-    /// The files of the last checkpoint that one of their holders lacks.
-    fn missing_files(&self) -> Vec<String> {
-        let mut missing = Vec::new();
-        for segment in &self.kind.metadata.segments {
-            for holder in &segment.holders {
-                let files = self.kind.volumes.files[index_of(holder)].files();
-                missing.extend(
-                    (0..segment.files)
-                        .map(|file| segment.file_name(file))
-                        .filter(|name| !files.contains_key(name)),
+    pub(super) fn check_output(&mut self) {
+        let kind = &mut self.kind;
+        kind.oracle.read_output(
+            &mut kind.brokers,
+            kind.metadata.assignment.level == FEATURE_LEVEL,
+        );
+        kind.oracle.check_group(&kind.brokers);
+    }
+
+    fn check_job(&self, old: &Metadata) {
+        let new = &self.kind.metadata;
+        assert!(
+            new.assignment.level >= old.assignment.level,
+            "the feature level fell"
+        );
+        assert!(
+            new.job == old.job || new.parse_job().generation >= old.parse_job().generation,
+            "an older job replaced a newer one"
+        );
+        for slot in new.slots.values() {
+            assert!(
+                *slot > old.last_slot || old.slots.values().any(|it| it == slot),
+                "slot {slot} is used again"
+            );
+        }
+        if new.attempt > old.attempt.max(1) && !self.kind.parameters.has_failures {
+            // A member that leaves does not wait for checkpoints that take several timeouts.
+            let leaves = old
+                .participants()
+                .any(|it| new.assignment.groups_of(&it.name).is_empty());
+            assert!(
+                leaves && self.kind.parameters.slow.is_some(),
+                "a planned change restarted the job"
+            );
+        }
+    }
+
+    fn check_owners(&mut self, old: &Metadata) {
+        let new = &self.kind.metadata;
+        for owner in new.participants() {
+            let continues = new.attempt == old.attempt
+                && old
+                    .participants()
+                    .any(|it| (it.id, it.incarnation) == (owner.id, owner.incarnation));
+            assert!(
+                continues || self.kind.worker_ids.insert(owner.id),
+                "worker ID {} is used again",
+                owner.id
+            );
+        }
+        let Some(next) = new.barrier.as_ref().filter(|_| old.barrier.is_none()) else {
+            return;
+        };
+        for owner in &next.owners {
+            let at = index_of(&owner.name);
+            // The coordinator cannot know yet what a crash has just lost.
+            if self.nodes[at]
+                .process
+                .as_ref()
+                .is_some_and(|it| it.incarnation == owner.incarnation)
+            {
+                let markers = self.markers(at);
+                assert!(
+                    owner
+                        .groups
+                        .iter()
+                        .all(|it| markers[it] == Some(new.checkpoint.epoch)),
+                    "a barrier gives n-{at} key groups that it has not loaded"
                 );
             }
         }
-        missing
     }
 
-    /// A member's copy of a key group, if it is at the last checkpoint.
-    fn local_copy(&self, at: usize, group: usize) -> Option<Vec<Vec<u8>>> {
-        let (store, metadata) = (&self.kind.volumes.state[at], &self.kind.metadata);
-        let marker = state_keys::read_marker(store, metadata.cluster_id, group)
-            .expect("the store is in memory")?;
-        assert!(
-            marker <= metadata.checkpoint.epoch,
-            "n-{at} has applied an incomplete checkpoint"
-        );
-        (marker == metadata.checkpoint.epoch).then(|| {
-            let mut entries = Vec::new();
-            for slot in metadata.slots.values().chain([&state_keys::CONNECTOR_SLOT]) {
-                let (from, to) = (
-                    state_keys::prefix(group, *slot),
-                    state_keys::prefix(group, slot + 1),
+    /// The state is the sum of all deltas. New segments must be durable, and a base changes nothing.
+    fn check_segments(&mut self, old: &Metadata) {
+        let kind = &mut self.kind;
+        let new = &kind.metadata;
+        let added = new
+            .segments
+            .iter()
+            .filter(|it| old.segments.iter().all(|old| old.name != it.name));
+        if new.slots != old.slots {
+            kind.state.0.retain(|key, _| is_in_use(key, new));
+        }
+        for segment in added {
+            kind.volumes
+                .assert_stored(std::slice::from_ref(segment), "checkpoint");
+            let has_copy = segment.holders.iter().any(|it| *it != segment.holders[0]);
+            assert!(
+                has_copy
+                    || segment.files == 0
+                    || kind.parameters.shared_checkpoints
+                    || kind.parameters.min_replicas == 1,
+                "{} has only one copy",
+                segment.name
+            );
+            if segment.is_base {
+                assert!(
+                    CheckpointState::load(new, &kind.volumes.written) == kind.state,
+                    "the base {} changes the state",
+                    segment.name
                 );
-                let visit = &mut |key: &[u8], value: &[u8]| {
-                    entries.push([key, value].concat());
-                    true
-                };
-                store
-                    .scan(&from, &to, visit)
-                    .expect("the store is in memory");
+            } else {
+                assert_eq!(segment.epoch, new.checkpoint.epoch, "the epoch of a delta");
+                kind.state.apply(segment, &kind.volumes.written);
             }
-            entries
+        }
+        if new.checkpoint != old.checkpoint {
+            assert_eq!(new.checkpoint.epoch, old.checkpoint.epoch + 1);
+            self.counters.add("checkpoints");
+            kind.oracle
+                .on_checkpoint(&kind.state, old.assignment.level == FEATURE_LEVEL);
+        }
+    }
+
+    fn count_changes(&mut self, old: &Metadata) {
+        let new = &self.kind.metadata;
+        let restarts = new.attempt > old.attempt;
+        let is_paused_owner = |at: usize| {
+            self.nodes[at].is_paused() && !old.assignment.groups_of(&self.nodes[at].name).is_empty()
+        };
+        for (counter, happened) in [
+            (
+                "paused owners replaced",
+                restarts && (0..NODES).any(is_paused_owner),
+            ),
+            ("checkpoints aborted", restarts && old.barrier.is_some()),
+            ("compactions", new.segments.len() < old.segments.len()),
+            (
+                "compatible edits",
+                old.is_configured && new.slots != old.slots,
+            ),
+            (
+                "refused edits",
+                new.refusal.is_some() && old.refusal.is_none(),
+            ),
+            (
+                "feature levels raised in a running job",
+                old.attempt > 0 && new.assignment.level > old.assignment.level,
+            ),
+        ] {
+            self.counters.add_if(counter, happened);
+        }
+    }
+
+    /// The checkpoint that a member's copy of each key group claims to have reached.
+    fn markers(&self, at: usize) -> [Option<u64>; KEY_GROUPS] {
+        std::array::from_fn(|group| {
+            state_keys::read_marker(
+                &self.kind.volumes.state[at],
+                self.kind.metadata.cluster_id,
+                group,
+            )
+            .expect("the store is in memory")
         })
     }
 
+    /// Each copy that claims to be at the last checkpoint must have exactly its state.
     pub(super) fn audit_copies(&mut self, at: usize) {
-        for group in 0..KEY_GROUPS {
-            let owner = self
-                .kind
-                .metadata
-                .assignment
-                .owner_of(group)
-                .map(|it| index_of(&it.name));
-            if let Some(owner) = owner.filter(|owner| *owner != at)
-                && let Some(copy) = self.local_copy(at, group)
-                && let Some(original) = self.local_copy(owner, group)
-            {
-                self.counters.add("copies compared with the owner's");
-                assert!(
-                    copy == original,
-                    "key group {group} differs between n-{at} and n-{owner}"
+        let metadata = &self.kind.metadata;
+        let epoch = Some(metadata.checkpoint.epoch);
+        let markers = self.markers(at);
+        assert!(
+            markers.iter().all(|it| *it <= epoch),
+            "n-{at} has applied an incomplete checkpoint"
+        );
+        let is_current = |key: &[u8]| markers[usize::from(key[0])] == epoch;
+        let mut expected = self
+            .kind
+            .state
+            .0
+            .iter()
+            .filter(|(key, _)| is_current(&key[..]));
+        let visit = &mut |key: &[u8], value: &[u8]| {
+            if is_current(key) && is_in_use(key, metadata) {
+                let entry = expected.next().map(|(key, value)| (&key[..], &value[..]));
+                assert_eq!(
+                    Some((key, value)),
+                    entry,
+                    "the state of n-{at} differs from the checkpoint"
                 );
             }
-        }
+            true
+        };
+        self.kind.volumes.state[at]
+            .scan(&[0], &[KEY_GROUPS as u8], visit)
+            .expect("the store is in memory");
+        assert_eq!(
+            expected.next(),
+            None,
+            "n-{at} lacks state of the checkpoint"
+        );
+        self.counters.add_if(
+            "copies compared with the checkpoint",
+            markers.contains(&epoch),
+        );
     }
 
-    /// Describes why the job is not healthy and balanced.
+    /// Describes why the job is not healthy, balanced and replicated.
     pub(super) fn unhealthy(&self) -> Option<String> {
-        let (status, metadata, replicas) = (
-            self.job_status(),
-            &self.kind.metadata,
-            self.kind.job.replicas,
-        );
+        let status = self.job_status();
+        let metadata = &self.kind.metadata;
+        let replicas = self.kind.job.replicas;
         let is_running =
             status.is_some_and(|it| it.phase == JobPhase::Running && it.needed == replicas);
-        if !is_running || metadata.checkpoint.epoch < self.kind.healed_epoch + 2 {
+        if !is_running
+            || !self.kind.is_producing
+            || metadata.checkpoint.epoch <= self.kind.healed_epoch
+        {
             return Some(format!("the job does not run: {status:?}"));
         }
         let shares: Vec<_> = metadata
@@ -160,8 +287,26 @@ impl World {
         {
             return Some(format!("{replicas} members have {shares:?} key groups"));
         }
-        self.missing_files()
-            .pop()
-            .map(|file| format!("a lost copy of {file} is not replaced"))
+        let copies = match replicas {
+            _ if self.kind.parameters.shared_checkpoints => 1,
+            ..2 => 1,
+            2..5 => 2,
+            _ => 3,
+        };
+        if let Some(segment) = metadata
+            .segments
+            .iter()
+            .find(|it| it.files > 0 && it.holders.len() < copies)
+        {
+            return Some(format!("{} has fewer than {copies} copies", segment.name));
+        }
+        let (_, file) = self.kind.volumes.missing(&metadata.segments).pop()?;
+        Some(format!("a lost copy of {file} is not replaced"))
     }
+}
+
+/// The operation of the barrier in progress.
+pub(super) fn barrier_operation(metadata: &Metadata) -> Option<&'static str> {
+    let moves = *metadata.barrier.as_ref()? != metadata.assignment;
+    Some(if moves { MOVE } else { CHECKPOINT })
 }

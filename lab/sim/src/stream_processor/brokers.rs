@@ -1,126 +1,108 @@
-//! The producer of the input, and the members' calls to the brokers.
+//! The brokers of a run, behind one interface. Times are Unix milliseconds.
 
-use quorate_kafka_client::{Call, Error, Reply};
-use quorate_stream_processor_core::Input;
+use fastrand::Rng;
+use quorate_commit_log_core::RecordPage;
+use quorate_kafka::{NewRecord, ProducerStamp, build_batch};
+use quorate_kafka_client::fake::FakeCluster;
+use quorate_kafka_client::{Call, Reply};
+use quorate_store::MemFs;
 
-use super::parameters::{DISORDER_MS, WINDOW_MS};
-use super::state::{COMMIT, Event, World};
-use crate::harness::Phase;
-use crate::queue::ms;
+use super::commit_log::{self, CommitLog};
 
-/// The keys of `Produce` and `EndTxn`.
-const TRANSACTION_APIS: [u8; 2] = [0, 26];
+pub const MODEL_BROKERS: i32 = 3;
+/// The wall clock at the start of a run, as on the nodes.
+pub const START_MS: i64 = 20_000 * 86_400_000;
 
-impl World {
-    fn broker_time(&self) -> i64 {
-        (self.now() / ms(1)) as i64
-    }
+pub enum Brokers {
+    /// Several brokers with Kafka's rules, for failovers and stale leaders.
+    Model(Box<FakeCluster>),
+    CommitLog(Box<CommitLog>),
+}
 
-    pub(super) fn produce_backlog(&mut self) {
-        for time in 0..self.kind.parameters.backlog {
-            let partition = self.rng.usize(..self.kind.parameters.partitions);
-            let key = self.shape.pick(self.kind.parameters.keys, &mut self.rng) as i64;
-            let record = self.kind.oracle.event(key, time);
-            self.append_input(partition, &record);
-        }
-    }
-
-    /// Appends events. Higher partitions lag in event time, so a watermark that skips one is wrong.
-    pub(super) fn produce_events(&mut self) {
-        let delay = self.rng.u64(..ms(80));
-        self.after(delay, Event::Produce);
-        let count = if self.shape.is_large { 20 } else { 4 };
-        for _ in 0..self.rng.usize(..count) * usize::from(self.phase < Phase::Draining) {
-            let partition = self.rng.usize(..self.kind.parameters.partitions);
-            let key = self.shape.pick(self.kind.parameters.keys, &mut self.rng) as i64;
-            let time = self.broker_time() + (10 - 2 * partition as i64) * WINDOW_MS
-                - self.rng.i64(0..DISORDER_MS);
-            let oracle = &mut self.kind.oracle;
-            let record = match self.rng.u8(..40) {
-                0 => oracle.undecodable_record(),
-                1 => oracle
-                    .late_event()
-                    .unwrap_or_else(|| oracle.event(key, time)),
-                _ => oracle.event(key, time),
-            };
-            self.append_input(partition, &record);
-        }
-        self.poll_brokers();
-    }
-
-    /// Advances every partition's watermark past all windows.
-    pub(super) fn close_windows(&mut self) {
-        for partition in 0..self.kind.parameters.partitions {
-            let record = self.kind.oracle.final_event();
-            self.append_input(partition, &record);
-        }
-    }
-
-    fn append_input(&mut self, partition: usize, record: &str) {
-        let time = self.broker_time();
-        self.kind.oracle.on_append(partition);
-        self.kind.kafka.append(
-            "events",
-            partition as i32,
-            None,
-            Some(record.as_bytes()),
-            time,
-        );
-    }
-
-    pub(super) fn send_call(&mut self, at: usize, mut call: Call) {
-        // The API key follows the frame's length.
-        if self.aims_at(COMMIT) && TRANSACTION_APIS.contains(&call.frame.concat()[5]) {
-            self.in_progress(COMMIT, [at, at]);
-        }
-        self.kind.last_call += 1;
-        let id = std::mem::replace(&mut call.id, self.kind.last_call);
-        let mut delay = self.rng.u64(..ms(4));
-        if self.is_call_lost() {
-            // The member gives up on a request that still arrives.
-            self.counters
-                .add("broker requests that arrive after their timeout");
-            self.after_on(delay, at, Event::Input(at, Input::Kafka(timeout(id))));
-            delay += self.rng.u64(..ms(300));
+impl Brokers {
+    pub fn new(is_commit_log: bool, rng: &mut Rng) -> Self {
+        if is_commit_log {
+            Self::CommitLog(Box::new(CommitLog::open(MemFs::default(), START_MS, rng)))
         } else {
-            self.kind
-                .calls
-                .insert(call.id, (at, self.nodes[at].generation, id));
+            Self::Model(Box::new(FakeCluster::new(MODEL_BROKERS)))
         }
-        self.after(delay, Event::Call(call));
     }
 
-    fn is_call_lost(&mut self) -> bool {
-        self.phase == Phase::Faults && self.rng.u32(..1000) < self.kind.call_loss
+    pub fn bootstrap_servers(&self) -> String {
+        match self {
+            Self::Model(model) => model.bootstrap_servers(),
+            Self::CommitLog(_) => commit_log::ADDRESS.into(),
+        }
     }
 
-    pub(super) fn handle_call(&mut self, call: Call) {
-        let time = self.broker_time();
-        self.kind.kafka.handle(call, time);
-        self.poll_brokers();
+    /// Creates a topic, or adds partitions to it.
+    pub fn create_topic(&mut self, topic: &str, partitions: i32, now: i64) {
+        match self {
+            Self::Model(model) => model.create_topic(topic, partitions as usize),
+            Self::CommitLog(log) => log.create_topic(topic, partitions, now),
+        }
     }
 
-    fn poll_brokers(&mut self) {
-        let time = self.broker_time();
-        for reply in self.kind.kafka.poll(time) {
-            if let Some((at, generation, id)) = self.kind.calls.remove(&reply.id)
-                && self.is_running(at, generation)
-            {
-                let reply = if self.is_call_lost() {
-                    timeout(id)
-                } else {
-                    Reply { id, ..reply }
-                };
-                let delay = self.rng.u64(..ms(4));
-                self.after_on(delay, at, Event::Input(at, Input::Kafka(reply)));
+    /// Appends a batch durably.
+    pub fn append(&mut self, topic: &str, index: i32, records: &[NewRecord<'_>], now: i64) {
+        let batch = build_batch(records, ProducerStamp::NONE);
+        match self {
+            Self::Model(model) => {
+                model.append_batch(topic, index, batch);
+            }
+            Self::CommitLog(log) => log.append(topic, index, batch, now),
+        }
+    }
+
+    /// What a `read_committed` consumer gets from an offset on, if the partition exists.
+    pub fn read(&mut self, topic: &str, index: i32, from: i64) -> Option<RecordPage> {
+        match self {
+            Self::Model(model) => Some(RecordPage::fetched(from, model.fetch(topic, index, from)?)),
+            Self::CommitLog(log) => log
+                .broker
+                .browse(topic, index, Some(from), i64::MAX, 1 << 20)
+                .ok(),
+        }
+    }
+
+    pub fn group_offset(&self, group: &str, topic: &str, index: i32) -> Option<i64> {
+        match self {
+            Self::Model(model) => model
+                .group_offsets(group)?
+                .get(&(topic.to_owned(), index))
+                .copied(),
+            Self::CommitLog(log) => {
+                let mut offsets = log.broker.committed_offsets();
+                offsets
+                    .find(|it| (it.0, it.1, it.2) == (group, topic, index))
+                    .map(|it| it.3)
             }
         }
     }
-}
 
-fn timeout(id: u64) -> Reply {
-    Reply {
-        id,
-        result: Err(Error::Unavailable("the request timed out".into())),
+    /// Starts a call, whose ID must be unique and positive. [`Self::poll`] returns the reply.
+    pub fn handle(&mut self, call: Call, now: i64) {
+        match self {
+            Self::Model(model) => model.handle(call, now),
+            Self::CommitLog(log) => log.handle(call.id, &call.frame, now),
+        }
+    }
+
+    pub fn poll(&mut self, now: i64) -> Vec<Reply> {
+        match self {
+            Self::Model(model) => model.poll(now),
+            Self::CommitLog(log) => log.poll(now),
+        }
+    }
+
+    /// Whether writes wait for [`Self::flush`].
+    pub fn is_dirty(&self) -> bool {
+        matches!(self, Self::CommitLog(log) if log.broker.is_dirty())
+    }
+
+    pub fn flush(&mut self, now: i64) {
+        if let Self::CommitLog(log) = self {
+            log.flush(now);
+        }
     }
 }

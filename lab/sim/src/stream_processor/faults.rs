@@ -1,52 +1,69 @@
 //! The faults of a run, including those of volumes and brokers.
 
 use fastrand::Rng;
+use quorate_kafka::NewRecord;
 use quorate_store::MapStore;
+use quorate_stream_processor_core::connectors::SINK_SHARDS;
 
-use super::parameters::{NODES, Parameters};
-use super::state::{BROKERS, Event, StreamProcessor, World};
+use super::brokers::{Brokers, MODEL_BROKERS};
+use super::parameters::{JOB_NAME, NODES, Parameters};
+use super::state::{Event, StreamProcessor, World};
 use super::volumes::SHARED;
-use crate::harness::Nemesis;
-use crate::queue::ms;
+use crate::harness::{FaultMix, Nemesis, draw_run_length};
+use crate::queue::{Time, ms};
+
+/// Longer than a failure takes to detect.
+const MAX_FAULT: Time = ms(700);
 
 pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamProcessor> {
-    let interval = ms(rng.u64(80..400));
-    let (is_planned, has_faulty_volume) =
-        (!parameters.has_failures, parameters.faulty_volume.is_some());
-    let mut draw = || parameters.has_failures && rng.bool();
+    let interval = ms(rng.u64(80..300));
+    let duration = draw_run_length(rng, ms(1200));
+    let mix = FaultMix::draw(rng);
+    let mut draw = |is_allowed: bool| is_allowed && mix.enables(rng);
+    let Parameters {
+        has_failures,
+        has_silence,
+        ..
+    } = *parameters;
+    // The first events of a new partition could be late.
+    let can_grow = parameters.script.event_time_queries().next().is_none();
     Nemesis {
         faults: vec![
-            (5, is_planned || draw(), World::scale_job),
-            (3, is_planned || draw(), World::drain_member),
-            (1, is_planned || draw(), World::transfer_leadership),
-            (1, draw(), World::edit_script),
-            (4, draw(), World::crash),
-            (1, draw(), World::outage),
-            (3, draw(), World::pause),
-            (2, draw(), World::partition),
-            (1, draw(), World::cut_one_way),
-            (2, draw(), World::delay_one_way),
-            (1, draw(), World::slow_disk),
-            (1, draw(), World::fill_volume),
-            (1, draw(), World::hide_checkpoints),
-            (2, has_faulty_volume, World::damage_volume),
-            (2, draw(), World::fail_broker),
+            (5, !has_failures || draw(true), World::scale_job),
+            (3, !has_failures || draw(true), World::drain_member),
+            (1, draw(true), World::transfer_leadership),
+            (1, draw(true), World::rebalance_job),
+            (1, draw(can_grow), World::add_partition),
+            (
+                3,
+                parameters.restores_savepoint || draw(true),
+                World::request_savepoint,
+            ),
+            (2, draw(has_failures), World::edit_script),
+            (4, draw(has_failures) || draw(has_failures), World::crash),
+            (1, draw(has_failures), World::outage),
+            (4, draw(has_silence), World::pause),
+            (2, draw(has_silence), World::partition),
+            (1, draw(has_silence), World::cut_one_way),
+            (2, draw(has_silence), World::delay_one_way),
+            (1, draw(has_failures), World::slow_disk),
+            (1, draw(has_failures), World::fill_volume),
+            (1, draw(has_failures), World::hide_checkpoints),
+            (2, parameters.faulty_volume.is_some(), World::damage_volume),
+            (3, draw(has_failures), World::fail_broker),
+            (3, draw(has_failures), World::delay_calls),
+            (1, draw(has_failures), World::outlast_producers),
         ],
-        duration: ms(4000),
+        start: ms(300),
+        duration,
         interval,
-        max_downtime: ms(1200),
-        max_pause: ms(1500),
-        ..Nemesis::default()
+        max_downtime: MAX_FAULT,
+        max_partition: MAX_FAULT,
+        max_pause: MAX_FAULT,
     }
 }
 
 impl World {
-    pub(super) fn erase_volume(&mut self, at: usize) {
-        self.kind.volumes.state[at] = MapStore::default();
-        let files = std::mem::take(&mut *self.kind.volumes.files[at].files());
-        self.kind.lost_copies.extend(files.into_keys());
-    }
-
     /// A member loses its local state, and its files are lost or corrupt.
     fn damage_volume(&mut self, _: usize) {
         let at = self
@@ -57,7 +74,7 @@ impl World {
         self.crash(at);
         if self.rng.bool() {
             self.counters.add("lost volumes");
-            return self.erase_volume(at);
+            return self.kind.volumes.erase(at);
         }
         self.kind.volumes.state[at] = MapStore::default();
         for content in self.kind.volumes.files[at].files().values_mut() {
@@ -87,29 +104,67 @@ impl World {
     }
 
     fn fail_broker(&mut self, _: usize) {
-        self.counters.add("broker failovers");
         self.heal_brokers();
-        let broker = self.rng.i32(0..BROKERS);
-        match self.rng.u8(..4) {
-            0 => self.kind.kafka.isolate_broker(broker),
-            1 => {
-                // As if the job had been down for a week.
-                self.counters
-                    .add("outages that outlast transactions and producer IDs");
-                (0..NODES).for_each(|at| self.crash(at));
-                self.kind.kafka.expire_producers();
+        let now = self.broker_time();
+        match &mut self.kind.brokers {
+            Brokers::CommitLog(log) => {
+                self.counters.add("power losses of CommitLog");
+                log.lose_power(now, &mut self.rng);
             }
-            _ => self.kind.kafka.stop_broker(broker),
+            Brokers::Model(model) => {
+                self.counters.add("broker failovers");
+                let broker = self.rng.i32(0..MODEL_BROKERS);
+                // The partitions of a stale leader would look idle.
+                if self.rng.bool() && !self.kind.parameters.script.has_idle_partition {
+                    model.isolate_broker(broker);
+                } else {
+                    model.stop_broker(broker);
+                }
+                self.heal_later(Event::HealBrokers);
+            }
         }
-        self.heal_later(Event::HealBrokers);
+    }
+
+    /// A member's requests reach the brokers late, possibly after those of its successor.
+    fn delay_calls(&mut self, at: usize) {
+        self.counters.add("delayed links to the brokers");
+        self.kind.calls_delayed_until[at] = self.now() + self.rng.u64(..MAX_FAULT);
+    }
+
+    /// As if the job had been down for a week, while others wrote to a shard's progress partition.
+    fn outlast_producers(&mut self, _: usize) {
+        (0..NODES).for_each(|at| self.crash(at));
+        if let Brokers::Model(model) = &mut self.kind.brokers {
+            self.counters
+                .add("outages that outlast transactions and producer IDs");
+            model.expire_producers();
+        }
+        let now = self.broker_time();
+        let topic = format!("{JOB_NAME}.progress");
+        let shard = self.rng.i32(0..SINK_SHARDS as i32);
+        if self.kind.brokers.read(&topic, shard, 0).is_some() {
+            let record = NewRecord {
+                timestamp: now,
+                key: Some(b"other"),
+                value: Some(b"1"),
+            };
+            self.kind.brokers.append(&topic, shard, &[record; 256], now);
+        }
     }
 
     pub(super) fn heal_brokers(&mut self) {
-        (0..BROKERS).for_each(|broker| self.kind.kafka.start_broker(broker));
+        if let Brokers::Model(model) = &mut self.kind.brokers {
+            (0..MODEL_BROKERS).for_each(|broker| model.start_broker(broker));
+        }
+    }
+
+    pub(super) fn heal_volumes(&mut self) {
+        self.kind.volumes.full = None;
+        self.kind.volumes.is_hidden = false;
     }
 
     fn heal_later(&mut self, event: Event) {
-        let delay = self.rng.u64(..ms(1200));
+        let delay = self.rng.u64(..MAX_FAULT);
         self.after(delay, event);
     }
 }

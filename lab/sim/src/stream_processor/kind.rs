@@ -2,17 +2,18 @@
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_kafka_client::fake::FakeCluster;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_stream_processor_core::coordinator::Output;
 use quorate_stream_processor_core::{Coordinator, FEATURE_LEVEL, Input, Machine, describe_message};
 use quorate_wire::stream_processor::{self as wire, Job};
 
+use super::brokers::Brokers;
 use super::faults::nemesis;
 use super::oracle::Oracle;
-use super::parameters::{NODES, Parameters, SCRIPT, VOTERS};
+use super::parameters::{NODES, Parameters, Slow, VOTERS};
+use super::queries::Query;
 use super::state::{
-    BROKERS, CHECKPOINT, COMMIT, Event, MOVE, Process, RESTORE, StreamProcessor, World,
+    CHECKPOINT, COMMIT, COMPACTION, Event, MOVE, Process, RESTORE, StreamProcessor, World,
 };
 use crate::harness::{
     Config, DataShape, ELECTION, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
@@ -26,7 +27,7 @@ impl Kind for StreamProcessor {
     const COVERAGE: &[&str] = &[
         "checkpoints aborted",
         "compactions",
-        "copies compared with the owner's",
+        "copies compared with the checkpoint",
         "paused owners replaced",
         "members removed",
         "planned restarts",
@@ -37,12 +38,18 @@ impl Kind for StreamProcessor {
         "broker failovers",
         "broker requests that arrive after their timeout",
         "undecodable records",
+        "power losses of CommitLog",
+        "topics created after the job",
+        "partitions added",
+        "savepoints restored",
+        "stops behind published output",
+        "slow runs",
     ];
-    const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, MOVE, RESTORE];
+    const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, COMPACTION, MOVE, RESTORE];
     const GUARANTEES: &[Guarantee] = &[
         ("Exactly once", "duplicate output:", "restores"),
         ("At least once", "lost output:", "at-least-once runs"),
-        ("Order", "out of order:", "runs that check the order"),
+        ("Order", "out of order:", "output records"),
         (
             "Long outage",
             "lost output:",
@@ -68,24 +75,20 @@ impl Kind for StreamProcessor {
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let parameters = Parameters::draw(shape, rng);
-        let mut kafka = FakeCluster::new(BROKERS);
-        kafka.create_topic("events", parameters.partitions);
-        for topic in ["copies", "windows", "histogram"] {
-            kafka.create_topic(topic, rng.usize(1..=3));
-        }
+        let brokers = Brokers::new(parameters.is_on_commit_log, rng);
         let job = Job {
             generation: 1,
             replicas: parameters.draw_replicas(rng),
-            sql: SCRIPT.into(),
-            bootstrap_servers: Some(kafka.bootstrap_servers()),
+            sql: parameters.script.sql(false),
+            bootstrap_servers: Some(brokers.bootstrap_servers()),
             guarantee: if parameters.is_exactly_once {
                 wire::Guarantee::ExactlyOnce
             } else {
                 wire::Guarantee::AtLeastOnce
             },
-            checkpoint_interval_ms: rng.u64(100..400),
+            checkpoint_interval_ms: rng.u64(40..250),
             standby_copies: rng.u32(..2),
-            dead_letter_topic: Some("dead-letters".into()),
+            dead_letter_topic: Some(Query::DeadLetters.topic()),
             ..Job::default()
         };
         let config = Config {
@@ -99,7 +102,11 @@ impl Kind for StreamProcessor {
                 upgrade_at: ms(parameters.upgrade_at_ms.unwrap_or(0)),
                 ..GroupConfig::new(VOTERS, Machine)
             }),
-            recovery_timeout: ms(8000),
+            recovery_timeout: ms(if parameters.slow.is_some() {
+                60_000
+            } else {
+                15_000
+            }),
             description: format!("{parameters:?}"),
         };
         let kind = Self {
@@ -110,8 +117,14 @@ impl Kind for StreamProcessor {
             metadata: Default::default(),
             healed_epoch: 0,
             volumes: Default::default(),
-            lost_copies: Default::default(),
-            kafka,
+            state: Default::default(),
+            worker_ids: Default::default(),
+            brokers,
+            is_flushing: false,
+            calls_delayed_until: [0; NODES],
+            is_producing: false,
+            skipped_ms: 0,
+            restored: None,
             calls: Default::default(),
             last_call: 0,
         };
@@ -124,12 +137,15 @@ impl Kind for StreamProcessor {
             .add_if("at-least-once runs", !world.kind.parameters.is_exactly_once);
         world
             .counters
-            .add_if("runs that check the order", world.kind.oracle.is_ordered);
+            .add_if("slow runs", world.kind.parameters.slow.is_some());
+        if world.kind.parameters.slow == Some(Slow::Links) {
+            world.slow_down(ms(20));
+        }
         for node in &mut world.nodes[VOTERS..] {
             node.is_wanted = false;
         }
+        world.prepare_topics();
         world.reconcile_job();
-        world.produce_backlog();
         world.produce_events();
     }
 
@@ -154,8 +170,10 @@ impl Kind for StreamProcessor {
             Event::Task(at, task) => world.run_stream_task(at, task),
             Event::Call(call) => world.handle_call(call),
             Event::HealBrokers => world.heal_brokers(),
-            Event::HealVolumes => {
-                (world.kind.volumes.full, world.kind.volumes.is_hidden) = (None, false)
+            Event::HealVolumes => world.heal_volumes(),
+            Event::Flush => world.flush_brokers(),
+            Event::Export(at, savepoint, metadata) => {
+                world.export_savepoint(at, &savepoint, &metadata)
             }
         }
     }
@@ -164,7 +182,8 @@ impl Kind for StreamProcessor {
         if world.phase == Phase::Healing {
             return None;
         }
-        world.kind.oracle.check(&world.kind.kafka)
+        world.check_output();
+        world.kind.oracle.missing()
     }
 
     fn lagging(world: &World) -> Option<String> {
@@ -173,9 +192,6 @@ impl Kind for StreamProcessor {
 
     fn audit(world: &mut World, at: usize) {
         world.audit_copies(at);
-        if at == 0 {
-            world.kind.oracle.check(&world.kind.kafka);
-        }
     }
 
     fn max_step_bytes(&self) -> usize {
@@ -187,15 +203,21 @@ impl Kind for StreamProcessor {
     }
 
     fn on_phase(world: &mut World) {
-        world.kind.healed_epoch = world.kind.metadata.checkpoint.epoch;
-        if world.phase == Phase::Draining {
-            world.close_windows();
-            world
-                .counters
-                .add_many("late events", world.kind.oracle.late.len() as u32);
-            world
-                .counters
-                .add_many("undecodable records", world.kind.oracle.undecodable as u32);
+        match world.phase {
+            Phase::Faults => {}
+            Phase::Healing => {
+                world.kind.healed_epoch = world.kind.metadata.checkpoint.epoch;
+                world.kind.calls_delayed_until = [0; NODES];
+                world.heal_brokers();
+                world.heal_volumes();
+            }
+            Phase::Draining => world.close_windows(),
+            Phase::Over => {
+                world.run_restored_job();
+                world
+                    .counters
+                    .add_many("output records", world.kind.oracle.records as u32);
+            }
         }
     }
 

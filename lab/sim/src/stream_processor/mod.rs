@@ -1,27 +1,40 @@
 //! Deterministic simulation of a StreamProcessor under injected faults. It runs the production
-//! workers, operators, connectors and coordinator with a real Raft group, against in-memory brokers.
+//! workers, operators, connectors and coordinator with a real Raft group, against CommitLog or a
+//! model of Kafka.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `parameters` | the random configuration of a run, and its script |
+//! | `parameters`, `script` | the random configuration of a run |
+//! | `queries` | each query's SQL and expected results |
 //! | `state` | the state of a run, and its events |
 //! | `kind` | the connection to the harness |
-//! | `process` | a member's inputs, effects and tasks |
+//! | `process`, `calls` | a member's inputs, effects, tasks and calls to the brokers |
 //! | `volumes` | local state and checkpoint files |
-//! | `brokers` | the producer of the input, and the members' calls |
+//! | `brokers`, `commit_log` | the two types of brokers |
+//! | `producer`, `input` | the input |
 //! | `operator` | edits, scaling and planned restarts |
+//! | `savepoints` | exports and restores |
 //! | `faults` | faults of volumes and brokers |
-//! | `oracle` | compares the committed output with the input |
+//! | `checkpoint` | reads checkpoint files for the checks |
+//! | `oracle` | compares the checkpoints and the committed output with the input |
 //! | `audit` | checks the metadata, the files and the local copies |
 
 mod audit;
 mod brokers;
+mod calls;
+mod checkpoint;
+mod commit_log;
 mod faults;
+mod input;
 mod kind;
 mod operator;
 mod oracle;
 mod parameters;
 mod process;
+mod producer;
+mod queries;
+mod savepoints;
+mod script;
 mod state;
 mod volumes;
 

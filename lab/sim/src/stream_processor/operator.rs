@@ -1,9 +1,10 @@
 //! What the operator does: sends the job, adds and removes members, and restarts them.
 
-use quorate_stream_processor_core::{Input, coordinator};
+use quorate_stream_processor_core::{Input, Request, coordinator};
 use quorate_wire::stream_processor::{JobPhase, JobStatus};
 
-use super::parameters::{EXTRA_INSERT, NODES, SCRIPT, VOTERS};
+use super::parameters::{NODES, VOTERS};
+use super::script::EXTRA_INSERT;
 use super::state::{Event, World};
 use crate::queue::ms;
 
@@ -35,6 +36,12 @@ impl World {
             .is_some_and(|it| it.phase == JobPhase::Stopped);
         self.counters
             .add_if("stops at an unreadable checkpoint", is_stopped);
+        if self
+            .job_status()
+            .is_some_and(|it| it.phase == JobPhase::Running)
+        {
+            self.on_job_running();
+        }
         for at in 0..NODES {
             let node = &mut self.nodes[at];
             if !node.is_wanted && at < self.kind.job.replicas as usize {
@@ -45,7 +52,7 @@ impl World {
                 self.counters
                     .add_if("members removed", node.process.is_some());
                 self.kill(at);
-                self.erase_volume(at);
+                self.kind.volumes.erase(at);
             } else if node
                 .process
                 .as_ref()
@@ -92,11 +99,25 @@ impl World {
     pub(super) fn edit_script(&mut self, _: usize) {
         if self.kind.metadata.is_configured {
             self.kind.job.generation += 1;
+            let parameters = &self.kind.parameters;
+            // A restored job sees only the progress under its own transactional IDs.
+            let sql = parameters
+                .script
+                .sql(self.rng.bool() && !parameters.restores_savepoint);
             self.kind.job.sql = match self.rng.u8(..3) {
-                0 => SCRIPT.into(),
-                1 => [SCRIPT, EXTRA_INSERT].concat(),
-                _ => SCRIPT.replace("SUM(id)", "COUNT(DISTINCT id)"),
+                0 => sql,
+                1 => sql + EXTRA_INSERT,
+                _ => sql.replace("GROUP BY k", "GROUP BY id, k"),
             };
         }
+    }
+
+    /// Ends the probation of the members that have failed.
+    pub(super) fn rebalance_job(&mut self, at: usize) {
+        self.after_on(
+            0,
+            at,
+            Event::Input(at, Input::Request(0, Request::Rebalance)),
+        );
     }
 }

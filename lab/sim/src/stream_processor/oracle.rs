@@ -1,35 +1,283 @@
-//! Computes the script's results from the input, and compares them with the committed output.
+//! Compares the checkpoints and the committed output with the input.
+//!
+//! The output is read before each checkpoint completes. Every exactly-once row must follow from the
+//! input up to the offsets of the checkpoint before, so a row that is published early fails even if
+//! no failure repeats it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_kafka_client::fake::{FakeCluster, FakeRecord};
+use quorate_kafka::Record;
 use serde_json::Value;
 
-use super::parameters::{JOINED_IDS, Parameters, WINDOW_MS};
+use super::brokers::Brokers;
+use super::checkpoint::CheckpointState;
+use super::input::{EVENTS, InputPartition, Offsets, Prefix, VERSIONS};
+use super::parameters::Parameters;
+use super::queries::{Query, Results, Row};
+use super::script::CONSUMER_GROUP;
 
-/// A key and the number of a window.
-type Window = (i64, i64);
+/// Rows of one output partition whose order is promised.
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Sequence {
+    /// See [`super::queries::Order`].
+    Stream(i32),
+    /// The rows of one key in a stream, at any feature level.
+    Key(i32, i64),
+    /// The backlog of all input partitions, and then the other events.
+    Backlog,
+}
 
+/// What has been read from one query's topic.
 #[derive(Default)]
+struct Output {
+    /// The next offset of each partition.
+    offsets: BTreeMap<i32, i64>,
+    /// All rows, or the table of an updating query.
+    rows: BTreeSet<Row>,
+    positions: BTreeMap<(i32, Sequence), i64>,
+}
+
 pub struct Oracle {
-    is_exactly_once: bool,
-    /// Whether every partition's order is promised: nothing repeats, and the level never rises.
-    pub is_ordered: bool,
-    /// The events up to this ID are in time order, which they keep over all input partitions.
-    backlog: i64,
-    /// The key and the input partition of each event.
-    keys: BTreeMap<i64, i64>,
-    partitions: BTreeMap<i64, usize>,
-    /// Events have the IDs from 1 to this.
-    events: i64,
-    counts: BTreeMap<i64, i64>,
-    totals: BTreeMap<Window, i64>,
-    /// A window whose result is committed.
-    closed: Option<Window>,
-    pub late: BTreeSet<i64>,
-    pub undecodable: usize,
+    parameters: Parameters,
+    pub input: Vec<InputPartition>,
+    /// One for each query.
+    outputs: Vec<Output>,
+    /// The offsets of the last checkpoint, and of the last one at feature level 1.
+    pub checkpointed: Offsets,
+    unordered: Offsets,
+    /// The offsets of the savepoint from which the job continues.
+    restored: Offsets,
+    /// The latest result of [`Query::Tumble`].
+    pub closed_window: Option<Row>,
     /// Whether there was more than one attempt.
     pub has_restarted: bool,
+    /// Number of output records so far.
+    pub records: usize,
+}
+
+impl Oracle {
+    pub fn new(parameters: &Parameters) -> Self {
+        Self {
+            parameters: parameters.clone(),
+            input: Vec::new(),
+            outputs: parameters
+                .script
+                .queries
+                .iter()
+                .map(|_| Output::default())
+                .collect(),
+            checkpointed: Offsets::new(),
+            unordered: Offsets::new(),
+            restored: Offsets::new(),
+            closed_window: None,
+            has_restarted: false,
+            records: 0,
+        }
+    }
+
+    pub fn end_offsets(&self) -> Offsets {
+        self.input.iter().map(|it| it.records.len()).collect()
+    }
+
+    fn results(&self, query: Query, offsets: &[usize]) -> Results {
+        let [events, versions] = [EVENTS, VERSIONS].map(|it| Prefix::new(&self.input, offsets, it));
+        query.results(&events, &versions, self.parameters.script.size_ms)
+    }
+
+    fn may_repeat(&self) -> bool {
+        self.has_restarted && !self.parameters.is_exactly_once
+    }
+
+    /// The offsets in a checkpoint. Each must have the watermark of the records before it.
+    pub fn offsets_of(&self, state: &CheckpointState) -> Offsets {
+        let sources = state.sources();
+        let offset_of = |partition: &InputPartition| {
+            let id = (partition.topic, partition.index);
+            let mut stored = sources
+                .iter()
+                .filter(|(topic, it)| (topic.as_str(), it.index) == id);
+            let Some((_, first)) = stored.next() else {
+                return 0;
+            };
+            assert!(stored.next().is_none(), "{id:?} is in two key groups");
+            let offset = first.next as usize;
+            assert!(
+                offset <= partition.records.len(),
+                "the checkpoint is past the end of {id:?}"
+            );
+            assert_eq!(
+                first.watermark,
+                partition.watermark_before(offset),
+                "wrong watermark of {id:?} at offset {offset}"
+            );
+            offset
+        };
+        self.input.iter().map(offset_of).collect()
+    }
+
+    /// Follows a completed checkpoint. `is_ordered` is whether its epoch had feature level 2.
+    pub fn on_checkpoint(&mut self, state: &CheckpointState, is_ordered: bool) {
+        let offsets = self.offsets_of(state);
+        assert!(
+            self.checkpointed
+                .iter()
+                .zip(&offsets)
+                .all(|(old, new)| old <= new),
+            "the checkpoint's offsets fall from {:?} to {offsets:?}",
+            self.checkpointed
+        );
+        if !is_ordered {
+            self.unordered.clone_from(&offsets);
+        }
+        self.checkpointed = offsets;
+    }
+
+    /// Whether rows follow from the input behind these offsets.
+    pub fn has_output_after(&self, offsets: &[usize]) -> bool {
+        self.parameters.script.queries.iter().any(|query| {
+            let all = self.results(*query, &self.checkpointed);
+            !all.keys().eq(self.results(*query, offsets).keys())
+        })
+    }
+
+    /// Expects the output behind a savepoint's offsets once more.
+    pub fn rewind(&mut self, offsets: Offsets) {
+        for (at, query) in self.parameters.script.queries.iter().enumerate() {
+            self.outputs[at].positions.clear();
+            if *query == Query::Projection {
+                self.outputs[at].rows = self.results(*query, &offsets).into_keys().collect();
+            } else if !query.is_updating() {
+                // Timers and paused work in the savepoint may still emit earlier rows.
+                self.outputs[at].rows.clear();
+            }
+        }
+        self.checkpointed.clone_from(&offsets);
+        self.unordered.clone_from(&offsets);
+        self.restored = offsets;
+    }
+
+    /// Asserts that the consumer group is not ahead of the checkpoint.
+    pub fn check_group(&self, brokers: &Brokers) {
+        for (partition, offset) in self.input.iter().zip(&self.checkpointed) {
+            let committed = brokers.group_offset(CONSUMER_GROUP, partition.topic, partition.index);
+            assert!(
+                committed <= Some(*offset as i64),
+                "the group has offset {committed:?}, and the checkpoint {offset}"
+            );
+        }
+    }
+
+    /// Reads the new output, and panics if it is wrong. `is_ordered` is whether the current epoch
+    /// has feature level 2.
+    pub fn read_output(&mut self, brokers: &mut Brokers, is_ordered: bool) {
+        for at in 0..self.outputs.len() {
+            let query = self.parameters.script.queries[at];
+            let topic = query.topic();
+            let output = &mut self.outputs[at];
+            let mut appended = Vec::new();
+            for index in 0..self.parameters.output_partitions {
+                let offset = output.offsets.entry(index).or_default();
+                let page = brokers
+                    .read(&topic, index, *offset)
+                    .expect("the topic is readable");
+                let end = page.records(|record| {
+                    self.records += 1;
+                    if query.is_updating() {
+                        let key = number(&parse(record.key.expect("an upsert has a key"))["k"]);
+                        output.rows.retain(|row| row[0] != key);
+                        output.rows.extend(decode(record));
+                    } else {
+                        appended.push((index, decode(record).expect("the topic is append-only")));
+                    }
+                    true
+                });
+                assert!(end.next >= *offset, "lost output: {topic} has shrunk");
+                *offset = end.next;
+            }
+            if !appended.is_empty() {
+                self.check_rows(at, appended, is_ordered);
+            }
+        }
+    }
+
+    fn check_rows(&mut self, at: usize, rows: Vec<(i32, Row)>, is_ordered: bool) {
+        let Parameters {
+            script,
+            is_exactly_once,
+            backlog,
+            ..
+        } = &self.parameters;
+        let query = script.queries[at];
+        let offsets = if *is_exactly_once {
+            self.checkpointed.clone()
+        } else {
+            self.end_offsets()
+        };
+        let allowed = self.results(query, &offsets);
+        let unordered = self.results(query, &self.unordered);
+        let may_repeat = self.may_repeat();
+        let output = &mut self.outputs[at];
+        for (partition, row) in rows {
+            let Some(order) = allowed.get(&row) else {
+                assert!(
+                    query != Query::DeadLetters || row[0] != 0,
+                    "wrongly late: event {}",
+                    row[1]
+                );
+                panic!(
+                    "wrong result: {row:?} of {query:?} does not follow from the input up to {offsets:?}"
+                );
+            };
+            let is_new = output.rows.insert(row);
+            if may_repeat {
+                continue;
+            }
+            assert!(is_new, "duplicate output: {row:?} of {query:?}");
+            let mut advance = |sequence: Sequence, position: i64| {
+                let before = output.positions.insert((partition, sequence), position);
+                assert!(
+                    before <= Some(position),
+                    "out of order: {row:?} of {query:?} has position {position}, after {before:?}"
+                );
+            };
+            if script.has_keyed_sinks {
+                advance(Sequence::Key(order.stream, row[0]), order.position);
+            }
+            if is_ordered && !unordered.contains_key(&row) {
+                advance(Sequence::Stream(order.stream), order.position);
+                if query == Query::Projection {
+                    advance(Sequence::Backlog, order.position.min(backlog + 1));
+                }
+            }
+            if query == Query::Tumble {
+                self.closed_window = Some(row);
+            }
+        }
+    }
+
+    /// Describes what is missing from the output that has been read.
+    pub fn missing(&self) -> Option<String> {
+        let end = self.end_offsets();
+        if self.checkpointed != end {
+            return Some(format!(
+                "the checkpoint has the offsets {:?} of {end:?}",
+                self.checkpointed
+            ));
+        }
+        let mut outputs = self.parameters.script.queries.iter().zip(&self.outputs);
+        outputs.find_map(|(query, Output { rows, .. })| {
+            let mut expected = self.results(*query, &end).into_keys();
+            if query.is_updating() {
+                let table = BTreeSet::from_iter(expected);
+                // A delayed write of an earlier attempt can replace a newer value.
+                return (*rows != table && !self.may_repeat())
+                    .then(|| format!("wrong result: {query:?} is {rows:?}, not {table:?}"));
+            }
+            let earlier = self.results(*query, &self.restored);
+            let lost = expected.find(|row| !rows.contains(row) && !earlier.contains_key(row))?;
+            Some(format!("lost output: {lost:?} of {query:?}"))
+        })
+    }
 }
 
 fn parse(bytes: &[u8]) -> Value {
@@ -40,154 +288,18 @@ fn number(value: &Value) -> i64 {
     value.as_i64().expect("the column is a number")
 }
 
-/// The committed rows of a topic, with their partitions.
-fn rows(kafka: &FakeCluster, topic: &str) -> Vec<(i32, Value)> {
-    let row = |it: &FakeRecord| {
-        let value = it.value.as_ref().expect("the topic is append-only");
-        (it.partition, parse(value))
-    };
-    kafka.read_committed(topic).iter().map(row).collect()
-}
-
-/// Asserts that a row's position is not below the last one of its stream.
-fn assert_order<S: Ord>(last: &mut BTreeMap<S, i64>, stream: S, position: i64, row: &Value) {
-    let before = last.insert(stream, position);
-    assert!(
-        before <= Some(position),
-        "out of order: {row} after {before:?}"
-    );
-}
-
-impl Oracle {
-    pub fn new(parameters: &Parameters) -> Self {
-        Self {
-            is_exactly_once: parameters.is_exactly_once,
-            is_ordered: parameters.is_exactly_once && parameters.upgrade_at_ms.is_none(),
-            backlog: parameters.backlog,
-            ..Self::default()
-        }
-    }
-
-    /// Notes the input partition of the latest event, unless that is appended already.
-    pub fn on_append(&mut self, partition: usize) {
-        self.partitions.entry(self.events).or_insert(partition);
-    }
-
-    fn record(&mut self, key: i64, time: i64) -> String {
-        self.events += 1;
-        self.keys.insert(self.events, key);
-        *self.counts.entry(key).or_default() += 1;
-        format!(r#"{{"id":{},"k":{key},"ms":{time}}}"#, self.events)
-    }
-
-    pub fn event(&mut self, key: i64, time: i64) -> String {
-        *self.totals.entry((key, time / WINDOW_MS)).or_default() += self.events + 1;
-        self.record(key, time)
-    }
-
-    /// An event for a closed window. At least once, a replay could open that window again.
-    pub fn late_event(&mut self) -> Option<String> {
-        let (key, window) = self.closed.filter(|_| self.is_exactly_once)?;
-        self.late.insert(self.events + 1);
-        Some(self.record(key, window * WINDOW_MS))
-    }
-
-    /// An event whose window never closes.
-    pub fn final_event(&mut self) -> String {
-        self.record(0, 1 << 40)
-    }
-
-    pub fn undecodable_record(&mut self) -> String {
-        self.undecodable += 1;
-        "not JSON".into()
-    }
-
-    /// Panics on wrong output. Returns what is still missing.
-    pub fn check(&mut self, kafka: &FakeCluster) -> Option<String> {
-        let is_exactly_once = self.is_exactly_once;
-        let once = |is_new: bool, row: &Value| {
-            assert!(is_new || !is_exactly_once, "duplicate output: {row}")
-        };
-        let (mut copies, mut late, mut undecodable) =
-            (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
-        let mut last_ids = BTreeMap::new();
-        let mut last_of_backlog = BTreeMap::new();
-        for (partition, row) in rows(kafka, "copies") {
-            let id = number(&row["id"]);
-            once(copies.insert(id), &row);
-            if self.is_ordered {
-                assert_order(&mut last_ids, (self.partitions[&id], partition), id, &row);
-                let position = id.min(self.backlog + 1);
-                assert_order(&mut last_of_backlog, partition, position, &row);
-            }
-        }
-        let mut pairs = BTreeSet::new();
-        for (_, row) in rows(kafka, "pairs") {
-            let [a, b] = ["a", "b"].map(|column| number(&row[column]));
-            assert_eq!(self.keys[&a], self.keys[&b], "wrong result: {row}");
-            once(pairs.insert((a, b)), &row);
-        }
-        let joined = JOINED_IDS.iter().filter_map(|id| self.keys.get(id));
-        let all_pairs: i64 = joined.map(|key| self.counts[key]).sum();
-        for (_, row) in rows(kafka, "dead-letters") {
-            if row["reason"] == "late" {
-                let id = number(&row["row"]["id"]);
-                assert!(self.late.contains(&id), "wrongly late: {row}");
-                once(late.insert(id), &row);
-            } else {
-                once(
-                    undecodable.insert((number(&row["partition"]), number(&row["offset"]))),
-                    &row,
-                );
-            }
-        }
-        let mut windows = BTreeSet::new();
-        let mut last_windows = BTreeMap::new();
-        for (partition, row) in rows(kafka, "windows") {
-            let window = (number(&row["k"]), number(&row["ms"]) / WINDOW_MS);
-            assert_eq!(
-                Some(&number(&row["total"])),
-                self.totals.get(&window),
-                "wrong result: {row}"
-            );
-            once(windows.insert(window), &row);
-            if is_exactly_once {
-                // Each key keeps its order even while the feature level rises.
-                let key = (!self.is_ordered).then_some(window.0);
-                assert_order(&mut last_windows, (partition, key), window.1, &row);
-            }
-            self.closed = Some(window);
-        }
-        let counts = [
-            ("events", copies.len(), self.events as usize),
-            ("windows", windows.len(), self.totals.len()),
-            ("pairs", pairs.len(), all_pairs as usize),
-            ("late events", late.len(), self.late.len()),
-            ("undecodable records", undecodable.len(), self.undecodable),
-        ];
-        let missing = counts.iter().find(|(_, found, expected)| found != expected);
-        let missing = missing
-            .map(|(what, found, expected)| format!("lost output: {found} of {expected} {what}"));
-        missing.or_else(|| self.check_histogram(kafka))
-    }
-
-    fn check_histogram(&self, kafka: &FakeCluster) -> Option<String> {
-        if self.has_restarted && !self.is_exactly_once {
-            // A delayed write of an earlier attempt can replace a newer value.
-            return None;
-        }
-        let (mut found, mut expected) = (BTreeMap::new(), BTreeMap::new());
-        for record in kafka.read_committed("histogram") {
-            let key = number(&parse(&record.key.expect("an upsert has a key"))["n"]);
-            match record.value {
-                Some(value) => found.insert(key, number(&parse(&value)["total"])),
-                None => found.remove(&key),
-            };
-        }
-        for count in self.counts.values() {
-            *expected.entry(*count).or_default() += 1;
-        }
-        (found != expected)
-            .then(|| format!("wrong result: the histogram is {found:?}, not {expected:?}"))
-    }
+/// `None` for a tombstone.
+fn decode(record: &Record<'_>) -> Option<Row> {
+    let row = parse(record.value?);
+    Some(match row["reason"].as_str() {
+        None => ["k", "a", "b"].map(|column| number(&row[column])),
+        Some("late") => [
+            0,
+            row["row"]["id"]
+                .as_i64()
+                .unwrap_or_else(|| panic!("wrongly late: {row}")),
+            0,
+        ],
+        Some(_) => [1, number(&row["partition"]), number(&row["offset"])],
+    })
 }

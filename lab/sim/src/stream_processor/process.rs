@@ -1,5 +1,6 @@
 //! A member's inputs, effects and tasks.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -9,7 +10,8 @@ use quorate_stream_processor_core::{
     Coordinator, Effect, Input, Notice, Now, Task, Worker, coordinator,
 };
 
-use super::parameters::{NODES, VOTERS};
+use super::audit::barrier_operation;
+use super::parameters::{NODES, Slow, VOTERS};
 use super::state::{Event, Process, World};
 use super::volumes::{Access, SHARED};
 use crate::harness::{Phase, metered};
@@ -22,6 +24,7 @@ impl World {
             .parameters
             .member_config(&self.nodes[at].name, self.rng.u64(..));
         Process {
+            incarnation: config.incarnation,
             coordinator: (at < VOTERS).then(|| Driver::new(Coordinator::new(config.clone()))),
             worker: Worker::new(config, Arc::new(self.kind.volumes.state[at].clone())),
             status: None,
@@ -30,7 +33,8 @@ impl World {
     }
 
     fn worker_at(&mut self, at: usize) -> (&mut Worker, Now) {
-        let unix_ms = self.nodes[at].clock.wall(self.now()).as_millis() as i64;
+        let unix_ms =
+            self.nodes[at].clock.wall(self.now()).as_millis() as i64 + self.kind.skipped_ms;
         let now = Now {
             monotonic: self.clock(at),
             unix_ms,
@@ -81,7 +85,9 @@ impl World {
                         format!("n-{at}: {notice:?}")
                     });
                 }
-                Effect::Schema(_) | Effect::Response(..) | Effect::Rows(..) => {
+                Effect::Response(id, Ok(response)) => self.on_worker_response(at, id, response),
+                Effect::Response(_, Err(_)) => self.counters.add("failed requests"),
+                Effect::Schema(_) | Effect::Rows(..) => {
                     unreachable!("nothing asks for it")
                 }
             }
@@ -98,11 +104,12 @@ impl World {
 
     fn task_delay(&mut self, at: usize) -> u64 {
         let is_slow = self.nodes[at].disk.slow_until > self.now()
+            || self.kind.parameters.slow == Some(Slow::Volumes)
             || self.phase == Phase::Faults && self.rng.u8(..40) == 0;
         self.rng.u64(..ms(if is_slow { 150 } else { 4 }))
     }
 
-    pub(super) fn run_stream_task(&mut self, at: usize, task: Task) {
+    pub(super) fn file_access(&self, at: usize) -> Access<'_> {
         let is_reachable = |other: usize| {
             let node = &self.nodes[other];
             other == at
@@ -111,7 +118,7 @@ impl World {
                     && !self.network.is_cut(at, other)
                     && !self.network.is_cut(other, at)
         };
-        let access = Access {
+        Access {
             volumes: &self.kind.volumes,
             own: if self.kind.parameters.shared_checkpoints {
                 SHARED
@@ -119,11 +126,27 @@ impl World {
                 at
             },
             unreachable: (0..NODES).filter(|other| !is_reachable(*other)).collect(),
-        };
+            segments: &self.kind.metadata.segments,
+            calls_before_error: Cell::new(-1),
+        }
+    }
+
+    pub(super) fn run_stream_task(&mut self, at: usize, task: Task) {
+        let failing_call = self.rng.i32(0..32);
+        let access = self.file_access(at);
+        if self.kind.parameters.has_file_errors && self.phase == Phase::Faults {
+            access.calls_before_error.set(failing_call);
+        }
         let state = &self.kind.volumes.state[at];
         let result = task.run(state, &access);
-        if self.rng.u8(..16) == 0 {
+        if self.rng.u8(..8) == 0 {
             state.flush().expect("the store is in memory");
+        }
+        self.audit_copies(at);
+        if let Some(operation) = barrier_operation(&self.kind.metadata) {
+            // A delta may be durable, and the checkpoint is not complete.
+            let peer = self.rng.usize(..VOTERS);
+            self.in_progress(operation, [at, peer]);
         }
         let delay = self.task_delay(at);
         self.after_on(delay, at, Event::Input(at, Input::Done(result)));

@@ -1,22 +1,27 @@
 //! The state of a run, and its events.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use quorate_kafka_client::Call;
-use quorate_kafka_client::fake::FakeCluster;
 use quorate_multi_raft_core::metadata::Driver;
+use quorate_stream_processor_core::embedded::Cluster;
+use quorate_stream_processor_core::savepoint::Savepoint;
 use quorate_stream_processor_core::{Coordinator, Input, Metadata, Task, Worker};
 use quorate_wire::stream_processor::{Job, JobStatus};
 
+use super::brokers::Brokers;
+use super::checkpoint::CheckpointState;
 use super::oracle::Oracle;
-use super::parameters::Parameters;
+use super::parameters::{NODES, Parameters};
 use super::volumes::Volumes;
+use crate::queue::Time;
 
 pub(super) const CHECKPOINT: &str = "faults aimed at a checkpoint";
 pub(super) const COMMIT: &str = "faults aimed at a commit of output";
 pub(super) const MOVE: &str = "faults aimed at a move";
 pub(super) const RESTORE: &str = "faults aimed at a restore";
-pub(super) const BROKERS: i32 = 3;
+pub(super) const COMPACTION: &str = "faults aimed at a new base";
 
 pub(super) type World = crate::harness::World<StreamProcessor>;
 
@@ -27,22 +32,34 @@ pub struct StreamProcessor {
     pub(super) job: Job,
     /// The committed metadata.
     pub(super) metadata: Metadata,
+    /// The state at its checkpoint.
+    pub(super) state: CheckpointState,
+    /// All that the metadata has ever had.
+    pub(super) worker_ids: BTreeSet<u64>,
     /// The last checkpoint when the faults ended.
     pub(super) healed_epoch: u64,
     pub(super) volumes: Volumes,
-    /// The files of which a fault has destroyed a copy.
-    pub(super) lost_copies: BTreeSet<String>,
-    pub(super) kafka: FakeCluster,
+    pub(super) brokers: Brokers,
+    /// Whether an [`Event::Flush`] is scheduled.
+    pub(super) is_flushing: bool,
     /// The node, its generation and its own ID of each call that the brokers have not answered.
     pub(super) calls: BTreeMap<u64, (usize, u64, u64)>,
     pub(super) last_call: u64,
     /// The share of calls and of replies that are lost, in thousandths.
     pub(super) call_loss: u32,
+    pub(super) calls_delayed_until: [Time; NODES],
+    /// Whether the producer has started.
+    pub(super) is_producing: bool,
+    /// How far the members' wall clocks have been set forward.
+    pub(super) skipped_ms: i64,
+    /// A cluster with the last savepoint, and whether its job has a new `reset`.
+    pub(super) restored: Option<(Cluster, bool)>,
     pub(super) oracle: Oracle,
 }
 
 pub(crate) struct Process {
     pub(super) worker: Worker,
+    pub(super) incarnation: u64,
     pub(super) coordinator: Option<Driver<Coordinator>>,
     /// The status of the active coordinator.
     pub(super) status: Option<Box<JobStatus>>,
@@ -56,6 +73,10 @@ pub(crate) enum Event {
     Task(usize, Task),
     /// A call reaches the brokers, even if its sender has died.
     Call(Call),
+    /// The brokers sync their logs.
+    Flush,
+    /// A member copies a savepoint, which it took at this metadata.
+    Export(usize, Savepoint, Arc<Metadata>),
     HealBrokers,
     HealVolumes,
 }

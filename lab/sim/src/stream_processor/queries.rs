@@ -1,0 +1,252 @@
+//! The queries of which a script consists, in SQL and as batch computations over a prefix of the
+//! input. Each writes rows of three numbers to its own topic.
+
+use std::collections::BTreeMap;
+
+use super::input::{Class, Prefix, Record};
+
+/// The columns `k`, `a` and `b`.
+pub type Row = [i64; 3];
+
+/// Where a row belongs in its output partition. Within one `stream`, `position` never falls.
+#[derive(Clone, Copy, Default)]
+pub struct Order {
+    pub stream: i32,
+    pub position: i64,
+}
+
+pub type Results = BTreeMap<Row, Order>;
+
+/// The right input of a join has every so many events. A regular join takes only the first few.
+const JOINED_EVERY: i64 = 4;
+const MAX_JOINED_ID: i64 = 24;
+
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Query {
+    Projection,
+    Tumble,
+    /// A window over the results of another.
+    Rollup,
+    Session,
+    RegularJoin,
+    IntervalJoin,
+    OuterIntervalJoin,
+    WindowJoin,
+    TemporalJoin,
+    /// Two aggregates in a row, which retract rows and delete keys.
+    Histogram,
+    /// An aggregate over an outer join, which retracts its unmatched rows.
+    OuterJoin,
+    /// Not a part of the script: `[0, id, 0]` if late, `[1, partition, offset]` if undecodable.
+    DeadLetters,
+}
+
+impl Query {
+    pub const JOINS: [Self; 6] = [
+        Self::RegularJoin,
+        Self::IntervalJoin,
+        Self::OuterIntervalJoin,
+        Self::WindowJoin,
+        Self::TemporalJoin,
+        Self::OuterJoin,
+    ];
+    pub const AGGREGATES: [Self; 4] = [Self::Tumble, Self::Rollup, Self::Session, Self::Histogram];
+
+    pub fn topic(self) -> String {
+        format!("out_{self:?}").to_lowercase()
+    }
+
+    /// Whether it writes upserts by `k`.
+    pub fn is_updating(self) -> bool {
+        matches!(self, Self::Histogram | Self::OuterJoin)
+    }
+
+    pub fn uses_event_time(self) -> bool {
+        !self.is_updating()
+            && !matches!(
+                self,
+                Self::Projection | Self::RegularJoin | Self::DeadLetters
+            )
+    }
+
+    /// The `SELECT`. `size_ms` is the size of windows, gaps and intervals.
+    pub fn sql(self, size_ms: i64) -> Option<String> {
+        let size = format!("INTERVAL '0.{size_ms:03}' SECOND");
+        let tumble = format!("TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), {size}))");
+        let sums = "k, MIN(ms) AS ms, SUM(id) AS total";
+        let by_window = "GROUP BY k, window_start, window_end";
+        let pairs = "SELECT l.k, l.id, COALESCE(r.id, 0) FROM";
+        let is_joined = format!("MOD(id, {JOINED_EVERY}) = 0");
+        let regular = format!(
+            "JOIN (SELECT * FROM events WHERE {is_joined} AND id <= {MAX_JOINED_ID}) r ON l.k = r.k"
+        );
+        let interval = format!(
+            "JOIN (SELECT * FROM events WHERE {is_joined}) r
+             ON l.k = r.k AND r.ts BETWEEN l.ts - {size} AND l.ts + {size}"
+        );
+        Some(match self {
+            Self::Projection => "SELECT k, id, ms FROM events".into(),
+            Self::Tumble => format!("SELECT {sums} FROM {tumble} {by_window}"),
+            Self::Rollup => format!(
+                "SELECT COUNT(*), MIN(ms), SUM(total)
+                 FROM (SELECT {sums}, window_time AS ts FROM {tumble} {by_window}, window_time)
+                 GROUP BY TUMBLE(ts, {size})"
+            ),
+            Self::Session => format!("SELECT {sums} FROM events GROUP BY k, SESSION(ts, {size})"),
+            Self::RegularJoin => format!("{pairs} events l {regular}"),
+            Self::IntervalJoin => format!("{pairs} events l {interval}"),
+            Self::OuterIntervalJoin => format!("{pairs} events l LEFT {interval}"),
+            Self::WindowJoin => format!(
+                "{pairs} (SELECT * FROM {tumble}) l
+                 LEFT JOIN (SELECT * FROM {tumble} WHERE {is_joined}) r
+                 ON l.k = r.k AND l.window_start = r.window_start AND l.window_end = r.window_end"
+            ),
+            Self::TemporalJoin => format!(
+                "{pairs} events l LEFT JOIN versions FOR SYSTEM_TIME AS OF l.ts AS r ON l.k = r.k"
+            ),
+            Self::Histogram => "SELECT n, COUNT(*), SUM(total)
+                 FROM (SELECT COUNT(*) AS n, SUM(id) AS total FROM events GROUP BY k) GROUP BY n"
+                .into(),
+            Self::OuterJoin => {
+                format!(
+                    "SELECT l.k, COUNT(*), COUNT(r.id) FROM events l LEFT {regular} GROUP BY l.k"
+                )
+            }
+            Self::DeadLetters => return None,
+        })
+    }
+
+    /// The rows that follow from this input, whatever comes after it. For an updating query, its table.
+    pub fn results(self, events: &Prefix, versions: &Prefix, size_ms: i64) -> Results {
+        let rows = events.records.iter().filter(|it| it.is_row());
+        match self {
+            Self::Projection => rows
+                .map(|it| {
+                    (
+                        [it.key, it.id, it.ms],
+                        Order {
+                            stream: it.partition,
+                            position: it.id,
+                        },
+                    )
+                })
+                .collect(),
+            Self::Tumble | Self::Session => self.windows(events, size_ms),
+            Self::Rollup => {
+                let mut windows = BTreeMap::new();
+                for ([_, ms, total], order) in Self::Tumble.windows(events, size_ms) {
+                    let row = windows.entry(order.position).or_insert([0, ms, 0]);
+                    *row = [row[0] + 1, row[1].min(ms), row[2] + total];
+                }
+                windows
+                    .into_iter()
+                    .map(|(time, row)| (row, at(time)))
+                    .collect()
+            }
+            Self::RegularJoin | Self::IntervalJoin | Self::OuterIntervalJoin | Self::WindowJoin => {
+                self.join(events, size_ms)
+            }
+            Self::TemporalJoin => rows
+                .filter(|it| it.ms <= events.watermark.min(versions.watermark))
+                .map(|left| {
+                    let mut newest_first = versions.records.iter().rev();
+                    let version = newest_first.find(|it| it.key == left.key && it.ms <= left.ms);
+                    (
+                        [left.key, left.id, version.map_or(0, |it| it.id)],
+                        at(left.ms),
+                    )
+                })
+                .collect(),
+            Self::Histogram => {
+                let by_key = count_and_sum(rows.map(|it| (it.key, it.id)));
+                count_and_sum(by_key.into_keys().map(|[_, count, total]| (count, total)))
+            }
+            Self::OuterJoin => {
+                let pairs = self.join(events, size_ms).into_keys();
+                count_and_sum(pairs.map(|[key, _, right]| (key, i64::from(right > 0))))
+            }
+            Self::DeadLetters => {
+                let letters = events.records.iter().filter_map(|it| match it.class {
+                    Class::Late => Some([0, it.id, 0]),
+                    Class::Undecodable => Some([1, it.partition.into(), it.offset]),
+                    Class::OnTime | Class::Skipped => None,
+                });
+                letters.map(|row| (row, Order::default())).collect()
+            }
+        }
+    }
+
+    fn windows(self, events: &Prefix, size_ms: i64) -> Results {
+        let mut by_key = BTreeMap::<i64, Vec<(Row, Order)>>::new();
+        for event in events.records.iter().filter(|it| it.class == Class::OnTime) {
+            let windows = by_key.entry(event.key).or_default();
+            let is_session = self == Self::Session;
+            // Sessions that touch are merged.
+            let open =
+                windows.pop_if(|(_, last)| event.ms <= last.position + i64::from(is_session));
+            let [key, first, total] = open.map_or([event.key, event.ms, 0], |(row, _)| row);
+            let last = if is_session {
+                event.ms + size_ms - 1
+            } else {
+                last_of_window(event, size_ms)
+            };
+            windows.push(([key, first, total + event.id], at(last)));
+        }
+        let windows = by_key.into_values().flatten();
+        windows
+            .filter(|(_, last)| last.position <= events.watermark)
+            .collect()
+    }
+
+    fn join(self, events: &Prefix, size_ms: i64) -> Results {
+        let rows = || events.records.iter().filter(|it| it.is_row());
+        let joined: Vec<_> = rows().filter(|it| it.id % JOINED_EVERY == 0).collect();
+        let mut results = Results::new();
+        for left in rows() {
+            let last = last_of_window(left, size_ms);
+            // The other joins leave their order while their work is paused.
+            let (order, emits_unmatched) = match self {
+                Self::WindowJoin if last > events.watermark => continue,
+                Self::WindowJoin => (at(last), true),
+                Self::OuterIntervalJoin => (Order::default(), left.ms + size_ms < events.watermark),
+                _ => (Order::default(), self == Self::OuterJoin),
+            };
+            let of_key = joined.iter().filter(|right| right.key == left.key);
+            let matches = of_key.filter(|right| match self {
+                Self::RegularJoin | Self::OuterJoin => right.id <= MAX_JOINED_ID,
+                Self::WindowJoin => last_of_window(right, size_ms) == last,
+                _ => (left.ms - right.ms).abs() <= size_ms,
+            });
+            let before = results.len();
+            results.extend(matches.map(|right| ([left.key, left.id, right.id], order)));
+            if emits_unmatched && results.len() == before {
+                results.insert([left.key, left.id, 0], order);
+            }
+        }
+        results
+    }
+}
+
+fn at(position: i64) -> Order {
+    Order {
+        stream: 0,
+        position,
+    }
+}
+
+fn last_of_window(event: &Record, size_ms: i64) -> i64 {
+    (event.ms / size_ms + 1) * size_ms - 1
+}
+
+/// Groups values by their keys.
+fn count_and_sum(pairs: impl Iterator<Item = (i64, i64)>) -> Results {
+    let mut groups = BTreeMap::new();
+    for (key, value) in pairs {
+        let row = groups.entry(key).or_insert([key, 0, 0]);
+        *row = [key, row[1] + 1, row[2] + value];
+    }
+    groups
+        .into_values()
+        .map(|row| (row, Order::default()))
+        .collect()
+}

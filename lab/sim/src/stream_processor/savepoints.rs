@@ -1,0 +1,163 @@
+//! Requests checkpoints and savepoints, exports savepoints under faults, and restores one.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use quorate_kafka_client::Reply;
+use quorate_stream_processor_core::embedded::Cluster;
+use quorate_stream_processor_core::savepoint::Savepoint;
+use quorate_stream_processor_core::{
+    Config, Effect, FEATURE_LEVEL, Input, Metadata, Now, Request, Response,
+};
+use quorate_wire::stream_processor::{Job, JobPhase};
+
+use super::checkpoint::CheckpointState;
+use super::state::{Event, World};
+use crate::queue::ms;
+
+/// The time between two polls of a restored job, and how long that job may go without new output.
+const STEP_MS: u64 = 10;
+const RESTORE_TIMEOUT_MS: u64 = 10_000;
+
+impl World {
+    pub(super) fn request_savepoint(&mut self, at: usize) {
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        let known = process.worker.metadata();
+        if known.attempt > 0 && !self.nodes[at].is_paused() {
+            // The ID is the first checkpoint that the member has not seen begin.
+            let epoch = known.checkpoint.epoch + 1 + u64::from(known.barrier.is_some());
+            let request = if self.rng.u8(..4) == 0 {
+                Request::Checkpoint
+            } else {
+                Request::Savepoint
+            };
+            self.step_worker(at, Input::Request(epoch, request));
+        }
+    }
+
+    pub(super) fn on_worker_response(&mut self, at: usize, min_epoch: u64, response: Response) {
+        let completed = self.kind.metadata.checkpoint.epoch;
+        match response {
+            Response::Checkpoint(checkpoint) => assert!(
+                (min_epoch..=completed).contains(&checkpoint.epoch),
+                "the requested checkpoint is {}, not in {min_epoch}..={completed}",
+                checkpoint.epoch
+            ),
+            Response::Savepoint(savepoint) => {
+                let process = self.nodes[at].process.as_ref().expect("the process runs");
+                let metadata = process.worker.metadata().clone();
+                // A long export outlasts a compaction and two cleanups.
+                let max = if self.rng.bool() { 100 } else { 2000 };
+                let delay = self.rng.u64(..ms(max));
+                self.after_on(delay, at, Event::Export(at, savepoint, metadata));
+            }
+            _ => {}
+        }
+    }
+
+    /// Copies a savepoint into a new cluster, which must then have the checkpoint's state.
+    pub(super) fn export_savepoint(
+        &mut self,
+        at: usize,
+        savepoint: &Savepoint,
+        metadata: &Metadata,
+    ) {
+        let parameters = &self.kind.parameters;
+        // A coordinator forgets the pin of a silent member, and does not wait for one that leaves.
+        if !parameters.has_silence && at < parameters.min_replicas as usize {
+            self.kind
+                .volumes
+                .assert_stored(&metadata.segments, "savepoint");
+        }
+        let job = Job {
+            replicas: self.rng.u32(1..=3),
+            checkpoint_interval_ms: 100,
+            reset: if self.rng.u8(..4) > 0 { "restored" } else { "" }.into(),
+            ..metadata.parse_job()
+        };
+        let config = Config {
+            initial_level: FEATURE_LEVEL,
+            ..parameters.member_config("", self.rng.u64(..))
+        };
+        let is_reset = !job.reset.is_empty();
+        let mut cluster = Cluster::new(config, job);
+        if cluster.restore(savepoint, &self.file_access(at)).is_err() {
+            return self.counters.add("failed exports");
+        }
+        self.counters.add("savepoints exported");
+        assert!(
+            CheckpointState::load(cluster.metadata(), &cluster.checkpoints)
+                == CheckpointState::load(metadata, &self.kind.volumes.written),
+            "the savepoint differs from checkpoint {}",
+            savepoint.epoch()
+        );
+        if self.kind.parameters.restores_savepoint {
+            self.kind.restored = Some((cluster, is_reset));
+        }
+    }
+
+    /// Runs a job from the last savepoint, once the first job has ended. With a new `reset` it must
+    /// repeat exactly the later output. Without, it must stop and publish nothing.
+    pub(super) fn run_restored_job(&mut self) {
+        let Some((mut cluster, is_reset)) = self.kind.restored.take() else {
+            return;
+        };
+        let start_ms = self.broker_time();
+        let kind = &mut self.kind;
+        let state_of = |it: &Cluster| CheckpointState::load(it.metadata(), &it.checkpoints);
+        let offsets = kind.oracle.offsets_of(&state_of(&cluster));
+        if is_reset {
+            kind.oracle.rewind(offsets);
+        } else if !kind.oracle.has_output_after(&offsets) {
+            return;
+        }
+        let mut epoch = cluster.metadata().checkpoint.epoch;
+        let mut calls = BTreeMap::new();
+        let mut progress_ms = 0;
+        for elapsed_ms in (0u64..).step_by(STEP_MS as usize) {
+            let unix_ms = start_ms + elapsed_ms as i64;
+            let now = Now {
+                monotonic: Duration::from_millis(elapsed_ms),
+                unix_ms,
+            };
+            for (member, effect) in cluster.poll(now).expect("the state is in memory") {
+                if let Effect::Kafka(mut call) = effect {
+                    kind.last_call += 1;
+                    calls.insert(kind.last_call, (member, call.id));
+                    call.id = kind.last_call;
+                    kind.brokers.handle(call, unix_ms);
+                }
+            }
+            kind.brokers.flush(unix_ms);
+            for reply in kind.brokers.poll(unix_ms) {
+                if let Some((member, id)) = calls.remove(&reply.id) {
+                    cluster.input(member, Input::Kafka(Reply { id, ..reply }));
+                }
+            }
+            let records = kind.oracle.records;
+            kind.oracle.read_output(&mut kind.brokers, true);
+            if kind.oracle.records > records {
+                progress_ms = elapsed_ms;
+            }
+            if !is_reset && cluster.status().phase == JobPhase::Stopped {
+                return self.counters.add("stops behind published output");
+            }
+            if cluster.metadata().checkpoint.epoch > epoch {
+                assert!(is_reset, "a job continues behind its published output");
+                if kind.oracle.missing().is_none() {
+                    return self.counters.add("savepoints restored");
+                }
+                epoch = cluster.metadata().checkpoint.epoch;
+                kind.oracle.on_checkpoint(&state_of(&cluster), true);
+            }
+            assert!(
+                elapsed_ms < progress_ms + RESTORE_TIMEOUT_MS,
+                "liveness: after a restore, {:?}: {:?}",
+                kind.oracle.missing(),
+                cluster.status()
+            );
+        }
+    }
+}
