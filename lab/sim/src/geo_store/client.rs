@@ -9,14 +9,20 @@ use quorate_geo_store_core::node::{Input, RequestId};
 use super::keys;
 use super::keys::Key;
 use super::kind::WRITE;
+use super::liveness::MIN_SUCCESSES;
 use super::state::{Event, Pending, World};
 use crate::harness::Phase;
+use crate::queue::ms;
 
 impl World {
     pub(super) fn schedule_client(&mut self, client: usize) {
         // A request that follows its predecessor at once overtakes replication.
-        let max = if self.rng.u8(..3) == 0 {
+        let state = &self.kind.clients[client];
+        let max = if state.reads_back.is_some() || self.rng.u8(..3) == 0 {
             100
+        } else if self.phase == Phase::Healing && state.successes >= MIN_SUCCESSES {
+            // Recovery mostly waits for timers, and a light load keeps that time cheap.
+            ms(1000)
         } else {
             3 * self.kind.parameters.think_time
         };
@@ -95,13 +101,14 @@ impl World {
 
     /// Draws a request, and adds it to the history unless its key is untyped.
     fn draw_request(&mut self, client: usize) -> (Request, Option<usize>) {
-        if let Some(request) = self.draw_redis(client) {
+        let reads_back = self.kind.clients[client].reads_back.is_some();
+        if !reads_back && let Some(request) = self.draw_redis(client) {
             return (request, None);
         }
-        let (command, index) = match self.rng.u8(..8) {
-            0 => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
-            1 if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
-            2 => {
+        let (command, index) = match (!reads_back).then(|| self.rng.u8(..8)) {
+            Some(0) => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
+            Some(1) if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
+            Some(2) => {
                 let now_ms = self.unix_ms();
                 (self.kind.expiring.draw(now_ms, &mut self.rng), None)
             }
@@ -110,16 +117,16 @@ impl World {
                 Some(self.kind.history.len() - 1),
             ),
         };
-        let write = [
-            WriteLevel::One,
-            WriteLevel::One,
-            WriteLevel::Quorum,
-            WriteLevel::Quorum,
-            WriteLevel::All,
-        ];
+        let write = match self.rng.u8(..16) {
+            0 => WriteLevel::MajorityRegions,
+            1 => WriteLevel::AllRegions,
+            2 | 3 => WriteLevel::All,
+            4..10 => WriteLevel::Quorum,
+            _ => WriteLevel::One,
+        };
         let request = Request {
             command,
-            write: write[self.rng.usize(..write.len())],
+            write,
             read: if self.rng.u8(..3) == 0 {
                 ReadLevel::Quorum
             } else {
@@ -138,14 +145,17 @@ impl World {
             kind.active_keys[slot] = kind.keys.len();
             kind.keys.push(Key::draw(kind.keys.len(), rng));
         }
-        let number = if rng.u8(..8) == 0 {
+        let reads_back = kind.clients[client].reads_back.take();
+        let number = if let Some(written) = reads_back {
+            self.counters.add("reads right after an own write");
+            written
+        } else if rng.u8(..8) == 0 {
             rng.usize(..kind.keys.len())
         } else {
             kind.active_keys[slot]
         };
         let key = &mut kind.keys[number];
-        let (update, write) = rng
-            .bool()
+        let (update, write) = (reads_back.is_none() && rng.u8(..3) > 0)
             .then(|| key.draw_update(now_ms, rng))
             .flatten()
             .unzip();
@@ -186,11 +196,11 @@ impl World {
         let pending = self.kind.pending.remove(&id).filter(|it| it.at == at);
         let pending =
             pending.unwrap_or_else(|| panic!("n-{at} responds to {id}, which is not pending"));
-        self.schedule_client(pending.client);
         match result {
             Ok(response) => self.on_success(&pending, response),
             Err(error) => self.on_error(&pending, &error),
         }
+        self.schedule_client(pending.client);
     }
 
     fn on_success(&mut self, pending: &Pending, response: Response) {
@@ -200,6 +210,9 @@ impl World {
             request,
             ..
         } = pending;
+        if let Some(token) = &response.session {
+            self.check_session(pending, token);
+        }
         let state = &mut self.kind.clients[*client];
         state.successes += 1;
         if matches!(request.command, Command::Redis(_)) {
@@ -254,6 +267,7 @@ impl World {
         if let Some(read) = &operation.read
             && !pending.stable_tags.is_empty()
             && !has_losses
+            && !self.kind.has_old_disk
         {
             assert!(
                 read.is_superset(&pending.stable_tags),
@@ -274,17 +288,13 @@ impl World {
             operation.is_exempt_from_session,
         );
 
-        let (Some(Update::Add(_, tag)), true) = (&operation.update, key.only_grows()) else {
-            return;
-        };
-        let (tag, number, has_quorum) = (
-            *tag,
-            operation.key as usize,
-            operation.write_quorum.is_some(),
-        );
-        if quorum_id.is_some() && self.rng.u8(..4) == 0 {
-            self.check_durability(region, number, tag, request.write);
-            self.counters.add("durability checks");
+        if request.is_write() && self.rng.u8(..3) == 0 {
+            self.kind.clients[*client].reads_back = Some(operation.key as usize);
+        }
+        let only_grows = key.only_grows();
+        let has_quorum = operation.write_quorum.is_some();
+        if quorum_id.is_some() {
+            self.check_durability(region, index, request.write);
         }
         // A retry counts once if it is certain to see the first attempt: through the session, or through a quorum.
         let parameters = &self.kind.parameters;
@@ -300,6 +310,7 @@ impl World {
             )
         };
         if is_visible
+            && only_grows
             && !parameters.lost_disks
             && !parameters.old_disks
             && request.operations().any(is_idempotent)

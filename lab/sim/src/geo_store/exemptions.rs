@@ -14,11 +14,6 @@ impl World {
         let Some(process) = &self.nodes[at].process else {
             return;
         };
-        for (partition, updates) in (0..).zip(&mut self.kind.updates) {
-            updates
-                .stable
-                .join(process.node.partition_status(partition).stable);
-        }
         let has_stable = |node: usize, partition: usize| {
             self.kind.machines[node].disk.versions[partition]
                 .dominates(&self.kind.updates[partition].stable)
@@ -91,7 +86,10 @@ impl World {
             has_dropped |= !version.dominates(old);
             for Dot { actor, seq } in version.dots() {
                 let new = updates.all.get(actor) + 1..=seq;
-                updates.dots.extend(new.map(|seq| Dot { actor, seq }));
+                for dot in new.map(|seq| Dot { actor, seq }) {
+                    updates.dots.push(dot);
+                    updates.contexts.insert(dot, version.clone());
+                }
             }
             updates.all.join(version);
             updates.stored_by[at].join(version);

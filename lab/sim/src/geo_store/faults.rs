@@ -34,7 +34,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
         max_downtime: parameters.max_outage,
         max_partition: parameters.max_outage,
         max_pause: parameters.max_outage,
-        ..Nemesis::default()
+        start: ms(400),
     }
 }
 
@@ -99,6 +99,7 @@ impl World {
         {
             Some(backup) => {
                 self.counters.add("old disks restored");
+                self.kind.has_old_disk = true;
                 let disk = backup.backup();
                 self.replace_disk(at, disk);
             }
@@ -122,12 +123,9 @@ impl World {
         }
         let region = self.kind.parameters.region_of(at);
         self.kind.regions[region].quorum_id = self.kind.next_number();
+        self.kind.has_replaced_disk = true;
         self.record_losses();
         self.kind.note_lost_disk();
-        // A process that regains a partition alone leaves its new updates out of the version vector, so they cannot be traced.
-        for operation in &mut self.kind.history {
-            operation.may_be_lost |= operation.is_exempt_from_session;
-        }
         self.restart_later(at);
     }
 

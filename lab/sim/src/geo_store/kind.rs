@@ -12,6 +12,7 @@ use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
 
 pub(super) const HANDOFF: &str = "faults aimed at a handoff";
+pub(super) const MIGRATION: &str = "faults aimed at the migration to hash tags";
 pub(super) const RECOVERY: &str = "faults aimed at a replica that catches up";
 pub(super) const WRITE: &str = "faults aimed at a write that waits for replicas";
 
@@ -26,6 +27,8 @@ impl Kind for GeoStore {
         "writes acknowledged",
         "reads",
         "quorum reads",
+        "reads right after an own write",
+        "slow clusters",
         "increments retried",
         "requests forwarded",
         "request timeouts",
@@ -61,7 +64,7 @@ impl Kind for GeoStore {
         "regions lost and removed",
         "migrations with tagged keys",
     ];
-    const OPERATIONS: &[&str] = &[HANDOFF, RECOVERY, WRITE];
+    const OPERATIONS: &[&str] = &[HANDOFF, MIGRATION, RECOVERY, WRITE];
     const GUARANTEES: &[Guarantee] = &[
         (
             "Convergence",
@@ -76,8 +79,8 @@ impl Kind for GeoStore {
         ("`read=one`", "lacks {tag}, which operation", "quorum reads"),
         (
             "`write=majority-regions`",
-            "misses tag {tag} of region",
-            "Redis scripts checked",
+            "has a quorum in",
+            "durability checks across regions",
         ),
         (
             "`read=majority-regions`",
@@ -130,7 +133,7 @@ impl Kind for GeoStore {
     type Event = Event;
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let parameters = Parameters::draw(shape, rng);
+        let parameters = Parameters::draw_with_limits(shape, rng);
         let config = Config {
             nodes: parameters.nodes(),
             network: parameters.network,
@@ -151,6 +154,9 @@ impl Kind for GeoStore {
             if parameters.skew {
                 world.step_clock(at);
             }
+        }
+        if world.kind.parameters.slowness > 0 {
+            world.slow_down(world.kind.parameters.slowness);
         }
         world.reconcile();
         (0..world.kind.clients.len()).for_each(|client| world.schedule_client(client));

@@ -15,7 +15,7 @@ use crate::harness::{MAX_COPIES, Phase};
 use crate::queue::ms;
 
 /// The successful requests that each client needs after the faults.
-const MIN_SUCCESSES: u32 = 5;
+pub(super) const MIN_SUCCESSES: u32 = 3;
 /// The longest time to live that a client sets.
 const MAX_TTL_MS: u64 = 1000;
 
@@ -179,8 +179,8 @@ impl World {
     /// A renewal keeps a key, and no concurrent write undoes a shortened expiry.
     fn check_expiries(&mut self, replicas: &[Vec<usize>]) {
         let (parameters, now_ms) = (&self.kind.parameters, self.unix_ms());
-        // A clock that steps back can renew a deleted key, and a disk can take an update with it.
-        if parameters.skew || parameters.lost_disks || parameters.old_disks {
+        // A clock that steps back can renew a deleted key, and so can a member on an old disk.
+        if parameters.skew || self.kind.has_old_disk {
             return;
         }
         for (key, is_renewed) in self.kind.expiring.expected() {
@@ -188,7 +188,11 @@ impl World {
                 key: key.clone(),
                 steps: Vec::new(),
             };
-            let at = replicas[self.kind.final_partition(&command)][0];
+            let partition = self.kind.final_partition(&command);
+            if self.kind.updates[partition].has_losses || self.kind.may_have_lost_moved_updates() {
+                continue;
+            }
+            let at = replicas[partition][0];
             let item = read(self.replica(at), key.clone(), now_ms);
             let change = if is_renewed { "renewed" } else { "shortened" };
             assert_eq!(

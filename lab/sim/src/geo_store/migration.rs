@@ -1,4 +1,4 @@
-//! The migration to hash tags. In half of the runs the members allow it while the faults last, so
+//! The migration to hash tags. In some runs the members allow it while the faults last, so
 //! the usual checks cover the keys that move.
 
 use quorate_geo_store_core::api::Command;

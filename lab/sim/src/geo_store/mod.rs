@@ -8,12 +8,14 @@
 //! | `client`, `keys` | sessions and requests; the data types that they use |
 //! | `faults`, `operator` | faults of regions, disks and clocks; changes of the topology |
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
+//! | `entries`, `stability` | version vectors, pruning and handoffs against the disks |
 //! | `expiry` | keys whose expiry is renewed or shortened during writes |
 //! | `migration` | keys with hash tags, and their move |
 //! | `liveness` | convergence after the faults end |
 //! | `repair` | the repair of a corrupt store |
 
 mod client;
+mod entries;
 mod exemptions;
 mod expiry;
 mod faults;
@@ -29,6 +31,7 @@ mod plan;
 mod process;
 mod redis;
 mod repair;
+mod stability;
 mod state;
 #[cfg(test)]
 mod tests;

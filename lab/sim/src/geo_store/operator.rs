@@ -52,7 +52,7 @@ impl GeoStore {
             .is_some_and(|ring| ordinal < ring.endpoints || !self.is_remote(from, region))
     }
 
-    fn is_remote(&self, at: usize, region: usize) -> bool {
+    pub(super) fn is_remote(&self, at: usize, region: usize) -> bool {
         self.parameters.separate_resources && self.parameters.region_of(at) != region
     }
 }
@@ -161,6 +161,11 @@ impl World {
         {
             return;
         }
+        let versions = &self.kind.machines[at].disk.versions;
+        assert!(
+            versions.iter().all(|it| it.is_empty()),
+            "handoff: n-{at} reports that it is drained, but has {versions:?}"
+        );
         self.counters.add("members drained and removed");
         self.nodes[at].is_wanted = false;
         self.kill(at);
@@ -178,6 +183,7 @@ impl World {
         });
         let mut rings = self.kind.revisions[revision - 1].clone();
         rings[region] = ring;
+        self.kind.has_old_disk |= ring.is_none_or(|it| it.members == 0);
         self.kind.revisions.push(rings);
         self.kind.regions[region].changed_in = revision;
         self.kind.regions[region].is_settled = false;

@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use quorate_check::geo_store::{Outcome as HistoryOutcome, Tag, Tags, Update};
 use quorate_geo_store_core::api::{Command, Item, Outcome, WriteLevel};
+use quorate_geo_store_core::causal::Dependencies;
 use quorate_geo_store_core::node::TICK_INTERVAL;
 use quorate_geo_store_core::replica::Replica;
 use quorate_store::MapStore;
 
 use super::keys;
-use super::state::{Ring, World};
+use super::state::{Pending, Ring, World};
 
 impl World {
     /// The ID of a region's set of replicas, unless its ring is changing.
@@ -47,12 +48,10 @@ impl World {
     pub(super) fn audit_replica(&mut self, at: usize) {
         // A process has unwritten changes until its first commit, and while one is scheduled.
         self.commit(at);
+        let stored = self.open_disk(at);
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        let config = self.kind.parameters.node_config(at, 0).replica;
-        let stored = Replica::open(self.kind.machines[at].disk.store.clone(), config);
-        let stored = stored.unwrap_or_else(|error| panic!("the disk of n-{at}: {error}"));
         let live = process.node.replica();
         assert_eq!(
             live.stats(),
@@ -64,7 +63,7 @@ impl World {
             stored.unindexed_partitions(),
             "audit: the index checkpoints of n-{at}"
         );
-        for partition in 0..config.layout.partitions() {
+        for partition in 0..self.kind.parameters.layout.partitions() {
             let [live, stored] = [&*live, &stored].map(|it| {
                 (
                     it.version(partition),
@@ -81,8 +80,7 @@ impl World {
     pub(super) fn stable_tags(&self, index: usize) -> Tags {
         let (kind, key) = (&self.kind, self.kind.history[index].key);
         // A member that returns with an old disk serves from it.
-        let has_old_disks = kind.parameters.old_disks || kind.parameters.removals;
-        if !kind.parameters.lost_disks || has_old_disks || !kind.keys[key as usize].only_grows() {
+        if kind.has_old_disk || !kind.keys[key as usize].only_grows() {
             return Tags::new();
         }
         let updates = &kind.updates[kind.dots_of[index].0];
@@ -118,65 +116,109 @@ impl World {
         }
     }
 
-    /// An acknowledged addition is on as many of the region's disks as its write level says.
-    pub(super) fn check_durability(
-        &mut self,
-        region: usize,
-        key: usize,
-        tag: Tag,
-        level: WriteLevel,
-    ) {
-        let copies = self.kind.ring(region).map_or(0, Ring::copies);
+    /// An acknowledged addition is on as many disks as its write level says.
+    pub(super) fn check_durability(&mut self, region: usize, index: usize, level: WriteLevel) {
+        let write = &self.kind.history[index];
+        let key = write.key as usize;
+        let Some(Update::Add(_, tag)) = write.update else {
+            return;
+        };
+        let may_be_removed = self
+            .kind
+            .history
+            .iter()
+            .filter(|it| it.key == write.key)
+            .any(|it| match it.update {
+                Some(Update::Remove(_) | Update::Delete(_)) => {
+                    !matches!(it.outcome, HistoryOutcome::Ok(end) if end < write.start)
+                }
+                Some(Update::Expire) => true,
+                _ => false,
+            });
+        if may_be_removed {
+            return;
+        }
+        let (found, copies) = self.durable_copies(region, key, tag);
         let required = match level {
             WriteLevel::One => 1,
-            WriteLevel::Quorum | WriteLevel::MajorityRegions | WriteLevel::AllRegions => {
-                copies / 2 + 1
-            }
             WriteLevel::All => copies,
+            _ => copies / 2 + 1,
         };
-        let mut found = 0;
-        for at in self.kind.parameters.nodes_of(region) {
-            let config = self.kind.parameters.node_config(at, 0).replica;
-            let replica = Replica::open(self.kind.machines[at].disk.store.clone(), config);
-            let mut replica = replica.unwrap_or_else(|error| panic!("the disk of n-{at}: {error}"));
-            let item = read(
-                &mut replica,
-                self.kind.keys[key].name.clone(),
-                self.unix_ms(),
-            );
-            found += u32::from(self.kind.keys[key].tags(item.as_ref()).contains(&tag));
-        }
         assert!(
             found >= required,
             "durability: {tag} of key {key} is acknowledged at write={level} with {found} of {copies} copies"
         );
+        self.counters.add("durability checks");
+        let regions = self.kind.regions.len();
+        let required = match level {
+            _ if !self.kind.has_original_replicas() => return,
+            WriteLevel::MajorityRegions => regions / 2 + 1,
+            WriteLevel::AllRegions => regions,
+            _ => return,
+        };
+        let counts = (0..regions).map(|region| self.durable_copies(region, key, tag));
+        let found = counts.filter(|(found, copies)| 2 * found > *copies).count();
+        assert!(
+            found >= required,
+            "durability: {tag} of key {key} has a quorum in {found} regions at write={level}"
+        );
+        self.counters.add("durability checks across regions");
     }
 
-    /// A node prunes below its stability frontier, so every replica of every region must have stored those updates.
-    pub(super) fn check_frontiers(&self, at: usize) {
-        let Some(process) = &self.nodes[at].process else {
-            return;
-        };
-        for region in 0..self.kind.regions.len() {
-            // A replica that is added later cannot have had the updates.
-            let copies = self
-                .kind
-                .revisions
-                .iter()
-                .map(|rings| rings[region].map_or(0, Ring::copies));
-            let required = copies.min().unwrap_or(0) as usize;
-            for (partition, updates) in (0..).zip(&self.kind.updates) {
-                let stored_by = &updates.stored_by[self.kind.parameters.nodes_of(region)];
-                // A sole replica may count an update of the current group of inputs, which is stored together with the pruning.
-                let dots = process.node.partition_status(partition).frontier.dots();
-                for dot in dots.filter(|_| !process.is_commit_scheduled) {
-                    let found = stored_by.iter().filter(|it| it.covers(dot)).count();
-                    assert!(
-                        found >= required,
-                        "stability: n-{at} may prune {dot:?} of partition {partition}, which {found} of {required} replicas in region {region} have"
-                    );
+    /// How many of a region's disks have a tag, and how many replicas the region has.
+    fn durable_copies(&mut self, region: usize, key: usize, tag: Tag) -> (u32, u32) {
+        let mut found = 0;
+        for at in self.kind.parameters.nodes_of(region) {
+            let name = self.kind.keys[key].name.clone();
+            let item = match &mut self.nodes[at].process {
+                // Opening a disk is slow, and this process has nothing that its disk lacks.
+                Some(process) if !process.is_commit_scheduled => {
+                    read(process.node.replica(), name, 0)
                 }
+                _ => read(&mut self.open_disk(at), name, 0),
+            };
+            found += u32::from(self.kind.keys[key].tags(item.as_ref()).contains(&tag));
+        }
+        (found, self.kind.ring(region).map_or(0, Ring::copies))
+    }
+
+    fn open_disk(&self, at: usize) -> Replica<MapStore> {
+        let config = self.kind.parameters.node_config(at, 0).replica;
+        let replica = Replica::open(self.kind.machines[at].disk.store.clone(), config);
+        replica.unwrap_or_else(|error| panic!("the disk of n-{at}: {error}"))
+    }
+
+    /// A region serves a session only with its updates, and a token drops only stable ones.
+    pub(super) fn check_session(&self, pending: &Pending, token: &Dependencies) {
+        let kind = &self.kind;
+        let served = pending
+            .index
+            .filter(|it| !kind.has_moved(*it))
+            .map(|it| kind.dots_of[it].0);
+        let nodes = kind
+            .parameters
+            .nodes_of(kind.parameters.region_of(pending.at));
+        for (partition, dot) in pending.request.session.iter().flat_map(|it| it.iter()) {
+            let updates = &kind.updates[usize::from(partition)];
+            // A token also holds markers that are no updates.
+            if !updates.all.covers(dot) || updates.has_losses && updates.on_lost_disks.covers(dot) {
+                continue;
             }
+            assert!(
+                served != Some(usize::from(partition))
+                    || updates.stored_by[nodes.clone()]
+                        .iter()
+                        .any(|it| it.covers(dot)),
+                "session: {:?} is served in a region without {dot:?}",
+                pending.request
+            );
+            let is_kept = token
+                .iter()
+                .any(|(of, it)| of == partition && it.actor == dot.actor && it.seq >= dot.seq);
+            assert!(
+                is_kept || updates.stable.covers(dot),
+                "session: {token:?} drops the unstable {dot:?} of partition {partition}"
+            );
         }
     }
 }

@@ -7,7 +7,7 @@ use quorate_geo_store_core::causal::Actor;
 use quorate_geo_store_core::node::{Config, MemberId};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 
-use crate::harness::{DataShape, FaultRates};
+use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
 
 /// The names of the regions.
@@ -28,6 +28,11 @@ pub struct Parameters {
     pub max_hint_bytes: usize,
     pub max_hint_age: Duration,
     pub batch_bytes: usize,
+    pub min_tombstone_run: usize,
+    pub maintenance_rows: usize,
+    /// The delay of every link, in a seed where nothing fails.
+    pub slowness: Time,
+    pub has_redis: bool,
     /// The longest time for which a process groups inputs into one fsync.
     pub max_commit_delay: Time,
     /// The one-way delay between regions.
@@ -66,14 +71,22 @@ pub struct Parameters {
 }
 
 impl Parameters {
-    /// Draws a random configuration.
-    pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
-        let max_members = rng.u32(1..=3).max(rng.u32(1..=3));
-        let regions = rng.usize(1..=3).max(rng.usize(1..=2));
+    /// Draws a store without faults.
+    pub fn draw(rng: &mut Rng) -> Self {
+        // Reports grow with the square of the members, so large stores are rare.
+        let (regions, max_members) = match rng.u8(..16) {
+            0 => (3, 3),
+            1 => (3, 2),
+            2 | 3 => (2, 3),
+            4..7 => (2, 2),
+            7 | 8 => (3, 1),
+            9 | 10 => (2, 1),
+            11 => (1, 2),
+            _ => (1, 3),
+        };
         let mut size = || rng.u32(1..=max_members).max(rng.u32(1..=max_members));
-        let regions = (0..regions).map(|_| (size(), size())).collect();
-        let mut parameters = Parameters {
-            regions,
+        Parameters {
+            regions: (0..regions).map(|_| (size(), size())).collect(),
             max_members,
             separate_resources: rng.u8(..4) == 0,
             layout: Layout {
@@ -84,36 +97,81 @@ impl Parameters {
             session_timeout: Duration::from_millis(rng.u64(100..300)),
             max_hint_bytes: 1 << rng.u32(10..18),
             max_hint_age: Duration::from_millis(200 << rng.u32(0..7)),
-            batch_bytes: 1 << rng.u32(if shape.is_large { 10..14 } else { 6..14 }),
+            batch_bytes: 16 << 10,
+            min_tombstone_run: draw_size(rng, 4),
+            maintenance_rows: 16 << 10,
+            has_redis: rng.u8(..4) == 0,
             max_commit_delay: ms(rng.u64(0..2) * rng.u64(1..10)),
             wan_delay: ms(rng.u64(0..2) * rng.u64(1..60)),
-            max_topology_delay: ms(20 << rng.u32(0..8)),
-            clients: rng.usize(2..=6),
-            think_time: ms(rng.u64(10..80)),
-            active_keys: rng.usize(1..=6),
-            fault_duration: ms(rng.u64(2000..9000)),
-            fault_interval: ms(rng.u64(40..600).min(rng.u64(40..600))),
-            max_outage: ms(if rng.bool() { 1200 } else { 7000 }),
-            network: FaultRates::draw(rng, 100, 60, 60),
-            partitions: rng.bool(),
-            one_way: rng.bool(),
-            crashes: rng.bool(),
-            pauses: rng.bool(),
-            skew: rng.bool(),
-            full_disks: rng.u8(..3) == 0,
-            lost_disks: rng.u8(..4) == 0,
-            old_disks: rng.u8(..4) == 0,
-            scaling: rng.bool(),
-            removals: rng.u8(..4) == 0,
-            keeps_sessions: rng.u8(..4) == 0,
+            max_topology_delay: ms(20 << rng.u32(0..7)),
+            clients: rng.usize(2..=5),
+            think_time: ms(rng.u64(10..60)),
+            active_keys: draw_size(rng, 6),
+            fault_duration: draw_run_length(rng, ms(1200)),
+            fault_interval: ms(rng.u64(50..400)),
+            max_outage: ms(800),
+            slowness: 0,
+            keeps_sessions: false,
+            network: FaultRates::default(),
+            partitions: false,
+            one_way: false,
+            crashes: false,
+            pauses: false,
+            skew: false,
+            full_disks: false,
+            lost_disks: false,
+            old_disks: false,
+            scaling: false,
+            removals: false,
             migrates_at: None,
-        };
-        parameters.migrates_at = rng.bool().then(|| rng.u64(..parameters.fault_duration));
-        if parameters.keeps_sessions {
-            // To find an update lost, a request must wait for a round trip of reports.
-            parameters.session_timeout += Duration::from_millis(600);
         }
-        parameters
+    }
+
+    /// Draws a store with the limits and the faults of a random seed.
+    pub fn draw_with_limits(shape: DataShape, rng: &mut Rng) -> Self {
+        let mut drawn = Self::draw(rng);
+        let mut mix = FaultMix::draw(rng);
+        drawn.scaling = drawn.max_members > 1 && mix.enables(rng);
+        if rng.u8(..16) == 0 {
+            mix = FaultMix::NONE;
+            drawn.slowness = ms(rng.u64(50..300));
+            drawn.max_commit_delay = ms(40);
+            drawn.request_timeout = Duration::from_secs(3);
+            drawn.session_timeout = Duration::from_secs(2);
+        } else if shape.is_large {
+            drawn.batch_bytes = 1024 * draw_size(rng, 8);
+        } else {
+            drawn.batch_bytes = draw_size(rng, 16 << 10);
+            drawn.maintenance_rows = 32 * draw_size(rng, 512);
+        }
+        if rng.u8(..6) == 0 {
+            // The failure detector and the timeouts of recovery take seconds.
+            drawn.fault_duration = ms(rng.u64(4000..8000));
+            drawn.max_outage = ms(7000);
+            drawn.fault_interval *= 3;
+            drawn.think_time *= 3;
+        }
+        if drawn.slowness == 0 {
+            drawn.network = FaultRates::draw(rng, 100, 60, 60);
+        }
+        drawn.keeps_sessions = rng.u8(..8) == 0;
+        if drawn.keeps_sessions {
+            // To find an update lost, a request must wait for a round trip of reports.
+            drawn.session_timeout += Duration::from_millis(600);
+        }
+        Parameters {
+            partitions: mix.enables(rng),
+            one_way: mix.enables(rng),
+            crashes: mix.enables(rng),
+            pauses: mix.enables(rng),
+            skew: mix.enables(rng),
+            full_disks: mix.enables(rng) && rng.bool(),
+            lost_disks: mix.enables(rng) && rng.bool(),
+            old_disks: mix.enables(rng) && rng.bool(),
+            removals: mix.enables(rng) && rng.bool(),
+            migrates_at: (rng.u8(..3) == 0).then(|| rng.u64(..drawn.fault_duration)),
+            ..drawn
+        }
     }
 
     /// The number of nodes.
@@ -156,12 +214,14 @@ impl Parameters {
                 layout: self.layout,
                 max_clock_offset_ms: 60_000,
                 idempotency_window_ms: 86_400_000,
+                min_tombstone_run: self.min_tombstone_run,
             },
             request_timeout: self.request_timeout,
             session_timeout: self.session_timeout,
             max_hint_bytes: self.max_hint_bytes,
             max_hint_age: self.max_hint_age,
             batch_bytes: self.batch_bytes,
+            maintenance_rows: self.maintenance_rows,
         }
     }
 }

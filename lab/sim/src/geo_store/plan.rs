@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::keys::{get, step, text};
 use super::parameters::{Parameters, REGIONS};
 use super::state::{GeoStore, World};
-use crate::harness::{Action, Call, Config, DataShape, Response};
+use crate::harness::{Action, Call, Config, Response};
 use crate::plan::{Features, Setup, Spec, Target, largest_size, numbered};
 
 const MAX_MEMBERS: usize = 7;
@@ -76,17 +76,11 @@ impl Target for GeoStore {
             separate_resources: false,
             request_timeout: Duration::from_millis(spec.take("requestTimeoutMs")?.unwrap_or(3000)),
             session_timeout: Duration::from_millis(spec.take("sessionTimeoutMs")?.unwrap_or(2000)),
-            batch_bytes: 16 << 10,
             wan_delay: 0,
             clients: 0,
             active_keys: 0,
-            skew: false,
-            lost_disks: false,
-            old_disks: false,
-            removals: false,
             scaling,
-            migrates_at: None,
-            ..Parameters::draw(DataShape::PLAIN, rng)
+            ..Parameters::draw(rng)
         };
         let names = names
             .iter()

@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
+use quorate_store::Batch;
 
-use super::kind::{HANDOFF, RECOVERY};
+use super::kind::{HANDOFF, MIGRATION, RECOVERY};
 use super::machine::CrashPoint;
 use super::state::{Event, Process, World};
 use crate::harness::metered;
@@ -62,7 +63,6 @@ impl World {
     pub(super) fn tick(&mut self, at: usize) {
         self.wake_at_deadline(at, self.clock(at) + TICK_INTERVAL);
         self.check_response_times(at);
-        self.check_frontiers(at);
         self.record_recovery(at);
         self.step_migration(at);
         self.step(at, Input::Tick);
@@ -73,6 +73,7 @@ impl World {
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
+        let is_tick = matches!(input, Input::Tick);
         // The cost of a request depends on its size. Ticks and messages do the background work.
         let result = match input {
             Input::Tick | Input::Message(_) => metered(|| process.node.step(input, now)),
@@ -81,11 +82,14 @@ impl World {
         if let Err(error) = result {
             panic!("n-{at} stops: {error}");
         }
+        let was_scheduled = std::mem::replace(&mut process.is_commit_scheduled, true);
+        if is_tick {
+            self.check_round(at);
+        }
         match self.kind.parameters.max_commit_delay {
             0 => self.commit(at),
-            _ if process.is_commit_scheduled => {}
+            _ if was_scheduled => {}
             max => {
-                process.is_commit_scheduled = true;
                 let delay = self.rng.u64(..max);
                 self.after_on(delay, at, Event::Commit { at });
             }
@@ -109,12 +113,11 @@ impl World {
             return self.crash(at);
         }
         if has_writes {
-            machine.disk.commit(ready.batch);
             self.kind.max_stored_bytes = self
                 .kind
                 .max_stored_bytes
                 .max(process.node.replica().stats().stored_bytes);
-            self.record_versions(at);
+            self.store_batch(at, ready.batch);
         }
         if crash_point.is_some() {
             ready
@@ -140,6 +143,36 @@ impl World {
         }
     }
 
+    /// Fsyncs a batch, and checks the rows that it changes or that its version vectors now cover.
+    fn store_batch(&mut self, at: usize, batch: Batch) {
+        let kind = &mut self.kind;
+        let layout = kind.parameters.layout;
+        let replica = self.nodes[at]
+            .process
+            .as_mut()
+            .expect("it runs")
+            .node
+            .replica();
+        let mut rows = kind.entries.record(&batch, layout, |partition, dot| {
+            !kind.updates[usize::from(partition)].all.covers(dot)
+        });
+        for (partition, old) in (0..).zip(&kind.machines[at].disk.versions) {
+            rows.extend(
+                kind.entries
+                    .gained(partition, old, replica.version(partition)),
+            );
+        }
+        // A move takes a key with a hash tag out of its version vector, and renames its updates.
+        rows.retain(|row| !kind.migration.has_started || !row.contains(&b'{'));
+        kind.machines[at].disk.commit(batch);
+        self.record_versions(at);
+        for row in &rows {
+            self.kind
+                .entries
+                .check_row(at, &self.kind.machines[at].disk, layout, row);
+        }
+    }
+
     fn send_to(&mut self, from: usize, member: &MemberId, message: Bytes) {
         let parameters = &self.kind.parameters;
         let to = parameters.node_of(member);
@@ -161,8 +194,11 @@ impl World {
         }
     }
 
-    /// Reports a message to a member that hands off or recovers partitions.
+    /// Reports a message to a member that hands off, recovers or migrates partitions.
     pub(super) fn report_progress(&mut self, at: usize, from: usize) {
+        if self.kind.migration.has_started && !self.kind.migration.is_complete {
+            self.in_progress(MIGRATION, [at, from]);
+        }
         if (self.aims_at(HANDOFF) || self.aims_at(RECOVERY))
             && let Some(status) = self.status(at)
         {

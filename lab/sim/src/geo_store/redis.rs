@@ -24,16 +24,9 @@ const COMMANDS: [&str; 12] = [
 ];
 
 impl World {
-    /// Draws a request, in a quarter of the runs.
+    /// Draws a request, in the runs that have Redis clients.
     pub(super) fn draw_redis(&mut self, client: usize) -> Option<Request> {
-        if !self
-            .kind
-            .parameters
-            .request_timeout
-            .as_millis()
-            .is_multiple_of(4)
-            || self.rng.u8(..3) > 0
-        {
+        if !self.kind.parameters.has_redis || self.rng.u8(..3) > 0 {
             return None;
         }
         let (tag, mut pipeline) = (self.kind.next_number(), Pipeline::default());
@@ -76,10 +69,7 @@ impl World {
         else {
             panic!("{request:?} returns {outcomes:?}")
         };
-        let keeps_replicas = !(parameters.lost_disks
-            || parameters.old_disks
-            || parameters.scaling
-            || parameters.removals);
+        let keeps_replicas = self.kind.has_original_replicas();
         let reply = String::from_utf8_lossy(&replies.output);
         if pipeline.is_transaction || !keeps_replicas || reply.starts_with("-TRYAGAIN") {
             return;

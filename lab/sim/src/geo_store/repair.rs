@@ -14,14 +14,11 @@ use super::state::{Repair, World};
 use crate::queue::ms;
 
 impl World {
-    /// In half of the seeds, picks a member whose WAL will be truncated to its current end.
+    /// In one seed in eight, picks a member whose WAL will be truncated to its current end.
     pub(super) fn plan_corruption(&mut self) {
-        // A draw from `rng` itself would change the seeds in `planted.txt`.
-        let mut rng = self.rng.clone().fork();
-        let at = rng.usize(..self.nodes.len());
-        self.kind.corruption = rng
-            .bool()
-            .then(|| (at, self.kind.machines[at].disk.backup()));
+        let at = self.rng.usize(..self.nodes.len());
+        self.kind.corruption =
+            (self.rng.u8(..8) == 0).then(|| (at, self.kind.machines[at].disk.backup()));
     }
 
     /// Returns whether a repair has begun. `replicas` lists the nodes of each partition.

@@ -11,6 +11,7 @@ use quorate_geo_store_core::causal::{Dependencies, Dot, VersionVector};
 use quorate_geo_store_core::node::{Input, Node, RequestId};
 use quorate_store::MapStore;
 
+use super::entries::Entries;
 use super::expiry::ExpiringSets;
 use super::keys::Key;
 use super::machine::{Disk, Machine};
@@ -42,6 +43,11 @@ pub struct GeoStore {
     pub(super) dots_of: Vec<(usize, Range<usize>)>,
     /// By partition.
     pub(super) updates: Vec<Updates>,
+    pub(super) entries: Entries,
+    /// Whether a disk has been lost or restored.
+    pub(super) has_replaced_disk: bool,
+    /// Whether a disk has been restored, or a region has left with its disks.
+    pub(super) has_old_disk: bool,
     /// The largest size that any replica has had.
     pub(super) max_stored_bytes: u64,
     /// A node, and what a corruption will leave of its store.
@@ -100,6 +106,8 @@ pub struct Client {
     pub session: Option<(u64, Dependencies)>,
     /// An acknowledged increment that it sends again, as if the response had been lost.
     pub retry: Option<Request>,
+    /// The key that it has just written, and reads next.
+    pub reads_back: Option<usize>,
     /// Its successful requests in the current phase.
     pub successes: u32,
 }
@@ -128,6 +136,8 @@ pub struct Pending {
 pub struct Updates {
     /// In order of creation.
     pub dots: Vec<Dot>,
+    /// The version vector with which each was first stored.
+    pub contexts: BTreeMap<Dot, VersionVector>,
     pub all: VersionVector,
     /// Those that some node has taken to be on every replica.
     pub stable: VersionVector,
@@ -213,6 +223,7 @@ impl GeoStore {
             is_settled: true,
         };
         let updates = Updates {
+            contexts: BTreeMap::new(),
             dots: Vec::new(),
             all: VersionVector::default(),
             stable: VersionVector::default(),
@@ -239,6 +250,9 @@ impl GeoStore {
             migration: Migration::default(),
             dots_of: Vec::new(),
             max_stored_bytes: 0,
+            entries: Entries::default(),
+            has_replaced_disk: false,
+            has_old_disk: false,
             corruption: None,
             repair: None,
             updates: vec![updates; partitions],
@@ -251,6 +265,11 @@ impl GeoStore {
     pub(super) fn next_number(&mut self) -> u64 {
         self.sequence += 1;
         self.sequence
+    }
+
+    /// Whether every replica is still where the run began, and on the same disk.
+    pub(super) fn has_original_replicas(&self) -> bool {
+        self.revisions.len() == 1 && !self.has_replaced_disk
     }
 
     /// A region's ring in the latest topology.

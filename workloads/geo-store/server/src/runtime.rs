@@ -36,6 +36,8 @@ const MAX_CLOCK_OFFSET_MS: u64 = 60_000;
 const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 3_600_000;
 /// The approximate size of a delta batch or an anti-entropy page.
 const BATCH_BYTES: usize = 256 << 10;
+const MAINTENANCE_ROWS: usize = 16 << 10;
+const MIN_TOMBSTONE_RUN: usize = 16;
 
 /// What the state machine needs from its process.
 pub struct Environment {
@@ -198,11 +200,13 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
             layout: Layout::STANDARD,
             max_clock_offset_ms: MAX_CLOCK_OFFSET_MS,
             idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
+            min_tombstone_run: MIN_TOMBSTONE_RUN,
         },
         request_timeout: Duration::from_millis(settings.request_timeout_ms),
         session_timeout: Duration::from_millis(settings.session_timeout_ms),
         max_hint_bytes: usize::try_from(settings.max_hint_bytes)?,
         max_hint_age: Duration::from_millis(settings.max_hint_age_ms),
         batch_bytes: BATCH_BYTES,
+        maintenance_rows: MAINTENANCE_ROWS,
     })
 }

@@ -48,6 +48,8 @@ pub struct Config {
     pub max_hint_age: Duration,
     /// The approximate size of a delta batch or an anti-entropy page.
     pub batch_bytes: usize,
+    /// Rows that maintenance may visit per report round, over all partitions.
+    pub maintenance_rows: usize,
 }
 
 /// The time of a step.

@@ -17,8 +17,6 @@ use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::Maintenance;
 
-/// Rows that maintenance may visit per report round, over all partitions.
-const MAINTENANCE_ROWS: usize = 16 << 10;
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// What a restarted member needs while some region is unreachable.
@@ -110,7 +108,7 @@ impl<S: Read> Node<S> {
             deletes_expired: actors.is_some(),
             confirmed_ms: self.confirmed_ms(partition),
         };
-        let max_rows = MAINTENANCE_ROWS / self.partitions.len();
+        let max_rows = self.config.maintenance_rows.div_ceil(self.partitions.len());
         let deltas = self
             .replica
             .maintain(partition, maintenance, max_rows, self.now.unix_ms)?;

@@ -80,6 +80,7 @@ use quorate_store::{Batch, Read, StateError};
 use self::buffer::WriteBuffer;
 pub(crate) use self::collections::{Collections, GROUP_REGISTERS, batches};
 pub(crate) use self::decimal::Decimal;
+pub use self::entry::{Entry, EntryId};
 pub(crate) use self::key_access::KeyAccess;
 pub(crate) use self::key_hash::KeyHash;
 pub(crate) use self::location::{cursor_bucket, cursor_generation};
@@ -98,6 +99,21 @@ use self::versions::Versions;
 use crate::api::{Command, Error};
 use crate::causal::{Dependencies, Dot, Partition, VersionVector};
 pub(crate) use merge::added_bytes;
+
+impl Layout {
+    /// The partition and the entries of a stored or deleted row, for checkers. `None` for metadata.
+    #[must_use]
+    pub fn inspect_row(self, key: &[u8], value: Option<&Bytes>) -> Option<(Partition, Vec<Entry>)> {
+        if key >= &keys::METADATA[..] {
+            return None;
+        }
+        let entries = match value {
+            Some(value) => encoding::decode_row(value)?.0.entries,
+            None => Vec::new(),
+        };
+        Some((self.split(keys::bucket_of(key)).0, entries))
+    }
+}
 
 impl<S: Read> Replica<S> {
     /// Checks the format version, and rebuilds the Merkle trees and statistics by one scan.
@@ -119,7 +135,7 @@ impl<S: Read> Replica<S> {
             changed: Vec::new(),
             conflicts: Vec::new(),
             unlisted_conflicts: 0,
-            table: Table::open(buffer, config.layout)?,
+            table: Table::open(buffer, config.layout, config.min_tombstone_run)?,
         })
     }
 

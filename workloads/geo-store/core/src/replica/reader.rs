@@ -215,7 +215,10 @@ impl<S: Read> Reader<'_, S> {
             Reader { table, observed }.extend_run(&mut run, record, marker, range.end)?;
         run.dots.join(&observed.dots.take().unwrap_or_default());
         self.observed.join(&run.dots);
-        table.tombstone_runs.borrow_mut().put(range.start, run);
+        table
+            .tombstone_runs
+            .borrow_mut()
+            .put(range.start, run, table.min_tombstone_run);
         Ok(is_found)
     }
 

@@ -208,6 +208,7 @@ pub struct Table<S> {
     pub indexes: Vec<Index>,
     /// A cache that reads fill.
     pub tombstone_runs: RefCell<TombstoneRuns>,
+    pub min_tombstone_run: usize,
     /// The head rows and types of the collections whose index a request waits for.
     pub awaited: VecDeque<(Bytes, DataType)>,
     /// Whether this process has called [`metadata::mark_redis_types`].
@@ -216,7 +217,11 @@ pub struct Table<S> {
 
 impl<S: Read> Table<S> {
     /// Builds the indexes by one scan.
-    pub fn open(buffer: WriteBuffer<S>, layout: Layout) -> Result<Self, StateError> {
+    pub fn open(
+        buffer: WriteBuffer<S>,
+        layout: Layout,
+        min_tombstone_run: usize,
+    ) -> Result<Self, StateError> {
         let moved = metadata::read_moved(&buffer)?;
         let mut indexes: Vec<_> = (0..layout.partitions())
             .map(|_| Index::new(layout))
@@ -237,6 +242,7 @@ impl<S: Read> Table<S> {
             buffer,
             indexes,
             tombstone_runs: RefCell::default(),
+            min_tombstone_run,
             awaited: VecDeque::new(),
             has_redis_types: false,
         };

@@ -9,8 +9,6 @@ use bytes::Bytes;
 use super::keys;
 use crate::causal::Dependencies;
 
-/// A shorter run is scanned every time. Unit tests remember every run, so that the property tests cover the cache.
-const MIN_TOMBSTONES: usize = if cfg!(test) { 1 } else { 16 };
 /// The cache is emptied when it has this many runs.
 const MAX_RUNS: usize = 256;
 /// A run is shortened when the storage keys of its exceptions exceed this size.
@@ -68,8 +66,8 @@ impl TombstoneRuns {
     }
 
     /// Keeps a run if it is long enough.
-    pub fn put(&mut self, prefix: Bytes, run: Run) {
-        if run.tombstones >= MIN_TOMBSTONES {
+    pub fn put(&mut self, prefix: Bytes, run: Run, min_tombstones: usize) {
+        if run.tombstones >= min_tombstones {
             if self.0.len() == MAX_RUNS {
                 self.0.clear();
             }

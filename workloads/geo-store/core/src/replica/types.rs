@@ -41,6 +41,8 @@ pub struct ReplicaConfig {
     pub max_clock_offset_ms: u64,
     /// How long idempotency keys are remembered.
     pub idempotency_window_ms: u64,
+    /// A shorter run of tombstones at a collection's start is scanned every time, and not cached.
+    pub min_tombstone_run: usize,
 }
 
 /// An encoded delta: one update's partition, dot and changed entries.

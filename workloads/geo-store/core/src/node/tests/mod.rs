@@ -101,6 +101,7 @@ impl Cluster {
                 max_hint_bytes: 256 << 10,
                 max_hint_age: Duration::from_secs(60),
                 batch_bytes: 64 << 10,
+                maintenance_rows: 16 << 10,
             };
             let store = MapStore::default();
             (

@@ -27,6 +27,8 @@ pub fn config(actor: Actor, layout: Layout) -> ReplicaConfig {
         layout,
         max_clock_offset_ms: MAX_OFFSET_MS,
         idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
+        // Every run is cached, so that the property tests cover the cache.
+        min_tombstone_run: 1,
     }
 }
 
