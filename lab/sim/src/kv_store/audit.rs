@@ -4,17 +4,13 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_kv_store_core::api::ReadLevel;
 use quorate_kv_store_core::keys;
 use quorate_kv_store_core::range::{RangeState, RangeView, Record};
-use quorate_multi_raft_core::{GroupId, read_state};
+use quorate_multi_raft_core::{GroupId, applied_meta, read_state};
 use quorate_wire::MemberState;
 
-use super::state::World;
-use super::stream;
+use super::state::{READABLE, World};
 use crate::harness::GROUP;
-
-const READABLE: &str = "the store is readable";
 
 impl World {
     pub(super) fn range_ids(&self, at: usize) -> impl Iterator<Item = GroupId> {
@@ -85,77 +81,44 @@ impl World {
         }
     }
 
-    pub(super) fn record_promotion(&mut self, at: usize, group: GroupId) {
-        if let Some(state) = self.range_state(at, group) {
-            let mut floors = self.kind.oracle.floors.clone();
-            floors.retain(|key, _| state.descriptor.contains(key));
-            self.kind.log.floors_at_promotion.insert(group, floors);
-        }
-    }
-
-    /// When a move removes a voter, the majority writes from before its promotion must be folded.
-    /// A read rarely shows a violation, because the removed voter soon hands its writes off.
-    pub(super) fn check_drain(&mut self, at: usize, group: GroupId) {
-        let floors = self.kind.log.floors_at_promotion.remove(&group);
-        let (Some(floors), Some(state)) = (floors, self.range_state(at, group)) else {
-            return;
-        };
-        let (records, majority) = (self.records(at, group), self.kind.parameters.majority());
-        for (key, floor) in floors.range(state.descriptor.start..state.descriptor.end) {
-            let stamp = records.get(key).map_or(state.stamp_floor, |it| it.stamp);
-            assert!(
-                stamp >= floor.stamps[majority],
-                "drain: g{group} loses a voter with {key:?} at {stamp:?}, after {floor:?}"
-            );
+    /// Compares a replica with the model, if its last entry is the one that the model has reached.
+    pub(super) fn compare_with_model(&self, at: usize, group: GroupId, index: u64) {
+        let applied = applied_meta(&self.nodes[at].disk.raft.store, group).expect(READABLE);
+        if applied.index == index
+            && let Some(state) = self.range_state(at, group)
+        {
+            self.kind
+                .model
+                .check_replica(&state, &self.records(at, group));
         }
     }
 
     /// After convergence, every replica has every acknowledged write or one that supersedes it.
     pub(super) fn check_final_state(&mut self) {
-        // A lost member may take the only copy of a write with it.
-        let has_lost_copies = self.kind.oracle.may_lose_members
-            && (self.kind.has_lost_disk || self.kind.size.generation > 1);
-        let min_w = if has_lost_copies {
-            self.kind.parameters.majority()
-        } else {
-            1
-        };
-        let (floors, mut first_replicas) = (self.kind.oracle.floors.clone(), BTreeMap::new());
+        let oracle = &self.kind.oracle;
+        // A lost member that does not return may take the only copy of a write with it.
+        let all_returned = self.kind.lost_member.is_none() && self.kind.size.generation == 1;
+        for (key, floor) in &oracle.floors {
+            let w = if all_returned {
+                1
+            } else {
+                *oracle.safe_quorums(key).start()
+            };
+            let stamp = oracle.committed_stamp(key);
+            assert!(
+                stamp >= floor.stamps[w],
+                "lost write: {key:?} ends at {stamp:?}, after {floor:?}"
+            );
+        }
+        let mut first_replicas = BTreeMap::new();
         for at in 0..self.nodes.len() {
-            for state in Vec::from_iter(
-                self.range_ids(at)
-                    .filter_map(|group| self.range_state(at, group)),
-            ) {
-                let (group, records) = (state.descriptor.id, self.records(at, state.descriptor.id));
-                for (key, floor) in floors.range(state.descriptor.start..state.descriptor.end) {
-                    let (record, oracle) = (records.get(key), &mut self.kind.oracle);
-                    let is_kept = match record {
-                        Some(record) => {
-                            record.version >= floor.version && record.stamp >= floor.stamps[min_w]
-                        }
-                        None if oracle.may_be_absent(key) => {
-                            state.stamp_floor >= floor.stamps[min_w]
-                        }
-                        None => floor.version == 0 && floor.stamps[min_w] == Default::default(),
-                    };
-                    assert!(
-                        is_kept,
-                        "lost write: n-{at} has {key:?} = {record:?} in g{group}, after {floor:?}"
-                    );
-                }
-                for (key, record) in records.iter().filter(|(key, _)| !stream::owns(key)) {
-                    let (item, floor) = (
-                        record.clone().into_item(key.clone()),
-                        floors.get(key).copied(),
-                    );
-                    self.kind.oracle.check_read(
-                        key,
-                        item.as_ref(),
-                        None,
-                        floor.unwrap_or_default(),
-                        ReadLevel::Strong,
-                    );
-                }
+            for state in self
+                .range_ids(at)
+                .filter_map(|group| self.range_state(at, group))
+            {
+                let group = state.descriptor.id;
+                let records = self.records(at, group);
+                self.kind.model.check_replica(&state, &records);
                 let first = first_replicas.entry(group).or_insert(records.clone());
                 assert!(
                     *first == records,

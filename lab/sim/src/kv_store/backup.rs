@@ -1,18 +1,17 @@
 //! Takes backups while clients write, and checks that each is complete and splits no batch.
 
-use quorate_kv_store_core::api::{Error, Page, ReadLevel, Scan};
+use quorate_kv_store_core::api::{Error, Page};
 use quorate_kv_store_core::backup::Export;
 use quorate_kv_store_core::node::Input;
-use quorate_kv_store_core::{keys, range};
+use quorate_kv_store_core::range;
 
 use super::state::{BACKUP, Event, RunningBackup, World};
-use super::stream;
 use crate::harness::Phase;
 use crate::queue::ms;
 
 impl World {
     pub(super) fn schedule_backup(&mut self) {
-        let delay = ms(self.rng.u64(10..300));
+        let delay = ms(self.rng.u64(5..150));
         self.after(delay, Event::Backup);
     }
 
@@ -23,15 +22,10 @@ impl World {
         let Some(at) = self.pick_server() else {
             return self.schedule_backup();
         };
-        let mut floors = self.kind.oracle.floors.clone();
-        // A backup leaves out the eventual writes that are still pending.
-        floors
-            .values_mut()
-            .for_each(|floor| floor.stamps = Default::default());
         self.continue_backup(RunningBackup {
             at,
             export: Export::default(),
-            floors,
+            since: self.kind.timeline.position(),
             page: Page::default(),
         });
     }
@@ -42,7 +36,6 @@ impl World {
             Ok(Ok(entries)) => backup.page.items.extend(
                 entries
                     .into_iter()
-                    .filter(|it| !stream::owns(&it.key))
                     .filter_map(|it| it.record.into_item(it.key)),
             ),
             Ok(Err(error)) => {
@@ -65,44 +58,8 @@ impl World {
             self.kind.backup = Some(backup);
             return;
         }
-        let all = Scan {
-            start: keys::MIN,
-            end: keys::MAX,
-            max_items: u32::MAX,
-            ..Scan::default()
-        };
-        self.kind
-            .oracle
-            .check_page(&all, &backup.page, &backup.floors, ReadLevel::Strong);
-        self.kind.backups.push(
-            backup
-                .page
-                .items
-                .into_iter()
-                .map(|it| (it.key, it.version))
-                .collect(),
-        );
+        self.kind.timeline.check_backup(backup.since, &backup.page);
+        self.counters.add("backups checked");
         self.schedule_backup();
-    }
-
-    /// Runs at the end, when the batches that overlapped a backup have their results.
-    pub(super) fn check_backups(&mut self) {
-        let oracle = &self.kind.oracle;
-        for backup in &self.kind.backups {
-            for (version, keys) in &oracle.batches {
-                let included = keys.iter().find(|key| backup.get(*key) >= Some(version));
-                let excluded = keys.iter().find(|key| {
-                    backup
-                        .get(*key)
-                        .map_or_else(|| !oracle.may_be_absent(key), |found| found < version)
-                });
-                if let (Some(included), Some(excluded)) = (included, excluded) {
-                    panic!(
-                        "backup: it has version {version} of {included:?} but not of {excluded:?}"
-                    );
-                }
-            }
-            self.counters.add("backups checked");
-        }
     }
 }

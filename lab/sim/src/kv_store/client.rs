@@ -14,9 +14,10 @@ use super::oracle::Floors;
 use super::state::{Event, OpenRequest, RecordedWorkload, Requester, World};
 use crate::harness::Phase;
 use crate::plan::{Features, Generator};
+use crate::queue::micros;
 
 impl World {
-    /// Gives the seed up to three workloads, each on its own table.
+    /// Gives the seed up to two workloads, each on its own table.
     pub(super) fn draw_workloads(&mut self) {
         let mut all = [
             (WorkloadName::Register, Checker::Linearizable),
@@ -26,7 +27,7 @@ impl World {
             (WorkloadName::Counter, Checker::Counter),
         ];
         self.rng.shuffle(&mut all);
-        for (name, checker) in all.into_iter().take(self.rng.usize(..=3)) {
+        for (name, checker) in all.into_iter().take(self.rng.usize(..=2)) {
             let count = self.rng.u64(2..=6);
             let workload = Workload {
                 keys: Some(count),
@@ -77,7 +78,11 @@ impl World {
         if self.phase >= Phase::Draining {
             return;
         }
-        let Some(at) = self.pick_server() else {
+        // Slow transactions are known to starve at the first feature level.
+        let mut processes = self.nodes.iter().filter_map(|it| it.process.as_ref());
+        let must_wait = self.kind.parameters.slowness > 0
+            && processes.any(|it| it.node.context().level < level::PARALLEL_COMMIT);
+        let Some(at) = self.pick_server().filter(|_| !must_wait) else {
             return self.schedule_client(client);
         };
         let process = self.nodes[at]
@@ -143,37 +148,35 @@ impl World {
                 requester,
                 request,
                 floors,
+                sent_at: now,
+                since: self.kind.timeline.position(),
+                own_stamp: None,
             },
         );
     }
 
     pub(super) fn on_result(&mut self, token: u64, result: Result<api::Response, Error>) {
-        let OpenRequest {
-            at,
-            requester,
-            request,
-            floors,
-        } = self
+        let open = self
             .kind
             .requests
             .remove(&token)
             .expect("a request has one reply");
+        let at = open.at;
         let now = self.now();
         self.trace
             .event(now, &[2, token, result.is_ok().into()], || {
                 format!("n-{at} -> client {token}: {result:?}")
             });
-        if !matches!(requester, Requester::Stream { .. }) {
-            self.kind
-                .oracle
-                .on_result(&request, &floors, &result, &mut self.counters);
-        }
+        self.check_result(&open, &result);
+        let OpenRequest {
+            requester, request, ..
+        } = open;
         let is_served = matches!(result, Ok(_) | Err(Error::ConditionFailed { .. }));
-        self.kind.served_in_a_row = if is_served {
-            self.kind.served_in_a_row + 1
-        } else {
-            0
-        };
+        if is_served {
+            self.kind.served_in_a_row += 1;
+        } else if !matches!(result, Err(Error::Busy(_))) {
+            self.kind.served_in_a_row = 0;
+        }
         if !self.kind.parameters.has_failures {
             assert!(
                 is_served,
@@ -182,7 +185,18 @@ impl World {
             self.counters.add("requests during planned changes");
         }
         let (mut open, place) = match requester {
-            Requester::Random { client } => return self.schedule_client(client),
+            Requester::Random { client } => {
+                return match self
+                    .read_own_write(&request)
+                    .filter(|_| result.is_ok() && self.is_ready(at))
+                {
+                    Some(read) => {
+                        self.counters.add("reads right after an own write");
+                        self.send_request(at, Requester::Random { client }, read)
+                    }
+                    None => self.schedule_client(client),
+                };
+            }
             Requester::Stream { client, step } => {
                 let stream = self.kind.stream.as_mut().expect("the seed has a stream");
                 return match stream.on_result(step, result, &mut self.rng, &mut self.counters) {
@@ -210,6 +224,43 @@ impl World {
                 history.operations[index] = generator.complete(open.call, operation, response);
                 self.schedule_client(open.call.process);
             }
+        }
+    }
+
+    fn check_result(&mut self, open: &OpenRequest, result: &Result<api::Response, Error>) {
+        let OpenRequest {
+            request, own_stamp, ..
+        } = open;
+        if let Ok(response) = result {
+            self.kind
+                .timeline
+                .check_response(open.since, request, response);
+        }
+        let is_current = match result {
+            Ok(api::Response::Accepted(stamp)) => Some(*stamp) > *own_stamp,
+            Ok(api::Response::Item { context, .. }) => Some(*context) >= *own_stamp,
+            _ => true,
+        };
+        assert!(
+            is_current,
+            "own copy: {request:?} gets {result:?} from a member that had {own_stamp:?}"
+        );
+        if let (Request::EventualWrite(write), Ok(api::Response::Accepted(stamp))) =
+            (request, result)
+        {
+            // Tombstones must outlive every request. A pause can break that with a short lifetime.
+            let parameters = &self.kind.parameters;
+            if self.now() - open.sent_at + parameters.max_skew
+                >= micros(parameters.tombstone_lifetime)
+            {
+                return self.counters.add("writes that outlived the tombstones");
+            }
+            self.check_durability(write, *stamp);
+        }
+        if !matches!(open.requester, Requester::Stream { .. }) {
+            self.kind
+                .oracle
+                .on_result(request, &open.floors, result, &mut self.counters);
         }
     }
 

@@ -3,11 +3,12 @@
 use prost::Message as _;
 use quorate_kv_store_core::api::Request;
 use quorate_kv_store_core::keys::is_in_changelog;
-use quorate_kv_store_core::range::{self, Command, Op, Outcome, Prepare, Responses};
-use quorate_multi_raft_core::ReplicaChange;
+use quorate_kv_store_core::range::{Command, Op, Outcome, Prepare, Responses};
+use quorate_multi_raft_core::{GroupId, ReplicaChange};
 
 use super::parameters::COMMIT_STEPS;
 use super::state::{Event, FOLD, MERGE, SPLIT, TRANSACTION, World};
+use super::stream;
 use crate::harness::{Applied, GROUP, Phase};
 use crate::trace::fingerprint;
 
@@ -38,28 +39,38 @@ impl World {
             self.trace.event(now, &[4, group, index], || {
                 format!("g{group} commits {index} on n-{at}: {request:?} => {outcome:?}")
             });
-            self.on_committed(at, request, outcome);
+            if self.kind.model.is_retry(&request, &outcome) {
+                self.counters.add("retries deduplicated");
+                continue;
+            }
+            let op = request.op.expect("a request has an operation");
+            self.update_model(group, command.now_ms, &op, &outcome);
+            self.on_committed(at, op, outcome);
+        }
+        // A plan's ranges are too large to read after each command.
+        if !self.is_scripted() {
+            self.compare_with_model(at, group, index);
         }
     }
 
-    fn on_committed(&mut self, at: usize, request: range::Request, outcome: Outcome) {
+    fn update_model(&mut self, group: GroupId, now_ms: u64, op: &Op, outcome: &Outcome) {
+        let mut writes = self.kind.model.apply(group, now_ms, op, outcome);
+        writes.retain(|it| !is_in_changelog(&it.key));
+        if !writes.is_empty() {
+            self.kind.timeline.push(&writes);
+        }
+        for write in writes.into_iter().filter(|it| !stream::owns(&it.key)) {
+            self.kind.oracle.on_commit(write);
+        }
+        if matches!(op, Op::Merge(_) | Op::Purge(_)) {
+            self.check_quorums(group);
+        }
+    }
+
+    fn on_committed(&mut self, at: usize, op: Op, outcome: Outcome) {
         let participants = [at, self.rng.usize(..self.nodes.len())];
         let [first_prepare, later_prepare, decision, resolve] = COMMIT_STEPS;
-        match (request.op.expect("a request has an operation"), outcome) {
-            (Op::Write(batch), Outcome::Committed(version)) => {
-                let id = request.id.expect("a write has an ID");
-                let first = self
-                    .kind
-                    .log
-                    .versions
-                    .insert((id.origin, id.sequence), version);
-                assert!(
-                    first.is_none_or(|first| first == version),
-                    "duplicate: {batch:?} is applied twice"
-                );
-                self.counters
-                    .add_if("retries deduplicated", first.is_some());
-            }
+        match (op, outcome) {
             (Op::Prepare(prepare), Outcome::Prepared(_)) => {
                 self.find_coordinator(&prepare);
                 let step = if prepare.all_keys.is_empty() {
@@ -71,11 +82,9 @@ impl World {
             }
             (Op::Decide(decide), Outcome::Decided(decided)) => {
                 let (nonce, commits) = (decide.transaction.nonce, decided.commit.is_some());
-                let first = *self.kind.log.decisions.entry(nonce).or_insert(commits);
                 assert!(
-                    first || !commits,
-                    "atomicity: {:?} commits after its abort",
-                    decide.transaction
+                    commits || decide.commit.is_none() || self.kind.parameters.slowness == 0,
+                    "progress: recovery aborts {decide:?}, whose coordinator is only slow"
                 );
                 self.counters.add(match (decide.commit.is_some(), commits) {
                     (true, true) => "transactions committed",
@@ -156,6 +165,18 @@ impl World {
         });
         self.counters
             .add_if("replicas destroyed", change.status.is_none());
+        let factor = self.kind.parameters.replication_factor;
+        // A surplus voter can be the first to apply its own removal.
+        if change.status.is_none()
+            && !self.kind.log.merged.contains(&group)
+            && let Some((_, voters)) = self.kind.log.voters.get(&group)
+            && let Some(id) = self.nodes[at].disk.raft.identity
+        {
+            assert!(
+                voters.len() > factor || !voters.contains(&id),
+                "placement: n-{at} destroys its replica of g{group}, in which it votes"
+            );
+        }
         let Some(status) = change.status.as_ref().filter(|_| group != GROUP) else {
             return;
         };
@@ -173,10 +194,13 @@ impl World {
                 .add_if("moves back to a former member", returns);
             let previous = known.1.len();
             *known = (status.configuration_index, voters.clone());
-            if voters.len() < previous {
-                self.check_drain(at, group);
-            } else if voters.len() > previous.max(self.kind.parameters.replication_factor) {
-                self.record_promotion(at, group);
+            assert!(
+                (previous.min(factor)..=previous.max(factor + 1)).contains(&voters.len())
+                    || previous == 0,
+                "placement: g{group} goes from {previous} voters to {voters:?}"
+            );
+            if voters.len() != previous {
+                self.check_quorums(group);
             }
         }
     }

@@ -6,7 +6,7 @@ use quorate_multi_raft_core::{Input, Request};
 
 use super::parameters::Parameters;
 use super::state::{Event, KvStore, World};
-use crate::harness::{Config, FaultRates, GroupConfig, Nemesis};
+use crate::harness::{Config, FaultMix, FaultRates, GroupConfig, Nemesis, draw_run_length};
 use crate::queue::ms;
 
 impl Parameters {
@@ -26,12 +26,18 @@ impl Parameters {
     }
 
     pub(super) fn config_with_faults(&self, rng: &mut Rng) -> Config<KvStore> {
+        let mut config = self.config();
+        if self.slowness > 0 {
+            config.nemesis.faults = vec![(1, true, World::transfer_range_leader)];
+            config.recovery_timeout = ms(60_000);
+            return config;
+        }
+        let mix = FaultMix::draw(rng);
         let [crashes, outages, partitions, pauses, disks, losses] =
-            [(); 6].map(|()| self.has_failures && rng.bool());
+            [(); 6].map(|()| self.has_failures && mix.enables(rng));
         // Only a partition leaves writes that no hint delivers.
         let partitions = partitions || (self.has_failures && !self.has_strong_requests);
         let is_replicated = self.replication_factor > 1;
-        let mut config = self.config();
         config.max_drift = 50_000;
         config.nemesis = Nemesis {
             faults: vec![
@@ -52,20 +58,26 @@ impl Parameters {
                     World::lose_disk,
                 ),
                 (1, self.max_skew > 0, World::step_clock),
-                (2, is_replicated && rng.bool(), World::restart),
+                (2, is_replicated && mix.enables(rng), World::restart),
                 (2, rng.bool(), World::transfer_range_leader),
-                (1, rng.bool(), World::transfer_leadership),
-                (3, rng.u8(..4) > 0, World::scale_randomly),
+                (1, mix.enables(rng), World::transfer_leadership),
+                (
+                    3,
+                    self.max_members > self.metadata_voters() && rng.bool(),
+                    World::scale_randomly,
+                ),
             ],
-            start: ms(rng.u64(200..1200)),
-            duration: ms(rng.u64(1500..3500)),
-            interval: ms(rng.u64(60..300)),
-            ..Nemesis::default()
+            start: ms(rng.u64(200..500)),
+            duration: draw_run_length(rng, ms(700)),
+            interval: ms(rng.u64(50..250)),
+            max_downtime: ms(500),
+            max_partition: ms(800),
+            max_pause: ms(700),
         };
         let group = config.group.as_mut().expect("it has a metadata group");
         group.crashes_in_tasks = crashes && rng.u8(..4) == 0;
         // Some seeds raise the feature level under load.
-        group.upgrade_at = ms(rng.u64(..4).saturating_sub(1) * 1000);
+        group.upgrade_at = ms(rng.u64(..4).saturating_sub(1) * 400);
         group.slow_installs = disks;
         if losses {
             // The node's connections do not duplicate messages.
@@ -117,10 +129,13 @@ impl World {
 
     /// A member returns with an empty volume and a new identity. Every group survives one such loss.
     fn lose_disk(&mut self, at: usize) {
-        if self.kind.has_lost_disk || self.not_ready().is_some() {
+        if self.kind.lost_member.is_some()
+            || self.not_ready().is_some()
+            || self.not_replicated().is_some()
+        {
             return;
         }
-        self.kind.has_lost_disk = true;
+        self.kind.lost_member = self.nodes[at].disk.raft.identity;
         self.counters.add("lost disks");
         self.crash(at);
         self.nodes[at].disk.raft = Default::default();

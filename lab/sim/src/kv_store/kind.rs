@@ -11,7 +11,7 @@ use super::parameters::{COMMIT_STEPS, Parameters};
 use super::state::{BACKUP, Event, FOLD, KvStore, MERGE, Process, SPLIT, TRANSACTION, World};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
-    SNAPSHOT_TRANSFER,
+    SNAPSHOT_TRANSFER, draw_raft_limits,
 };
 use crate::seeds::{Bug, bugs_of};
 
@@ -44,6 +44,8 @@ impl Kind for KvStore {
         "planned restarts",
         "requests during planned changes",
         "pages of scans",
+        "reads right after an own write",
+        "slow clusters",
         "shards read to their end",
         "merges with changelogs",
         "expiries",
@@ -72,7 +74,7 @@ impl Kind for KvStore {
         ("Strong operations", "stale read:", "linearizable"),
         (
             "Batch across ranges",
-            "history:",
+            "atomicity:",
             "transactions completed by recovery",
         ),
         (
@@ -92,7 +94,7 @@ impl Kind for KvStore {
         ),
         ("Split, merge or move", "lost write:", "moves"),
         ("Lost member", "is under-replicated", "lost disks"),
-        ("Backup", "backup: it has version", "backups checked"),
+        ("Backup", "backup: it has a batch", "backups checked"),
         ("Stream", "stream: item", "stream records"),
     ];
     type Process = Process;
@@ -100,10 +102,7 @@ impl Kind for KvStore {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let mut parameters = Parameters::draw(rng);
-        if rng.u8(..5) == 0 {
-            parameters = parameters.eventual_only();
-        }
+        let parameters = Parameters::draw_with_limits(rng);
         let config = parameters.config_with_faults(rng);
         (Self::with(parameters), config)
     }
@@ -116,10 +115,12 @@ impl Kind for KvStore {
         if world.is_scripted() {
             return;
         }
+        if world.kind.parameters.slowness > 0 {
+            world.slow_down(world.kind.parameters.slowness);
+        }
         if world.kind.parameters.has_strong_requests {
             world.draw_workloads();
-            // A copy of the generator keeps the other seeds independent of this choice.
-            world.kind.stream = (world.rng.clone().u8(..4) == 0).then(Default::default);
+            world.kind.stream = (world.rng.u8(..5) == 0).then(Default::default);
         }
         (0..world.nodes.len()).for_each(|at| world.step_clock(at));
         (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));
@@ -129,6 +130,7 @@ impl Kind for KvStore {
     }
 
     fn start(world: &mut World, at: usize) -> Process {
+        world.check_synced_writes(at);
         world.new_process(at)
     }
 
@@ -157,21 +159,31 @@ impl Kind for KvStore {
         if world.phase == Phase::Healing {
             return world.not_serving();
         }
-        let missing = world.not_converged();
+        let converges = world.kind.parameters.awaits_convergence;
+        let mut missing = world.not_answered();
+        if converges {
+            missing = missing.or_else(|| world.not_converged());
+        }
         if missing.is_none() {
             world.check_histories();
-            world.check_backups();
-            world.check_final_state();
+            if converges {
+                world.check_final_state();
+            }
         }
         missing
     }
 
     fn lagging(world: &World) -> Option<String> {
-        world.not_replicated()
+        world
+            .not_replicated()
+            .filter(|_| world.kind.parameters.awaits_convergence)
     }
 
     fn audit(world: &mut World, at: usize) {
         world.audit_replicas(at);
+        world
+            .range_ids(at)
+            .for_each(|group| world.check_quorums(group));
     }
 
     fn max_step_bytes(&self) -> usize {
@@ -197,7 +209,10 @@ impl Kind for KvStore {
 
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         config.max_log_bytes = self.parameters.max_log_bytes;
-        config.chunk_bytes = 8 * self.parameters.batch_bytes;
+        config.chunk_bytes = 8 * self.parameters.batch_bytes.max(64);
+        if self.parameters.has_small_limits {
+            draw_raft_limits(config);
+        }
         config.stall_threshold = Duration::from_millis(300);
         config.slow_threshold = Duration::from_millis(600);
         config.min_transfer_interval = Duration::from_secs(1);

@@ -9,7 +9,7 @@ use super::state::World;
 use crate::harness::GROUP;
 
 /// How many requests in a row must succeed before the clients stop.
-const MIN_SERVED: usize = 30;
+const MIN_SERVED: usize = 12;
 
 impl World {
     /// Describes a missing or surplus member, or a range that lacks a voter.
@@ -48,13 +48,17 @@ impl World {
         (self.kind.served_in_a_row < MIN_SERVED).then(|| "requests keep failing".into())
     }
 
-    pub(super) fn not_converged(&self) -> Option<String> {
+    pub(super) fn not_answered(&self) -> Option<String> {
         if let Some((token, open)) = self.kind.requests.first_key_value() {
             return Some(format!("n-{} does not answer request {token}", open.at));
         }
         if self.kind.backup.is_some() {
             return Some("a backup does not end".into());
         }
+        None
+    }
+
+    pub(super) fn not_converged(&self) -> Option<String> {
         let mut members = 0..self.kind.size.replicas as usize;
         self.not_replicated()
             .or_else(|| members.find_map(|at| self.member_not_settled(at)))

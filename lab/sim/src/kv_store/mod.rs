@@ -5,7 +5,8 @@
 //! | `parameters`, `state`, `kind` | a seed's settings and state, and the connection to the harness |
 //! | `process`, `operator`, `faults` | the server's shell, scaling and restarts, and the faults |
 //! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
-//! | `oracle` | checks the versions and stamps in each response |
+//! | `model`, `timeline` | a reference model of all ranges, and what strong reads may return |
+//! | `oracle`, `pending_writes` | check the values and stamps in responses, and on the members' disks |
 //! | `stream`, `stream_history` | a table with a stream, and the check of its records against the writes |
 //! | `commands`, `audit` | check the ranges' logs and stored state |
 //! | `backup`, `liveness` | backups under load, and convergence |
@@ -20,9 +21,11 @@ mod commands;
 mod faults;
 mod kind;
 mod liveness;
+mod model;
 mod operator;
 mod oracle;
 mod parameters;
+mod pending_writes;
 mod plan;
 mod process;
 mod random_requests;
@@ -31,5 +34,6 @@ mod slow_commits;
 mod state;
 mod stream;
 mod stream_history;
+mod timeline;
 
 pub use state::KvStore;

@@ -1,20 +1,22 @@
 //! Checks each response against what had been acknowledged when its request was sent.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use bytes::Bytes;
 use quorate_kv_store_core::api::{
     Error, Item, Page, ReadLevel, Request, Response, Scan, Stamp, Version,
 };
 use quorate_kv_store_core::keys::display;
+use quorate_kv_store_core::range::Entry;
 
 use super::parameters::MAX_REPLICATION_FACTOR;
+use super::timeline::span_of;
 use crate::counters::Counters;
 
 /// The lower bounds on a key's state that responses have established.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Floor {
-    pub version: Version,
     /// By `w`, the highest stamp that at least so many replicas have acknowledged.
     pub stamps: [Stamp; MAX_REPLICATION_FACTOR + 1],
 }
@@ -25,7 +27,9 @@ pub(super) type Floors = BTreeMap<Bytes, Floor>;
 struct KeyHistory {
     /// For each value, the number of writes that were not refused.
     attempts: BTreeMap<Bytes, usize>,
+    /// What the key's range has committed, and the latest stamp of that.
     versions: BTreeMap<Version, Option<Bytes>>,
+    stamp: Stamp,
     /// The earliest wall-clock time at which a delete or an expiry may remove the key.
     removable_at_ms: Option<u64>,
 }
@@ -33,15 +37,13 @@ struct KeyHistory {
 #[derive(Default)]
 pub(super) struct Oracle {
     replication_factor: usize,
-    /// Whether a member may have been declared lost. Only majorities then still intersect.
-    pub may_lose_members: bool,
+    /// The bounds of the ranges that have had a lost voter.
+    pub undrained: BTreeSet<(Bytes, Bytes)>,
     /// The highest reading of any wall clock so far.
     pub wall_ms: u64,
     pub floors: Floors,
     /// The context of each key's latest read.
     pub contexts: BTreeMap<Bytes, Stamp>,
-    /// The version and the written keys of each acknowledged batch.
-    pub batches: Vec<(Version, Vec<Bytes>)>,
     keys: BTreeMap<Bytes, KeyHistory>,
 }
 
@@ -64,10 +66,9 @@ fn writes(request: &Request) -> Vec<(&Bytes, &Option<Bytes>, Option<u64>)> {
 }
 
 impl Oracle {
-    pub fn new(replication_factor: usize, may_lose_members: bool) -> Self {
+    pub fn new(replication_factor: usize) -> Self {
         Self {
             replication_factor,
-            may_lose_members,
             ..Self::default()
         }
     }
@@ -93,7 +94,7 @@ impl Oracle {
                 .range(scan.start.clone()..scan.end.clone())
                 .map(|(key, _)| key)
                 .collect(),
-            _ => writes(request).into_iter().map(|(key, ..)| key).collect(),
+            _ => Vec::new(),
         };
         keys.into_iter()
             .map(|key| {
@@ -123,7 +124,7 @@ impl Oracle {
             ) => {
                 self.check_read(key, item.as_ref(), Some(*context), floors[key], level);
                 self.contexts.insert(key.clone(), *context);
-                let is_checked = self.min_stamp(floors[key], level) > Stamp::default();
+                let is_checked = self.min_stamp(key, floors[key], level) > Stamp::default();
                 counters.add_if(
                     "quorum reads after a write",
                     is_checked && level != ReadLevel::Strong,
@@ -140,16 +141,8 @@ impl Oracle {
             }
             (Request::Batch(_), &Ok(Response::Committed(version))) => {
                 for (key, value, _) in writes(request) {
-                    assert!(
-                        version > floors[key].version,
-                        "version: {} gets {version} after {:?}",
-                        display(key),
-                        floors[key]
-                    );
-                    self.record_version(key, version, value.clone());
+                    self.check_is_committed(key, version, value.as_ref());
                 }
-                self.batches
-                    .push((version, floors.keys().cloned().collect()));
                 counters.add("strong writes acknowledged");
             }
             (Request::EventualWrite(write), &Ok(Response::Accepted(stamp))) => {
@@ -172,10 +165,15 @@ impl Oracle {
             (_, Err(Error::Unknown(_))) => counters.add("requests with an unknown outcome"),
             (_, Err(_)) => {
                 for (key, value, _) in writes(request) {
-                    let attempts = value
-                        .as_ref()
-                        .and_then(|value| self.keys.get_mut(key)?.attempts.get_mut(value));
-                    attempts.into_iter().for_each(|count| *count -= 1);
+                    let (Some(history), Some(refused)) = (self.keys.get_mut(key), value) else {
+                        continue;
+                    };
+                    let attempts = history.attempts.get_mut(refused).expect("it was sent");
+                    *attempts -= 1;
+                    assert!(
+                        *attempts > 0 || !history.versions.values().any(|it| it == value),
+                        "refused write: {request:?} is committed, but gets {result:?}"
+                    );
                 }
                 counters.add("requests refused");
             }
@@ -183,12 +181,8 @@ impl Oracle {
     }
 
     /// Checks a page's order, its items, and the keys that it passes over.
-    pub fn check_page(&mut self, scan: &Scan, page: &Page, floors: &Floors, level: ReadLevel) {
-        let covered = match &page.resume {
-            None => &scan.start..&scan.end,
-            Some(resume) if scan.reverse => resume..&scan.end,
-            Some(resume) => &scan.start..resume,
-        };
+    fn check_page(&self, scan: &Scan, page: &Page, floors: &Floors, level: ReadLevel) {
+        let covered = span_of(scan, page);
         let is_valid = page.items.len() <= scan.max_items as usize
             && page.items.iter().all(|item| covered.contains(&&item.key))
             && page
@@ -205,42 +199,48 @@ impl Oracle {
         }
     }
 
-    /// The highest stamp among the writes whose quorums intersect that of the read.
-    fn min_stamp(&self, floor: Floor, level: ReadLevel) -> Stamp {
-        let (n, majority) = (self.replication_factor, self.replication_factor / 2 + 1);
-        match level {
-            ReadLevel::Eventual { r } if !self.may_lose_members => floor.stamps[n + 1 - r as usize],
-            ReadLevel::Eventual { r } if r as usize >= majority => floor.stamps[majority],
-            ReadLevel::Strong => floor.stamps[majority],
-            _ => Stamp::default(),
+    /// The values of `w` whose quorums are kept. After the loss of a voter, only majorities are.
+    pub fn safe_quorums(&self, key: &Bytes) -> RangeInclusive<usize> {
+        let n = self.replication_factor;
+        if self
+            .undrained
+            .iter()
+            .any(|(start, end)| start <= key && key < end)
+        {
+            n / 2 + 1..=n / 2 + 1
+        } else {
+            1..=n
         }
     }
 
+    /// The highest stamp among the writes whose quorums intersect that of the read.
+    fn min_stamp(&self, key: &Bytes, floor: Floor, level: ReadLevel) -> Stamp {
+        let n = self.replication_factor;
+        let r = match level {
+            ReadLevel::Eventual { r } => r as usize,
+            ReadLevel::Strong => n / 2 + 1,
+            ReadLevel::Leader | ReadLevel::Local => 0,
+        };
+        let w = self.safe_quorums(key).find(|w| r + w > n);
+        w.map_or(Stamp::default(), |w| floor.stamps[w])
+    }
+
     /// `context` is the stamp of an absent key, if the response has one.
-    pub fn check_read(
-        &mut self,
+    fn check_read(
+        &self,
         key: &Bytes,
         item: Option<&Item>,
         context: Option<Stamp>,
         floor: Floor,
         level: ReadLevel,
     ) {
-        let min_stamp = self.min_stamp(floor, level);
+        let min_stamp = self.min_stamp(key, floor, level);
         let stamp = item.map(|item| item.stamp).or(context);
         assert!(
             stamp.is_none_or(|stamp| stamp >= min_stamp)
                 && (item.is_some() || min_stamp == Stamp::default() || self.may_be_absent(key)),
             "quorum: {level:?} read of {} finds {item:?} at {stamp:?} after {min_stamp:?} was acknowledged",
             display(key)
-        );
-        let is_current = item.map_or(floor.version == 0 || self.may_be_absent(key), |item| {
-            item.version >= floor.version
-        });
-        assert!(
-            is_current || level != ReadLevel::Strong,
-            "stale read: {} is {item:?} after version {}",
-            display(key),
-            floor.version
         );
         let Some(item) = item else { return };
         let attempts = self
@@ -252,31 +252,39 @@ impl Oracle {
             "aborted read: {item:?} was refused or never written"
         );
         if item.version > 0 {
-            self.record_version(key, item.version, Some(item.value.clone()));
+            self.check_is_committed(key, item.version, Some(&item.value));
         }
     }
 
-    pub fn may_be_absent(&self, key: &Bytes) -> bool {
+    fn may_be_absent(&self, key: &Bytes) -> bool {
         self.keys
             .get(key)
             .and_then(|it| it.removable_at_ms)
             .is_some_and(|at| at <= self.wall_ms)
     }
 
-    fn record_version(&mut self, key: &Bytes, version: Version, value: Option<Bytes>) {
-        let earlier = self
-            .keys
-            .entry(key.clone())
-            .or_default()
-            .versions
-            .entry(version)
-            .or_insert(value.clone());
+    pub fn committed_stamp(&self, key: &Bytes) -> Stamp {
+        self.keys.get(key).map_or(Stamp::default(), |it| it.stamp)
+    }
+
+    pub fn on_commit(&mut self, Entry { key, record }: Entry) {
+        let history = self.keys.get_mut(&key).expect("a client wrote the key");
         assert!(
-            *earlier == value,
-            "version: {version} of {} is both {earlier:?} and {value:?}",
-            display(key)
+            record
+                .value
+                .as_ref()
+                .is_none_or(|it| history.attempts.get(it) > Some(&0)),
+            "refused write: {key:?} is committed as {record:?}"
         );
-        let floor = self.floors.entry(key.clone()).or_default();
-        floor.version = floor.version.max(version);
+        history.stamp = record.stamp;
+        history.versions.insert(record.version, record.value);
+    }
+
+    fn check_is_committed(&self, key: &Bytes, version: Version, value: Option<&Bytes>) {
+        let committed = self.keys[key].versions.get(&version);
+        assert!(
+            committed.map(Option::as_ref) == Some(value),
+            "version: {version} of {key:?} is reported as {value:?}, but is {committed:?}"
+        );
     }
 }

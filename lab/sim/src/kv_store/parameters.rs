@@ -7,6 +7,7 @@ use quorate_kv_store_core::eventual::EventualConfig;
 use quorate_kv_store_core::{node, placement, transaction};
 use quorate_raft::MemberAddress;
 
+use crate::harness::draw_size;
 use crate::queue::{Time, ms};
 
 pub(super) const MAX_REPLICATION_FACTOR: usize = 5;
@@ -26,6 +27,12 @@ pub(super) struct Parameters {
     pub has_failures: bool,
     pub has_backups: bool,
     pub has_strong_requests: bool,
+    /// Whether each process draws its own queue sizes and retry intervals.
+    pub has_small_limits: bool,
+    /// Convergence takes longer than the faults, and the safety checks do not need it.
+    pub awaits_convergence: bool,
+    /// The delay of every link and disk, in a seed where nothing fails.
+    pub slowness: Time,
     /// The step of two-phase commit after which coordinators die.
     pub fatal_step: Option<&'static str>,
     pub max_skew: Time,
@@ -55,6 +62,7 @@ fn one_of<T: Copy, const N: usize>(rng: &mut Rng, choices: [T; N]) -> T {
 }
 
 impl Parameters {
+    /// The basis of random seeds, plans and tests.
     pub fn draw(rng: &mut Rng) -> Self {
         let millis = Duration::from_millis;
         let replication_factor = one_of(rng, [1, 3, 3, 3, 3, 3, 3, 3, 3, MAX_REPLICATION_FACTOR]);
@@ -77,6 +85,9 @@ impl Parameters {
             has_failures,
             has_backups: rng.bool(),
             has_strong_requests: true,
+            has_small_limits: false,
+            awaits_convergence: true,
+            slowness: 0,
             fatal_step: rng
                 .choice(COMMIT_STEPS)
                 .filter(|_| has_failures && rng.u8(..3) == 0),
@@ -116,11 +127,53 @@ impl Parameters {
         }
     }
 
+    /// The parameters of a random seed. Most have a small cluster, and some have tight limits.
+    pub fn draw_with_limits(rng: &mut Rng) -> Self {
+        let millis = Duration::from_millis;
+        let mut drawn = Self::draw(rng);
+        if rng.u8(..4) > 0 {
+            drawn.max_members = drawn.max_members.min(drawn.metadata_voters() + 1);
+            drawn.members = drawn.members.min(drawn.max_members);
+            drawn.clients = rng.usize(2..=5);
+        }
+        drawn.awaits_convergence = rng.u8(..3) == 0;
+        drawn.placement.merge_delay = millis(one_of(rng, [20, 100, 400]));
+        if rng.u8(..16) == 0 {
+            return drawn.slow(ms(rng.u64(8..=20)));
+        }
+        drawn.batch_bytes = draw_size(rng, 16 << 10);
+        drawn.has_small_limits = drawn.has_failures && rng.bool();
+        drawn.tombstone_lifetime =
+            Duration::from_micros(drawn.max_skew) + millis(one_of(rng, [300, 1300]));
+        if drawn.replaces_members() {
+            drawn.placement.replace_after = millis(one_of(rng, [300, 600]));
+        }
+        if rng.u8(..5) == 0 {
+            drawn.eventual_only()
+        } else {
+            drawn
+        }
+    }
+
+    /// A transaction takes longer than its timeout, so only its coordinator's heartbeats save it.
+    fn slow(self, slowness: Time) -> Self {
+        Self {
+            slowness,
+            // Contending requests may time out.
+            has_failures: true,
+            fatal_step: None,
+            request_timeout: Duration::from_secs(3),
+            transaction_timeout: Duration::from_millis(150),
+            ..self
+        }
+    }
+
     /// Strong requests, backups and purges all fold pending writes, which would hide a failure of
     /// anti-entropy or of a move's drain.
-    pub fn eventual_only(self) -> Self {
+    fn eventual_only(self) -> Self {
         Self {
             has_strong_requests: false,
+            awaits_convergence: true,
             has_backups: false,
             tombstone_lifetime: NEVER,
             fold_interval: Duration::from_millis(600),
@@ -156,7 +209,7 @@ impl Parameters {
                 ..defaults
             };
         }
-        node::Config {
+        let mut config = node::Config {
             zone: format!("zone-{}", self.zone(at)),
             tick_interval: millis(20),
             heartbeat_interval: millis(50),
@@ -168,14 +221,14 @@ impl Parameters {
             transaction: transaction::Config {
                 transaction_timeout: self.transaction_timeout,
                 maintenance_interval: millis(20),
-                backup_timeout: self.tombstone_lifetime,
+                backup_timeout: self.tombstone_lifetime + self.request_timeout,
                 ..defaults.transaction
             },
             eventual: EventualConfig {
                 retry_interval: millis(40),
                 fold_interval: self.fold_interval,
                 anti_entropy_interval: millis(200),
-                cleanup_interval: millis(400),
+                cleanup_interval: millis(150),
                 tombstone_lifetime: self.tombstone_lifetime,
                 hint_lifetime: self.hint_lifetime,
                 batch_bytes: self.batch_bytes,
@@ -183,6 +236,30 @@ impl Parameters {
             },
             placement: self.placement.clone(),
             ..defaults
+        };
+        if self.has_small_limits {
+            shrink_limits(&mut config);
+        }
+        config
+    }
+}
+
+/// Shrinks two of a process's limits. With all of them small, hardly a request would succeed.
+fn shrink_limits(config: &mut node::Config) {
+    let rng = &mut Rng::with_seed(!config.seed);
+    for _ in 0..2 {
+        let size = draw_size(rng, 63);
+        let time = Duration::from_millis(size as u64);
+        match rng.u8(..8) {
+            0 => config.max_queued_requests = size,
+            1 => config.attempt_timeout = time,
+            2 => config.latch_timeout = time,
+            3 => config.transaction.transaction_timeout = time,
+            4 => config.eventual.cleanup_interval = time,
+            5 => config.eventual.anti_entropy_interval = time,
+            // A hint of the largest value must fit for each peer.
+            6 => config.eventual.max_hint_bytes = (5 + size) << 10,
+            _ => config.eventual.max_index_bytes = (1 + size) << 10,
         }
     }
 }

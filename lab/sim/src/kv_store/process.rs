@@ -92,6 +92,11 @@ impl World {
         let is_degraded = member.is_some_and(|it| it.groups.degradation().is_some());
         self.counters
             .add_if("rounds of a degraded member", is_degraded);
+        let inputs = self.nodes[at].process.iter().flat_map(|it| &it.inbox);
+        let own_stamps = Vec::from_iter(inputs.filter_map(|input| match input {
+            Input::Request { token, request, .. } => Some((*token, self.own_stamp(at, request)?)),
+            _ => None,
+        }));
         let Some(Process {
             node,
             inbox,
@@ -108,9 +113,21 @@ impl World {
             node.step(Input::Degraded(is_degraded), time, &mut effects);
             metered(|| node.step(Input::Tick, time, &mut effects));
         }
+        // Only the flush reads the copy, and the other inputs may have taken it away.
+        for (token, before) in own_stamps {
+            let stamp = self.own_stamp(at, &self.kind.requests[&token].request);
+            self.kind
+                .requests
+                .entry(token)
+                .and_modify(|it| it.own_stamp = stamp.min(Some(before)));
+        }
+        let node = &mut self.nodes[at].process.as_mut().expect("it runs").node;
         metered(|| node.flush(time, &mut effects));
         let deadline = node.deadline();
         self.wake_at_deadline(at, deadline);
+        if self.kind.parameters.replaces_members() {
+            self.record_lost_voters(at);
+        }
         for effect in effects {
             self.execute(at, effect);
         }
@@ -148,7 +165,10 @@ impl World {
         }
         let flushed = match store {
             Store::State => self.nodes[at].disk.raft.store.flush(),
-            Store::Pending => self.kind.machines[at].pending.flush(),
+            Store::Pending => {
+                self.record_synced_writes(at);
+                self.kind.machines[at].pending.flush()
+            }
         };
         flushed.expect("a store in memory does not fail");
         // The sync does not cover the writes between now and its completion.

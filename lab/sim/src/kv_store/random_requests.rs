@@ -8,7 +8,7 @@ use super::state::World;
 use crate::queue::{Time, ms};
 
 /// How long the data grows, and how long it then shrinks.
-const HALF_CYCLE: Time = ms(800);
+const HALF_CYCLE: Time = ms(400);
 
 impl World {
     pub(super) fn random_request(&mut self, at: usize) -> Request {
@@ -27,7 +27,7 @@ impl World {
                 r: self.rng.u32(1..=n),
             },
         };
-        match self.rng.u8(..8) {
+        match self.rng.u8(..9) {
             0 | 1 => Request::Get {
                 key: self.random_key(class),
                 level,
@@ -49,13 +49,24 @@ impl World {
                 for &class in &[class, Class::Strong, Class::Mixed][..self.rng.usize(1..=3)] {
                     let (key, value, expires_at_ms) = self.random_write(at, class);
                     operations.retain(|it| it.key != key);
-                    operations.push(Operation::write(key, value, expires_at_ms));
+                    let version = self.kind.model.version(&key);
+                    operations.push(match self.rng.u8(..8) {
+                        0 => Operation::check(key, version),
+                        1 | 2 => Operation::write(key, value, expires_at_ms).when(version),
+                        _ => Operation::write(key, value, expires_at_ms),
+                    });
                 }
+                let context = self.kind.oracle.contexts.get(&operations[0].key).copied();
                 Request::Batch(Batch {
                     operations,
-                    ..Batch::default()
+                    context: context.filter(|_| self.rng.bool()),
+                    latch: None,
                 })
             }
+            5 if allows_strong => Request::GetMany(vec![
+                self.random_key(Class::Strong),
+                self.random_key(Class::Mixed),
+            ]),
             _ => {
                 let (key, value, expires_at_ms) = self.random_write(at, Class::Mixed);
                 let context = self
@@ -76,6 +87,26 @@ impl World {
         }
     }
 
+    /// Sometimes reads a key back at once, while other replicas still lack the write.
+    pub(super) fn read_own_write(&mut self, write: &Request) -> Option<Request> {
+        let n = self.kind.parameters.replication_factor as u32;
+        let (key, promised) = match write {
+            Request::Batch(batch) => (&batch.operations.last()?.key, ReadLevel::Strong),
+            Request::EventualWrite(it) => (&it.key, ReadLevel::Eventual { r: n + 1 - it.w }),
+            _ => return None,
+        };
+        let level = match self.rng.u8(..8) {
+            0 => ReadLevel::Local,
+            1 if self.kind.parameters.has_strong_requests => ReadLevel::Strong,
+            1 | 2 => promised,
+            _ => return None,
+        };
+        Some(Request::Get {
+            key: key.clone(),
+            level,
+        })
+    }
+
     fn random_key(&mut self, class: Class) -> Bytes {
         let number = self
             .shape
@@ -88,7 +119,7 @@ impl World {
             self.random_key(class),
             self.kind.next_token().to_string().into_bytes(),
         );
-        let expiry = self.time(at).wall.as_millis() as u64 + self.rng.u64(..600);
+        let expiry = self.time(at).wall.as_millis() as u64 + self.rng.u64(..300);
         let expires_at_ms = (self.rng.u8(..4) == 0).then_some(expiry);
         // No later write can hide the loss of a key that is written once.
         if self.rng.u8(..6) == 0 {

@@ -228,7 +228,10 @@ impl World {
         for (mut client, _) in clients {
             self.run_until("the last ones", |world| world.poll(&mut client).is_some());
         }
-        let aborted = self.kind.log.decisions.values().filter(|it| !**it).count();
+        let transactions = self.kind.model.transactions.values();
+        let aborted = transactions
+            .filter(|it| it.has_committed == Some(false))
+            .count();
         assert_eq!(aborted, 0, "live transactions were aborted");
     }
 

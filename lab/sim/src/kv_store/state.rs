@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_check::Checker;
 use quorate_history::History;
-use quorate_kv_store_core::api::{Page, Request, Version};
+use quorate_kv_store_core::api::{Page, Request, Stamp};
 use quorate_kv_store_core::backup::Export;
 use quorate_kv_store_core::keys::Class;
 use quorate_kv_store_core::node::{Input, Node, Store};
@@ -15,13 +15,17 @@ use quorate_store::MapStore;
 use quorate_wire::kv_store::Resize;
 
 use super::calls::{OpenCall, Table};
+use super::model::Model;
 use super::oracle::{Floors, Oracle};
 use super::parameters::Parameters;
 use super::stream::{Step, StreamedTable};
+use super::timeline::{Position, Timeline};
 use crate::plan::Generator;
 use crate::queue::Time;
 
 pub(super) type World = crate::harness::World<KvStore>;
+
+pub(super) const READABLE: &str = "the store is readable";
 
 pub(super) const SPLIT: &str = "faults aimed at a split";
 pub(super) const MERGE: &str = "faults aimed at a merge";
@@ -49,9 +53,10 @@ pub struct KvStore {
     pub(super) oracle: Oracle,
     pub(super) log: CommandLog,
     pub(super) backup: Option<RunningBackup>,
-    /// The versions in each complete backup.
-    pub(super) backups: Vec<BTreeMap<Bytes, Version>>,
-    pub(super) has_lost_disk: bool,
+    pub(super) model: Model,
+    pub(super) timeline: Timeline,
+    /// The member whose disk was lost.
+    pub(super) lost_member: Option<MemberId>,
     last_token: u64,
 }
 
@@ -72,11 +77,12 @@ impl KvStore {
             #[cfg(test)]
             results: BTreeMap::new(),
             served_in_a_row: 0,
-            oracle: Oracle::new(parameters.replication_factor, parameters.replaces_members()),
+            oracle: Oracle::new(parameters.replication_factor),
             log: CommandLog::default(),
             backup: None,
-            backups: Vec::new(),
-            has_lost_disk: false,
+            model: Model::default(),
+            timeline: Timeline::default(),
+            lost_member: None,
             last_token: 0,
             parameters,
         }
@@ -93,6 +99,8 @@ impl KvStore {
 pub(super) struct Machine {
     /// The pending eventual writes. The store has a WAL, so only a power loss takes unsynced ones.
     pub pending: MapStore,
+    /// Each key's highest stamp that a sync of `pending` has covered.
+    pub synced: BTreeMap<Bytes, Stamp>,
     /// How many power losses `pending` has been through.
     pub power_losses: u64,
     pub clock_offset_ms: i64,
@@ -136,6 +144,10 @@ pub(super) struct OpenRequest {
     pub requester: Requester,
     pub request: Request,
     pub floors: Floors,
+    pub sent_at: Time,
+    pub since: Position,
+    /// See [`World::own_stamp`], as of when the member began the request.
+    pub own_stamp: Option<Stamp>,
 }
 
 pub(super) enum Requester {
@@ -155,7 +167,7 @@ pub(super) enum Requester {
 pub(super) struct RunningBackup {
     pub at: usize,
     pub export: Export,
-    pub floors: Floors,
+    pub since: Position,
     pub page: Page,
 }
 
@@ -164,16 +176,10 @@ pub(super) struct RunningBackup {
 pub(super) struct CommandLog {
     /// The fingerprint of each command and its response, by group and index.
     pub applied: BTreeMap<(GroupId, u64), [u64; 2]>,
-    /// The version of each write, by its origin and sequence number.
-    pub versions: BTreeMap<(u64, u64), Version>,
     /// By nonce, the node and generation of each transaction's coordinator.
     pub coordinators: BTreeMap<u64, (usize, u64)>,
-    /// By nonce, the first decision: whether the transaction has committed.
-    pub decisions: BTreeMap<u64, bool>,
     pub merged: BTreeSet<GroupId>,
     /// The latest applied voters of each range, and the index of that configuration.
     pub voters: BTreeMap<GroupId, (u64, BTreeSet<MemberId>)>,
-    /// For each moving range, the floors of its keys when the new voter was promoted.
-    pub floors_at_promotion: BTreeMap<GroupId, Floors>,
     pub former_voters: BTreeSet<(GroupId, MemberId)>,
 }

@@ -1,0 +1,113 @@
+//! The lifecycle of ranges in the model, and their comparison with a replica.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use quorate_kv_store_core::keys;
+use quorate_kv_store_core::range::{Descriptor, Op, Purge, RangeState, Record, Split};
+use quorate_multi_raft_core::GroupId;
+
+use super::keyspace::Model;
+
+impl Model {
+    /// Checks that the range may run the operation. Returns false if it can have no effect.
+    pub(super) fn admit(&mut self, group: GroupId, op: &Op) -> bool {
+        if self.ranges.is_empty() {
+            self.ranges.entry(group).or_default().descriptor = Descriptor {
+                id: group,
+                start: keys::MIN,
+                end: keys::MAX,
+                generation: 1,
+            };
+        }
+        let range = self.ranges.get(&group).filter(|it| !it.is_sealed);
+        let is_allowed = match op {
+            Op::Freeze(_) => true,
+            Op::Seal(_) => range.is_none_or(|it| it.is_frozen),
+            Op::Fold(_) | Op::Decide(_) | Op::Resolve(_) => range.is_some(),
+            _ => range.is_some_and(|it| !it.is_frozen),
+        };
+        assert!(is_allowed, "merge: g{group} runs {op:?} as {range:?}");
+        range.is_some()
+    }
+
+    pub(super) fn unchanged_range(
+        &mut self,
+        group: GroupId,
+        expected: &Descriptor,
+    ) -> &mut RangeState {
+        let range = self.range(group);
+        assert_eq!(
+            range.descriptor, *expected,
+            "range: an outdated request takes effect"
+        );
+        range
+    }
+
+    pub(super) fn purge(&mut self, group: GroupId, purge: &Purge) {
+        for entry in self.due(group, purge.before_ms) {
+            if entry.record.value.is_none() {
+                self.records.remove(&entry.key);
+                let range = self.unchanged_range(group, &purge.descriptor);
+                range.stamp_floor = range.stamp_floor.max(entry.record.stamp);
+            }
+        }
+    }
+
+    pub(super) fn split(&mut self, group: GroupId, split: &Split) {
+        if let Some(child) = self.ranges.get(&split.child) {
+            assert_eq!(
+                child.descriptor.start, split.key,
+                "range: an ID is used twice"
+            );
+            return;
+        }
+        let left = self.unchanged_range(group, &split.descriptor);
+        left.descriptor.generation += 1;
+        let mut right = left.clone();
+        left.descriptor.end = split.key.clone();
+        right.descriptor.start = split.key.clone();
+        right.descriptor.id = split.child;
+        self.ranges.insert(split.child, right);
+    }
+
+    pub(super) fn merge(&mut self, group: GroupId, right: GroupId) {
+        let Some(right) = self.ranges.remove(&right) else {
+            return;
+        };
+        let left = self.range(group);
+        assert!(
+            right.is_sealed && left.descriptor.end == right.descriptor.start,
+            "merge: {left:?} takes over {right:?}"
+        );
+        left.descriptor.end = right.descriptor.end;
+        left.descriptor.generation =
+            left.descriptor.generation.max(right.descriptor.generation) + 1;
+        left.version = left.version.max(right.version);
+        left.stamp_floor = left.stamp_floor.max(right.stamp_floor);
+    }
+
+    /// Compares a replica that has applied all of its range's commands.
+    pub fn check_replica(&self, state: &RangeState, records: &BTreeMap<Bytes, Record>) {
+        let Some(range) = self.ranges.get(&state.descriptor.id) else {
+            return;
+        };
+        let span = &range.descriptor.start..&range.descriptor.end;
+        let locks = self.locks.range::<Bytes, _>(span.clone()).count() as u64;
+        let marks = |it: &RangeState| (it.version, it.stamp_floor, it.is_frozen, it.is_sealed);
+        assert!(
+            state.descriptor == range.descriptor
+                && marks(state) == marks(range)
+                && state.intents == locks,
+            "range: {state:?} should be {range:?} with {locks} intents"
+        );
+        let expected = self.records.range::<Bytes, _>(span);
+        let found = records
+            .iter()
+            .filter(|(key, _)| !keys::is_in_changelog(key));
+        assert!(
+            found.eq(expected.clone()),
+            "lost write: {records:?} should be {expected:?}"
+        );
+    }
+}
