@@ -10,14 +10,11 @@ use crate::layout::{HISTORY, numbered_key, split_numbered_key, version_key};
 use crate::planted::planted;
 use crate::store::Store;
 
-/// The limits of one step, which bound how long it delays other commands.
-const MAX_STEP_ROWS: usize = if cfg!(test) { 6 } else { 16_384 };
+/// Bounds how long one step delays other commands.
 const MAX_STEP_BYTES: u64 = 8 << 20;
 /// Steps are this much larger while the history is far above its target. Otherwise large writes,
 /// many of which commit between two ticks, would outrun them.
 const CATCH_UP_FACTOR: usize = 16;
-/// Fewer rows are deleted one by one, because each range tombstone slows reads.
-const MIN_RANGE_DELETE_ROWS: usize = if cfg!(test) { 3 } else { 512 };
 
 /// A client's compaction.
 pub(crate) fn compact(store: &mut Store<'_>, revision: i64) -> Result<(), KvError> {
@@ -47,13 +44,14 @@ pub(crate) fn purge(store: &mut Store<'_>, target_bytes: u64) -> Result<(), Stat
     if !header.is_purging && header.history_bytes <= target_bytes {
         return Ok(());
     }
+    let limits = *table.limits();
     let (mut deleted, mut stripped, mut index_entries) = (Vec::new(), Vec::new(), Vec::new());
     let (mut bytes, mut has_more) = (0, false);
     let is_behind = header.history_bytes.saturating_sub(target_bytes) > target_bytes / 2;
     let factor = if is_behind { CATCH_UP_FACTOR } else { 1 };
     let start = numbered_key(HISTORY, header.purged, &[]);
     table.try_scan(&start, &[HISTORY + 1], &mut |row_key, value| {
-        has_more = deleted.len() + stripped.len() >= factor * MAX_STEP_ROWS
+        has_more = deleted.len() + stripped.len() >= factor * limits.max_purge_rows
             || bytes >= factor as u64 * MAX_STEP_BYTES;
         if has_more {
             return Ok(false);
@@ -85,7 +83,7 @@ pub(crate) fn purge(store: &mut Store<'_>, target_bytes: u64) -> Result<(), Stat
         }
         Ok(true)
     })?;
-    if deleted.len() >= MIN_RANGE_DELETE_ROWS {
+    if deleted.len() >= limits.min_range_delete_rows {
         // The range's end is exclusive, so the last row is deleted below.
         deleted.drain(..deleted.len() - 1);
         table.delete_range(&start, &deleted[0]);

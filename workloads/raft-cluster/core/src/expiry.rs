@@ -9,12 +9,11 @@ use crate::error::KvError;
 use crate::layout::{DEADLINES, numbered_key, record_key, split_numbered_key};
 use crate::lease::{self, Lease};
 use crate::lessor::Lessor;
-use crate::staged::{MAX_DELETE_BYTES, commit};
+use crate::staged::commit;
 use crate::store::Store;
 use crate::table::corrupt;
 
-/// The limits of one tick, which bound how long it delays other commands.
-const MAX_TICK_LEASES: usize = if cfg!(test) { 4 } else { 1000 };
+/// Bounds how long one tick delays other commands.
 const MAX_TICK_BYTES: usize = 4 << 20;
 
 pub(crate) fn revoke(store: &mut Store<'_>, id: i64) -> Result<(), KvError> {
@@ -28,11 +27,12 @@ pub(crate) fn tick(store: &mut Store<'_>) -> Result<(), StateError> {
     let mut lessor = Lessor::read(store.table)?;
     lessor.tick(store);
     let (now_ms, mut due, mut bytes) = (lessor.ticked_ms, Vec::new(), 0);
+    let max_leases = store.table.limits().max_tick_leases;
     let [from, to] = [lessor.swept_ms, now_ms].map(|time| numbered_key(DEADLINES, time, &[]));
     lessor.has_backlog = !store.table.try_scan(&from, &to, &mut |key, _| {
         let id = split_numbered_key(key)?.1.try_into().map_err(corrupt)?;
         due.push(i64::from_be_bytes(id));
-        Ok(due.len() < MAX_TICK_LEASES)
+        Ok(due.len() < max_leases)
     })?;
     for id in due {
         let lease = Lease::referenced(store.table, id)?;
@@ -54,10 +54,11 @@ pub(crate) fn tick(store: &mut Store<'_>) -> Result<(), StateError> {
 }
 
 /// Deletes a lease's keys in one revision, and returns their size. Later ticks delete those beyond
-/// [`MAX_DELETE_BYTES`].
+/// [`crate::Limits::max_delete_bytes`].
 fn end(store: &mut Store<'_>, id: i64, now_ms: u64) -> Result<usize, StateError> {
     let (mut changes, mut bytes, mut result) = (Vec::new(), 0, Ok(()));
     let (rows, revision) = (&*store.table, store.header.revision + 1);
+    let max_bytes = rows.limits().max_delete_bytes;
     lease::keys(rows, id, &mut |key| {
         match rows.get(&record_key(key)) {
             Ok(None) => result = Err(corrupt(format!("a key of lease {id:x} is missing"))),
@@ -73,14 +74,12 @@ fn end(store: &mut Store<'_>, id: i64, now_ms: u64) -> Result<usize, StateError>
             }
             Err(error) => result = Err(error),
         }
-        result.is_ok() && bytes <= MAX_DELETE_BYTES
+        result.is_ok() && bytes <= max_bytes
     })?;
     result?;
     commit(store, changes)?;
     match Lease::read(store.table, id)? {
-        Some(lease) if bytes > MAX_DELETE_BYTES => {
-            Lease { ttl: 0, ..lease }.reschedule(store, now_ms)
-        }
+        Some(lease) if bytes > max_bytes => Lease { ttl: 0, ..lease }.reschedule(store, now_ms),
         Some(lease) => lease.remove(store),
         // An implicit lease has ended with its last key.
         None => {}

@@ -21,6 +21,7 @@ mod key_range;
 mod layout;
 mod lease;
 mod lessor;
+mod limits;
 mod machine;
 mod maintenance;
 #[cfg(test)]
@@ -50,6 +51,7 @@ pub use header::{Header, MVCC_LEVEL};
 pub use interval::Interval;
 pub use key_range::KeyRange;
 pub use lease::MAX_TTL_SECONDS;
+pub use limits::Limits;
 pub use machine::KeyValue;
 pub use maintenance::{Maintenance, MaintenanceConfig, MemberFacts};
 #[cfg(feature = "planted-bugs")]

@@ -13,12 +13,13 @@ use crate::error::KvError;
 use crate::header::{Header, MVCC_LEVEL};
 use crate::layout::{HASH_CHECK, IMPORT, RECORDS};
 use crate::lessor::Lessor;
+use crate::limits::Limits;
 use crate::proposal::{LeaseTtls, Op, OpResponse, Output, Proposal};
 use crate::record::Record;
 use crate::response::{CommandResponse, Verdict};
 use crate::staged::{Staged, commit};
 use crate::store::{EntryContext, Store};
-use crate::table::Table;
+use crate::table::{Table, TxnTable};
 use crate::{auth, batch, compaction, expiry, hash_check, history, import, lease, txn};
 
 /// The most that a write returns. The response must fit into one peer message.
@@ -70,7 +71,8 @@ impl StateMachine for KeyValue {
 
     fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
         let entry = context(txn, index);
-        finish_restore(txn, entry)
+        let limits = &Limits::DEFAULT;
+        finish_restore(&mut TxnTable { txn, limits }, entry)
     }
 }
 
@@ -82,8 +84,19 @@ impl KeyValue {
         index: u64,
         command: Bytes,
     ) -> Result<(Bytes, Vec<Change>), StateError> {
+        self.apply_with_limits(txn, index, command, &Limits::DEFAULT)
+    }
+
+    /// Like [`Self::apply_with_changes`]. All members of a group must use the same limits.
+    pub fn apply_with_limits(
+        self,
+        txn: &mut Txn<'_, '_>,
+        index: u64,
+        command: Bytes,
+        limits: &Limits,
+    ) -> Result<(Bytes, Vec<Change>), StateError> {
         let entry = context(txn, index);
-        apply(txn, entry, command)
+        apply(&mut TxnTable { txn, limits }, entry, command)
     }
 }
 

@@ -12,8 +12,20 @@ use crate::store::EntryContext;
 use crate::table::{Rows, Table, Visit};
 use crate::view::View;
 use crate::{
-    Applied, Change, Command, CommandResponse, Condition, Expect, Failed, MVCC_LEVEL, Op,
+    Applied, Change, Command, CommandResponse, Condition, Expect, Failed, Limits, MVCC_LEVEL, Op,
     OpResponse, Operation, OperationResult, Output, Proposal, Record, Verdict,
+};
+
+const SMALL_LIMITS: Limits = Limits {
+    max_purge_rows: 6,
+    min_range_delete_rows: 3,
+    max_tick_leases: 4,
+    max_page_rows: 5,
+    max_page_bytes: 600,
+    max_delete_bytes: 8 << 10,
+    max_full_disk_undo_bytes: 1000,
+    index_page_keys: 2,
+    ..Limits::DEFAULT
 };
 
 /// The reference model.
@@ -108,7 +120,7 @@ impl Default for Stored {
 
 impl Stored {
     pub(crate) fn reader(&self) -> View<'_> {
-        View::new(&self.store, 1)
+        View::new(&self.store, 1).with_limits(&SMALL_LIMITS)
     }
 
     pub(crate) fn view<T>(&self, read: impl FnOnce(&View<'_>) -> Result<T, StateError>) -> T {
@@ -153,6 +165,10 @@ pub(crate) fn apply(stored: &mut Stored, command: Bytes) -> Result<CommandRespon
 }
 
 impl Rows for Stored {
+    fn limits(&self) -> &Limits {
+        &SMALL_LIMITS
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         self.reader().row(key)
     }

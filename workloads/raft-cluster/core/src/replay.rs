@@ -13,10 +13,6 @@ use crate::planted::planted;
 use crate::table::{Rows, corrupt};
 use crate::versions;
 
-/// A page ends at the first revision beyond either limit.
-const MAX_PAGE_ROWS: usize = if cfg!(test) { 5 } else { 2048 };
-const MAX_PAGE_BYTES: usize = if cfg!(test) { 600 } else { 1 << 20 };
-
 /// Changes in order, and the revision up to which they are complete.
 pub type ChangePage = (Vec<Change>, u64);
 
@@ -30,11 +26,12 @@ pub(crate) fn page(
     if after >= header.revision {
         return Ok((Vec::new(), after));
     }
+    let limits = rows.limits();
     let (mut found, mut reached, mut count, mut bytes) = (Vec::new(), after, 0, 0);
     let start = numbered_key(HISTORY, after + 1, &[]);
     let is_last = rows.try_scan(&start, &[HISTORY + 1], &mut |key, value| {
         let (revision, key) = split_numbered_key(key)?;
-        if revision > reached && (count >= MAX_PAGE_ROWS || bytes >= MAX_PAGE_BYTES) {
+        if revision > reached && (count >= limits.max_page_rows || bytes >= limits.max_page_bytes) {
             return Ok(false);
         }
         (reached, count, bytes) = (revision, count + 1, bytes + key.len() + value.len());
@@ -63,7 +60,9 @@ pub(crate) fn page(
     let (mut changes, mut bytes) = (Vec::<Change>::with_capacity(found.len()), 0);
     for (mut change, _, is_delete) in found {
         let revision = change.revision;
-        if bytes >= MAX_PAGE_BYTES && changes.last().is_some_and(|last| last.revision < revision) {
+        if bytes >= limits.max_page_bytes
+            && changes.last().is_some_and(|last| last.revision < revision)
+        {
             return Ok((changes, revision - 1));
         }
         if !is_delete && change.stored.is_none() {

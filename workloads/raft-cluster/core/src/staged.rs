@@ -18,12 +18,6 @@ use crate::table::{Rows, TryVisit};
 use crate::versions::{self, Source};
 use crate::{compaction, history, lease};
 
-/// The most data that one revision deletes. Every member holds it in memory at the same time.
-pub(crate) const MAX_DELETE_BYTES: usize = if cfg!(test) { 8 << 10 } else { 256 << 20 };
-
-/// While a disk is full, a revision that deletes more than this is compacted at once.
-const MAX_FULL_DISK_UNDO_BYTES: usize = if cfg!(test) { 1000 } else { 1 << 20 };
-
 /// The store as a transaction sees it.
 pub(crate) struct Staged<'a> {
     pub rows: &'a dyn Rows,
@@ -125,10 +119,11 @@ impl<'a> Staged<'a> {
     /// Deletes the keys of a range, and returns their changes.
     pub(crate) fn delete(&mut self, range: &KeyRange<'_>) -> Result<&[Change], KvError> {
         let (mut found, mut bytes) = (Vec::new(), self.deleted_bytes);
+        let max_bytes = self.rows.limits().max_delete_bytes;
         let fits = self.scan(range, &mut |key, stored| {
             found.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(stored)));
             bytes += OVERHEAD_BYTES + key.len() + stored.len();
-            Ok(bytes <= MAX_DELETE_BYTES)
+            Ok(bytes <= max_bytes)
         })?;
         // Members of earlier versions delete single keys without a limit.
         if !fits && matches!(range, KeyRange::Span(..)) {
@@ -173,7 +168,7 @@ pub(crate) fn commit(store: &mut Store<'_>, changes: Vec<Change>) -> Result<(), 
     let deleted = changes.iter().filter(|change| change.stored.is_none());
     // Copying the deleted values into the history would take the space that is left.
     if store.header.has_full_disk
-        && deleted.map(Change::size).sum::<usize>() > MAX_FULL_DISK_UNDO_BYTES
+        && deleted.map(Change::size).sum::<usize>() > store.table.limits().max_full_disk_undo_bytes
     {
         compaction::advance(&mut store.header, u64::MAX);
     }

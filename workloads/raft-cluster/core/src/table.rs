@@ -5,6 +5,8 @@ use prost::Message;
 use quorate_multi_raft_core::Txn;
 use quorate_store::StateError;
 
+use crate::limits::Limits;
+
 /// Called with a key and its value; false ends the scan.
 pub(crate) type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> bool;
 /// Like [`Visit`]; an error also ends the scan.
@@ -12,6 +14,7 @@ pub(crate) type TryVisit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<bool, S
 
 /// Read access, during apply or from a snapshot.
 pub(crate) trait Rows {
+    fn limits(&self) -> &Limits;
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
     /// Visits the rows from `start` (inclusive) to `end` (exclusive).
     fn scan(&self, start: &[u8], end: &[u8], visit: Visit<'_>) -> Result<(), StateError>;
@@ -34,27 +37,37 @@ pub(crate) trait Table: Rows {
     fn delete_range(&mut self, start: &[u8], end: &[u8]);
 }
 
-impl Rows for Txn<'_, '_> {
+/// The rows of a Raft group's transaction.
+pub(crate) struct TxnTable<'t, 'a, 'b> {
+    pub txn: &'t mut Txn<'a, 'b>,
+    pub limits: &'t Limits,
+}
+
+impl Rows for TxnTable<'_, '_, '_> {
+    fn limits(&self) -> &Limits {
+        self.limits
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        Txn::get(self, key)
+        self.txn.get(key)
     }
 
     fn scan(&self, start: &[u8], end: &[u8], visit: Visit<'_>) -> Result<(), StateError> {
-        Txn::scan(self, start, Some(end), visit)
+        self.txn.scan(start, Some(end), visit)
     }
 }
 
-impl Table for Txn<'_, '_> {
+impl Table for TxnTable<'_, '_, '_> {
     fn put(&mut self, key: &[u8], value: Bytes) {
-        Txn::put(self, key, value);
+        self.txn.put(key, value);
     }
 
     fn delete(&mut self, key: &[u8]) {
-        Txn::delete(self, key);
+        self.txn.delete(key);
     }
 
     fn delete_range(&mut self, start: &[u8], end: &[u8]) {
-        Txn::delete_range(self, start, end);
+        self.txn.delete_range(start, end);
     }
 }
 

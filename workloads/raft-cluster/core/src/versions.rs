@@ -12,9 +12,6 @@ use crate::layout::{
 use crate::record::RecordMeta;
 use crate::table::{Rows, TryVisit, corrupt};
 
-/// How many keys of the version index a scan holds in memory.
-const INDEX_PAGE_KEYS: usize = if cfg!(test) { 2 } else { 1024 };
-
 /// Visits the keys of a range with their encoded records, as of a readable revision.
 pub(crate) fn scan(
     rows: &dyn Rows,
@@ -110,7 +107,7 @@ fn scan_past(
         rows.try_scan(&version_key(&start, 0), &index_end, &mut |entry, _| {
             let (key, changed) = split_version_key(entry)?;
             if changed > revision && indexed.last().is_none_or(|(last, _)| *last != key) {
-                if indexed.len() == INDEX_PAGE_KEYS {
+                if indexed.len() == rows.limits().index_page_keys {
                     next_page = Some(key);
                     return Ok(false);
                 }

@@ -17,6 +17,7 @@ use crate::header::Header;
 use crate::key_range::KeyRange;
 use crate::layout::{LEASES, RECORDS, prefix_end, record_key};
 use crate::lease::{self, Lease};
+use crate::limits::Limits;
 use crate::range::{self, header_at};
 use crate::record::Record;
 use crate::replay::{self, ChangePage};
@@ -28,6 +29,7 @@ use crate::{txn, versions};
 pub struct View<'a> {
     read: &'a dyn Read,
     prefix: [u8; 9],
+    limits: &'a Limits,
 }
 
 /// Selects a page of a key range.
@@ -67,7 +69,13 @@ impl<'a> View<'a> {
         Self {
             read,
             prefix: machine_prefix(group),
+            limits: &Limits::DEFAULT,
         }
+    }
+
+    /// The same view with other limits than the defaults.
+    pub fn with_limits(self, limits: &'a Limits) -> Self {
+        Self { limits, ..self }
     }
 
     /// The revision of the last command that changed something; 0 at first.
@@ -232,6 +240,10 @@ impl<'a> View<'a> {
 }
 
 impl Rows for View<'_> {
+    fn limits(&self) -> &Limits {
+        self.limits
+    }
+
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         self.row(key)
     }

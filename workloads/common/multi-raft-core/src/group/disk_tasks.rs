@@ -11,7 +11,6 @@ use crate::step_context::StepContext;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
-
 /// While a snapshot is being sent, the log may grow to this multiple of `compact_after_bytes`.
 const HOLD_FACTOR: u64 = 4;
 

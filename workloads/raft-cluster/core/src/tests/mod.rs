@@ -1,5 +1,5 @@
 //! Tests of the state machine through its commands and views. The limits of pages and steps are
-//! small in this build, so that a few keys cross them.
+//! small here, so that a few keys cross them.
 
 mod history;
 mod leases;

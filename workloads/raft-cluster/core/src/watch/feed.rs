@@ -4,9 +4,8 @@ use std::collections::VecDeque;
 
 use crate::{Change, Interval};
 
-/// A read ends at the first revision beyond either limit, which bounds how long it delays the state
+/// A read ends at the first revision beyond this size, which bounds how long it delays the state
 /// machine.
-const MAX_READ_CHANGES: usize = 1024;
 const MAX_READ_BYTES: usize = 64 << 10;
 
 /// Holds every change after `evicted`, up to `latest`.
@@ -55,7 +54,13 @@ impl ChangeFeed {
 
     /// The next changes of a range, and the revision up to which they are complete. `None` if they
     /// were evicted.
-    pub fn read(&self, range: &Interval, after: u64, through: u64) -> Option<(Vec<Change>, u64)> {
+    pub fn read(
+        &self,
+        range: &Interval,
+        after: u64,
+        through: u64,
+        max_changes: usize,
+    ) -> Option<(Vec<Change>, u64)> {
         if after < self.evicted {
             return None;
         }
@@ -64,8 +69,7 @@ impl ChangeFeed {
             .partition_point(|change| change.revision <= after);
         let (mut found, mut bytes, mut reached) = (Vec::new(), 0, after);
         for (count, change) in self.changes.range(first..).enumerate() {
-            let is_done =
-                reached >= through || count >= MAX_READ_CHANGES || bytes >= MAX_READ_BYTES;
+            let is_done = reached >= through || count >= max_changes || bytes >= MAX_READ_BYTES;
             if is_done && change.revision > reached {
                 break;
             }

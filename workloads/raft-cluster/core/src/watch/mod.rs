@@ -16,7 +16,7 @@ use std::ops::Bound::{Excluded, Unbounded};
 
 use self::feed::ChangeFeed;
 use self::index::RangeIndex;
-use crate::{Change, Interval};
+use crate::{Change, Interval, Limits};
 
 /// Identifies a client's stream of watchers on one member.
 pub type StreamId = u64;
@@ -44,6 +44,7 @@ pub struct WatchHub {
     index: RangeIndex,
     streams: BTreeMap<StreamId, Stream>,
     len: usize,
+    limits: Limits,
 }
 
 #[derive(Debug, Default)]
@@ -78,6 +79,14 @@ impl Stream {
 }
 
 impl WatchHub {
+    /// A hub with other limits than the defaults.
+    pub fn with_limits(limits: Limits) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
+    }
+
     /// Publishes the changes of a batch after it was written to the store, which is now at
     /// `revision`. Keeps `feed_bytes` of recent changes. Returns the streams that stop being idle.
     pub fn publish(
@@ -177,7 +186,8 @@ impl WatchHub {
             after,
             through,
         } = &found.watchers[&id];
-        let Some((changes, reached)) = self.feed.read(range, *after, *through) else {
+        let max_changes = self.limits.max_feed_changes;
+        let Some((changes, reached)) = self.feed.read(range, *after, *through, max_changes) else {
             return Some((
                 id,
                 Delivery::Backfill {
