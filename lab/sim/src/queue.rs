@@ -1,6 +1,7 @@
 //! The simulator's discrete event queue. Simulated time advances only when the next event is taken.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::BinaryHeap;
 
 /// Microseconds since the simulation began.
 pub type Time = u64;
@@ -20,7 +21,10 @@ pub const fn micros(duration: std::time::Duration) -> Time {
 pub struct Queue<E> {
     now: Time,
     sequence: u64,
-    events: BTreeMap<(Time, u64), E>,
+    /// Each event's time, sequence number and slot. Events are large, so the heap does not hold them.
+    order: BinaryHeap<Reverse<(Time, u64, usize)>>,
+    slots: Vec<Option<E>>,
+    free_slots: Vec<usize>,
 }
 
 impl<E> Default for Queue<E> {
@@ -28,7 +32,9 @@ impl<E> Default for Queue<E> {
         Queue {
             now: 0,
             sequence: 0,
-            events: BTreeMap::new(),
+            order: BinaryHeap::new(),
+            slots: Vec::new(),
+            free_slots: Vec::new(),
         }
     }
 }
@@ -42,8 +48,13 @@ impl<E> Queue<E> {
     /// Schedules an event at `time`, or now if that is in the past.
     pub fn at(&mut self, time: Time, event: E) {
         self.sequence += 1;
-        self.events
-            .insert((time.max(self.now), self.sequence), event);
+        let slot = self.free_slots.pop().unwrap_or_else(|| {
+            self.slots.push(None);
+            self.slots.len() - 1
+        });
+        self.slots[slot] = Some(event);
+        self.order
+            .push(Reverse((time.max(self.now), self.sequence, slot)));
     }
 
     /// Schedules an event `delay` from now.
@@ -53,7 +64,7 @@ impl<E> Queue<E> {
 
     /// When the next event is due.
     pub fn next_time(&self) -> Option<Time> {
-        self.events.first_key_value().map(|((time, _), _)| *time)
+        self.order.peek().map(|Reverse((time, ..))| *time)
     }
 
     /// Takes the next event if it is due by `time`. Otherwise moves the clock to `time`.
@@ -67,8 +78,9 @@ impl<E> Queue<E> {
 
     /// Takes the next event and moves the clock to it.
     pub fn next(&mut self) -> Option<E> {
-        let ((time, _), event) = self.events.pop_first()?;
+        let Reverse((time, _, slot)) = self.order.pop()?;
         self.now = time;
-        Some(event)
+        self.free_slots.push(slot);
+        self.slots[slot].take()
     }
 }

@@ -2,7 +2,6 @@
 //! parallel.
 
 use std::fmt::{self, Display};
-use std::ops::Range;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -79,17 +78,15 @@ pub fn run_seed<S: Simulation>(seed: u64, print: bool) -> Result<Outcome<S::Coun
 /// # Errors
 /// The first property that does not hold.
 pub fn run_seeds<S: Simulation>(
-    seeds: Range<u64>,
+    seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
     longest: Duration,
     progress: &(dyn Fn(u64) + Sync),
 ) -> Result<Report<S::Counters>, Failure> {
     let begun = Instant::now();
     let report = Mutex::new(Report::<S::Counters>::default());
+    let seeds = seeds.take_while(|_| begun.elapsed() <= longest);
     let (failed, _) = for_each_seed(seeds, threads, &|seed| {
-        if begun.elapsed() > longest {
-            return Ok(());
-        }
         let outcome =
             check_determinism(seed, || run_seed::<S>(seed, false), |outcome| outcome.hash)?;
         let mut report = report.lock().unwrap_or_else(PoisonError::into_inner);

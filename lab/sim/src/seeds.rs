@@ -3,7 +3,6 @@
 
 use std::any::Any;
 use std::cell::{Cell, RefCell};
-use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, Once, PoisonError, mpsc};
@@ -75,21 +74,21 @@ impl Bug {
 
 /// Runs seeds on `threads` threads until one fails. Returns that failure and the number of seeds started.
 pub fn for_each_seed(
-    seeds: Range<u64>,
+    seeds: impl Iterator<Item = u64> + Send,
     threads: usize,
     run: &(dyn Fn(u64) -> Result<(), Failure> + Sync),
 ) -> (Option<Failure>, u64) {
-    let next = AtomicU64::new(seeds.start);
+    let seeds = Mutex::new(seeds);
+    let next = || seeds.lock().unwrap_or_else(PoisonError::into_inner).next();
+    let begun = AtomicU64::new(0);
     let failure: Mutex<Option<Failure>> = Mutex::new(None);
     let found = || failure.lock().unwrap_or_else(PoisonError::into_inner);
     std::thread::scope(|scope| {
         for _ in 0..threads.max(1) {
             scope.spawn(|| {
                 while found().is_none() {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if seed >= seeds.end {
-                        return;
-                    }
+                    let Some(seed) = next() else { return };
+                    begun.fetch_add(1, Ordering::Relaxed);
                     if let Err(failed) = run(seed) {
                         found().get_or_insert(failed);
                     }
@@ -97,10 +96,9 @@ pub fn for_each_seed(
             });
         }
     });
-    let begun = next.load(Ordering::Relaxed).min(seeds.end) - seeds.start;
     (
         failure.into_inner().unwrap_or_else(PoisonError::into_inner),
-        begun,
+        begun.into_inner(),
     )
 }
 

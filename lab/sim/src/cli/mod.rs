@@ -13,6 +13,7 @@ use anyhow::{Result, bail};
 use quorate_sim::{Failure, Simulation, run_seed, run_seeds};
 
 pub use arguments::Arguments;
+use arguments::used_cpu_seconds;
 use planted::find_planted_bug;
 
 /// A run with at least this many seeds must reach every coverage counter.
@@ -23,9 +24,8 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
     let threads = arguments
         .threads
         .unwrap_or_else(|| available_parallelism().map_or(1, NonZero::get));
-    let seeds = arguments.first..arguments.first.saturating_add(arguments.seeds);
     if let Some(name) = &arguments.plant {
-        return find_planted_bug::<S>(arguments, name, &seeds, threads);
+        return find_planted_bug::<S>(arguments, name, threads);
     }
     if let Some(seed) = arguments.seed {
         let outcome = run_seed::<S>(seed, arguments.trace).or_else(report_failure::<S, _>)?;
@@ -41,16 +41,27 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
         };
         if last.elapsed() > Duration::from_secs(5) {
             *last = Instant::now();
-            eprintln!("{done} of {} seeds", arguments.seeds);
+            eprintln!("{done} seeds so far");
         }
     };
     let longest = arguments.seconds.map_or(Duration::MAX, Duration::from_secs);
-    let report = run_seeds::<S>(seeds, threads, longest, &report_progress)
+    let report = run_seeds::<S>(arguments.seeds(), threads, longest, &report_progress)
         .or_else(report_failure::<S, _>)?;
     let (length, longest) = (report.length, report.longest);
     println!("{report}; {length} {}, {longest} in the longest", S::UNIT);
     let missing = S::missing(&report.counters);
-    if report.seeds >= MIN_SEEDS_FOR_COVERAGE && !missing.is_empty() {
+    if arguments.cpu_seconds.is_some() {
+        // The number of seeds depends on the machine, so coverage must not decide the result.
+        if !missing.is_empty() {
+            println!("not reached: {}", missing.join(", "));
+        }
+        let used = used_cpu_seconds();
+        println!(
+            "{}: {} seeds in {used:.1} CPU seconds",
+            S::NAME,
+            report.seeds
+        );
+    } else if report.seeds >= MIN_SEEDS_FOR_COVERAGE && !missing.is_empty() {
         bail!("never reached: {}", missing.join(", "));
     }
     Ok(())

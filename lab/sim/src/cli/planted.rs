@@ -1,7 +1,6 @@
 //! `quorate-sim --plant`: enables a planted (deliberately injected) bug and searches for a random seed whose run detects it.
 //! Needs a build with `--features planted-bugs`.
 
-use std::ops::Range;
 use std::path::Path;
 
 use anyhow::{Result, bail};
@@ -10,11 +9,10 @@ use quorate_sim::{Bug, Failure, Simulation, for_each_seed, run_seed};
 use super::arguments::Arguments;
 use super::recorded::Recorded;
 
-/// Searches `seeds` for the named bug, or for all bugs. A recorded seed is tried first.
+/// Searches the seeds for the named bug, or for all bugs. A recorded seed is tried first.
 pub fn find_planted_bug<S: Simulation>(
     arguments: &Arguments,
     name: &str,
-    seeds: &Range<u64>,
     threads: usize,
 ) -> Result<()> {
     let known = S::bugs();
@@ -55,7 +53,7 @@ pub fn find_planted_bug<S: Simulation>(
             }
             stale.push(name);
         }
-        match for_each_seed(seeds.clone(), threads, &|seed| {
+        match for_each_seed(arguments.seeds(), threads, &|seed| {
             run_with_bug::<S>(bug, seed, false)
         }) {
             (Some(Failure { seed, what }), tried) => {
