@@ -22,7 +22,7 @@ pub struct Disk {
     /// No I/O on the Raft member's state store and snapshots completes until this time.
     pub state_stalled_until: Time,
     /// Added to the duration of every sync.
-    pub(super) sync_latency: Time,
+    pub sync_latency: Time,
     /// The number of syncs so far.
     pub(super) syncs: u64,
     /// The next sync of the Raft member fails.

@@ -15,7 +15,10 @@ use crate::queue::ms;
 impl World {
     pub(super) fn administrate(&mut self) {
         let overlaps = self.kind.parameters.overlapping_changes;
-        let pause = self.rng.u64(if overlaps { 1..8 } else { 5..40 });
+        let is_forming = self.now() < self.nemesis.start;
+        let pause = self
+            .rng
+            .u64(if overlaps || is_forming { 1..8 } else { 5..40 });
         self.after(ms(pause), Event::Admin);
         self.restart_removed();
         let now = self.now();
@@ -119,10 +122,15 @@ impl World {
             })
             .collect();
         let remove: BTreeSet<MemberId> = members.difference(&wanted).copied().collect();
+        // The leader must refuse to promote a learner that lags.
+        let is_early = self.phase == Phase::Faults
+            && self.kind.parameters.overlapping_changes
+            && self.rng.bool();
         let caught_up = |id: &MemberId| {
-            progress
-                .iter()
-                .any(|member| member.id == *id && member.caught_up && member.active)
+            is_early
+                || progress
+                    .iter()
+                    .any(|member| member.id == *id && member.caught_up && member.active)
         };
         let promote: BTreeSet<MemberId> = configuration
             .learners
@@ -162,6 +170,20 @@ impl World {
                 continue;
             };
             let state = member.groups.state();
+            // A replacement would hide a member that gives up intact data.
+            let has_cause = match state {
+                MemberState::Damaged => self.kind.volumes[slot].damaged,
+                MemberState::Removed => {
+                    self.kind.volumes[slot].damaged
+                        || self.kind.safety.is_removed(member.groups.id())
+                }
+                _ => true,
+            };
+            assert!(
+                has_cause,
+                "n-{slot} is {state:?} without a cause: {:?}",
+                member.groups.reason()
+            );
             match state {
                 MemberState::Removed if member.io.running_tasks == 0 && self.rng.u8(..4) == 0 => {
                     self.kill(slot);
@@ -229,7 +251,13 @@ impl World {
         if self.phase != Phase::Faults || self.kind.nemesis.lost.is_some() {
             return;
         }
-        let count = [1, 2, 3, 3, 4, 5, 6, 7][self.rng.usize(..8)];
+        let count = self
+            .kind
+            .admin
+            .wanted
+            .len()
+            .saturating_add_signed(self.rng.isize(-2..=2))
+            .max(1);
         let mut slots: Vec<usize> = (0..self.nodes.len()).collect();
         self.rng.shuffle(&mut slots);
         self.kind.admin.wanted = slots.into_iter().take(count).collect();

@@ -103,6 +103,28 @@ impl Attempts {
         }
     }
 
+    /// An outcome must be that of the request's own entry.
+    pub fn check_outcome(&self, correlation_id: CorrelationId, index: Index) {
+        assert!(
+            self.positions(correlation_id)
+                .iter()
+                .any(|it| it.0 == index),
+            "answers: request {correlation_id} gets the outcome of another, at {index}"
+        );
+    }
+
+    /// A membership change is done only once it is committed and joint consensus has ended.
+    pub fn check_change_done(&self, correlation_id: CorrelationId) {
+        if let Some(change) = self.by_correlation_id.get(&correlation_id) {
+            let (latest, configuration) = &self.configuration;
+            let mut positions = self.positions(correlation_id).iter();
+            assert!(
+                positions.any(|(index, _)| index < latest || !configuration.is_joint()),
+                "answers: {change:?} is reported as done too early"
+            );
+        }
+    }
+
     /// Records the committed entries that a member applies.
     pub fn commit(&mut self, entries: &[Entry]) {
         for entry in entries {

@@ -2,7 +2,7 @@
 
 use quorate_raft_cluster_core::KeyValue;
 
-use super::parameters::{MAX_CLOCK_SPEED, MAX_MEMBERS, Parameters};
+use super::parameters::{MAX_CLOCK_SPEED, Parameters};
 use super::state::{Raft, World};
 use crate::harness::{Config, GroupConfig, Nemesis};
 use crate::queue::ms;
@@ -18,27 +18,29 @@ impl Parameters {
                 (2, self.partitions, World::partition_and_reconfigure),
                 (1, self.one_way, World::cut_one_way),
                 (1, self.one_way, World::delay_one_way),
-                (4 * u32::from(self.write_bursts), true, World::write_burst),
+                (2, self.write_bursts, World::write_burst),
+                (1, self.partitions, World::isolate_leader),
+                (1, true, World::replay_write),
                 (1, self.pauses, World::pause),
                 (1, self.slow_disks, World::slow_disk),
                 (2, self.frozen_disks, World::freeze),
                 (1, self.failing_syncs, World::fail_next_sync),
                 (1, self.damage, World::damage),
                 (1, self.membership, |world, _| world.change_wanted()),
-                (1, self.transfers, World::transfer),
+                (3, self.transfers, World::transfer),
                 (1, self.skew, World::jump_clock),
                 (1, true, World::minor_fault),
             ],
-            start: ms(400),
+            start: ms(30 * self.members as u64),
             duration: self.faults_for,
             interval: self.fault_interval,
-            max_downtime: ms(600),
-            max_partition: ms(700),
-            max_pause: ms(800),
+            max_downtime: ms(300),
+            max_partition: ms(500),
+            max_pause: ms(500),
         };
         let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
         Config {
-            nodes: MAX_MEMBERS,
+            nodes: self.nodes,
             max_drift: if self.skew { max_drift } else { 0 },
             nemesis,
             group: Some(GroupConfig {
@@ -46,7 +48,7 @@ impl Parameters {
                 is_managed: false,
                 crashes_in_tasks: self.crashes,
                 slow_installs: self.slow_installs,
-                ..GroupConfig::new(MAX_MEMBERS, KeyValue)
+                ..GroupConfig::new(self.nodes, KeyValue)
             }),
             recovery_timeout: ms(15_000),
             description: format!("{self:?}"),

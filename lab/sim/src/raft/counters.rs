@@ -3,6 +3,10 @@
 
 use crate::counters::Counters;
 
+pub const INSTALL: &str = "faults aimed at a snapshot install";
+pub const COMPACTION: &str = "faults aimed at a log compaction";
+pub const TRUNCATION: &str = "faults aimed at a log truncation";
+
 macro_rules! reached {
     ($($name:ident: $text:literal,)* [$($shared:literal,)*]) => {
         /// An event that a long run must reach.
@@ -57,6 +61,7 @@ reached! {
     Written: "writes answered",
     Forwarded: "writes answered through another member than the leader",
     RetryAnswered: "session writes retried and answered from the session cache",
+    Replayed: "session writes with a used sequence number",
     SessionExpired: "sessions expired",
     ConditionFailed: "writes refused by their condition",
     Refused: "requests refused",
@@ -65,6 +70,7 @@ reached! {
     // Counted by the harness.
     [
         "restarts",
+        "slow clusters",
         "power losses",
         "outages",
         "crashes in the middle of a disk task",

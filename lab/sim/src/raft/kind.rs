@@ -7,12 +7,12 @@ use std::convert::Infallible;
 use fastrand::Rng;
 
 use super::attempts::Attempts;
-use super::check_quorum::QuorumChecker;
+use super::counters::{COMPACTION, INSTALL, TRUNCATION};
 use super::oracle::SafetyChecker;
 use super::parameters::Parameters;
 use super::raft_cluster::model::KvModel;
 use super::raft_cluster::state::Client;
-use super::state::{Admin, Event, Nemesis, Raft, Requester, Stage, World};
+use super::state::{Admin, Event, Nemesis, Process, Raft, Requester, Stage, World};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
     SNAPSHOT_TRANSFER,
@@ -23,7 +23,14 @@ use crate::seeds::{Bug, bugs_of};
 impl Kind for Raft {
     const NAME: &str = "raft";
     const COVERAGE: &[&str] = super::counters::COVERAGE;
-    const OPERATIONS: &[&str] = &[ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        MEMBERSHIP_CHANGE,
+        SNAPSHOT_TRANSFER,
+        INSTALL,
+        COMPACTION,
+        TRUNCATION,
+    ];
     const GUARANTEES: &[Guarantee] = &[
         (
             "Acknowledged write",
@@ -66,7 +73,7 @@ impl Kind for Raft {
             "clocks that jumped ahead",
         ),
     ];
-    type Process = QuorumChecker;
+    type Process = Process;
     type Message = Infallible;
     type Event = Event;
 
@@ -92,14 +99,17 @@ impl Kind for Raft {
     }
 
     fn begin(world: &mut World) {
+        if !world.is_scripted() {
+            world.begin_slowness();
+        }
         for client in 0..world.kind.clients.len() {
             world.after(ms(20), Event::Client { client });
         }
         world.after(ms(1), Event::Admin);
     }
 
-    fn start(_: &mut World, _: usize) -> QuorumChecker {
-        QuorumChecker::default()
+    fn start(_: &mut World, _: usize) -> Process {
+        Process::default()
     }
 
     fn receive(_: &mut World, _: usize, _: usize, _: Infallible) {}
@@ -121,7 +131,7 @@ impl Kind for Raft {
     }
 
     /// Breaks the connections of the clients that wait for the process.
-    fn on_exit(world: &mut World, slot: usize, _: QuorumChecker) {
+    fn on_exit(world: &mut World, slot: usize, _: Process) {
         let pending = &mut world.kind.pending_requests;
         let broken = pending.extract_if(.., |_, pending| pending.slot == slot);
         for (correlation_id, pending) in broken.collect::<Vec<_>>() {

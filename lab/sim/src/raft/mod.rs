@@ -10,6 +10,7 @@
 //! | `admin`, `nemesis` | membership changes and repair; fault injection |
 //! | `raft_cluster` | the key-value store's clients and model |
 //! | `oracle`, `wal_model`, `attempts`, `check_quorum` | safety checks |
+//! | `rules` | the preconditions of each step of a member |
 //! | `partial_partition`, `liveness` | availability during a partition; progress after the faults end |
 //! | `gray_failure` | a leader that sends heartbeats but has a bad disk |
 //! | `counters` | coverage counters |
@@ -29,6 +30,7 @@ mod parameters;
 mod partial_partition;
 mod plan;
 mod raft_cluster;
+mod rules;
 mod state;
 #[cfg(test)]
 mod tests;

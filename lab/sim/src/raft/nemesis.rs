@@ -8,12 +8,49 @@ use quorate_multi_raft_core::{Input, Reply, Request};
 use quorate_store::{FileSystem, MapStore};
 
 use super::counters::Reached;
-use super::parameters::MAX_MEMBERS;
+use super::parameters::Slowness;
 use super::state::{Event, Requester, Volume, World};
 use crate::harness::Phase;
 use crate::queue::ms;
 
 impl World {
+    pub(super) fn begin_slowness(&mut self) {
+        match self.kind.parameters.slowness {
+            Some(Slowness::Everything(delay)) => self.slow_down(delay),
+            Some(Slowness::Syncs(delay)) => {
+                for node in &mut self.nodes {
+                    node.disk.sync_latency = delay;
+                }
+            }
+            None => {}
+        }
+    }
+
+    /// Attracts faults to a member whose disk is between two consistent states.
+    pub(super) fn aim_at(&mut self, operation: &'static str, slot: usize) {
+        if self.aims_at(operation) && self.kind.parameters.power_losses && self.rng.u8(..3) == 0 {
+            let delay = self.rng.u64(..ms(4));
+            self.after(
+                delay,
+                Event::Crash {
+                    slot,
+                    power_loss: true,
+                },
+            );
+        }
+        self.in_progress(operation, [slot, slot]);
+    }
+
+    /// Isolates the leader until about when another is elected, which leaves diverged logs.
+    pub(super) fn isolate_leader(&mut self, _: usize) {
+        if let Some(leader) = self.group_leader() {
+            self.network.restore_links();
+            self.network.split(&[leader].into(), true);
+            let duration = ms(self.rng.u64(150..400));
+            self.restore_links_after(duration);
+        }
+    }
+
     /// Lets writes pile up behind a slow sync, then cuts the power.
     pub(super) fn tear_writes(&mut self, slot: usize) {
         self.nodes[slot].disk.slow_until = self.now() + ms(200);
@@ -30,7 +67,7 @@ impl World {
         self.stop(slot, power_loss);
         // Leftovers of a torn write only show if the member crashes again soon.
         let again = self.rng.u8(..3) == 0;
-        let pause = ms(self.rng.u64(..if again { 20 } else { 600 }));
+        let pause = ms(self.rng.u64(..if again { 20 } else { 300 }));
         self.start_after(pause, slot);
         if again {
             let crash_delay = ms(self.rng.u64(2..80));
@@ -87,7 +124,7 @@ impl World {
         if self.nodes[slot].process.is_none() {
             return;
         }
-        let to = self.rng.usize(..MAX_MEMBERS);
+        let to = self.rng.usize(..self.nodes.len());
         let to = self.identity(to).filter(|_| self.rng.bool());
         self.send_request(slot, Requester::Nemesis, Request::Transfer { to });
     }

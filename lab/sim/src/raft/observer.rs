@@ -3,21 +3,29 @@
 
 use std::path::Path;
 
-use quorate_multi_raft_core::{Effect, Input, PeerBody, PeerMessage, Reply, Task, TaskResult};
-use quorate_raft::{Body, CorrelationId, MemberId, SnapshotMeta, Term};
+use quorate_multi_raft_core::{
+    Effect, Input, Outcome, PeerBody, PeerMessage, Record, Reply, Task, TaskResult,
+};
+use quorate_raft::{Body, CorrelationId, MemberId, Role, SnapshotMeta, Term};
 use quorate_store::{FileSystem, TornTail};
 
-use super::counters::Reached;
+use super::counters::{COMPACTION, INSTALL, Reached, TRUNCATION};
 use super::state::{Event, Requester, World};
 use super::wal_model::WalModel;
 use crate::harness::{GROUP, GroupEvent};
 
 impl World {
     pub(super) fn observe(&mut self, slot: usize, event: GroupEvent<'_>) {
+        let now = self.now();
         let (clock, node) = (self.clock(slot), &mut self.nodes[slot]);
         let (kind, counters) = (&mut self.kind, &mut self.counters);
         let (member, volume) = (node.member.as_ref(), &mut kind.volumes[slot]);
         let raft = member.and_then(|member| member.groups.raft(GROUP));
+        if let (GroupEvent::Effect(effect), Some(raft), Some(process)) =
+            (&event, raft, &mut node.process)
+        {
+            process.rules.check_effect(effect, raft);
+        }
         match event {
             GroupEvent::Recovered {
                 torn,
@@ -38,22 +46,44 @@ impl World {
                 self.check_recovery(slot);
             }
             GroupEvent::RoundStarted(inputs) => {
+                let Some(process) = &mut node.process else {
+                    return;
+                };
+                process.rules.begin_round(raft);
                 for input in inputs {
-                    if let (Input::Peer { from, .. }, Some(checker)) = (input, &mut node.process) {
-                        checker.on_message(*from, clock);
+                    if let Input::Peer { from, .. } = input {
+                        process.quorum.on_message(*from, clock);
                     }
                 }
             }
+            GroupEvent::Stepping(input) => {
+                if let Some(process) = &mut node.process {
+                    process.rules.before_step(input, raft);
+                }
+            }
+            GroupEvent::Stepped => {
+                if let Some(process) = &mut node.process {
+                    process
+                        .rules
+                        .after_step(raft, clock, kind.parameters.lag_bound, counters);
+                }
+            }
             GroupEvent::RoundEnded => {
-                let raft = raft.filter(|_| member.is_some_and(|member| member.log.is_some()));
-                if let (Some(raft), Some(checker)) = (raft, &mut node.process) {
+                if let (Some(raft), Some(process)) = (raft, &mut node.process) {
+                    assert!(
+                        raft.role() != Role::Leader
+                            || volume.wal_model.has_voted(raft.term(), raft.id()),
+                        "durability: n-{slot} leads before its own vote is on its disk"
+                    );
                     kind.safety.observe(raft, counters);
-                    checker.check(raft, clock, counters);
+                    kind.model.on_commit(now, kind.safety.committed());
+                    process.quorum.check(raft, clock, counters);
                 }
             }
             GroupEvent::Effect(Effect::Log { records, .. }) => {
-                if let Some(raft) = raft {
-                    kind.safety.logged(raft, records, counters);
+                let truncates = kind.safety.logged(raft, records, counters);
+                if truncates {
+                    self.aim_at(TRUNCATION, slot);
                 }
             }
             GroupEvent::Effect(Effect::Task {
@@ -63,7 +93,17 @@ impl World {
             GroupEvent::Effect(&Effect::TransferStarted {
                 to, degradation, ..
             }) => self.on_auto_transfer(slot, to, degradation),
-            GroupEvent::Appending(records) => volume.wal_model.append(records),
+            GroupEvent::Effect(Effect::Task {
+                task: Task::Install { .. },
+                ..
+            }) => self.aim_at(INSTALL, slot),
+            GroupEvent::Effect(Effect::DropSegments { .. }) => self.aim_at(COMPACTION, slot),
+            GroupEvent::Appending(records) => {
+                volume.wal_model.append(records);
+                if records.iter().any(|it| matches!(it, Record::Start { .. })) {
+                    self.aim_at(COMPACTION, slot);
+                }
+            }
             GroupEvent::SyncStarted(writes) => {
                 if writes > 2 && std::mem::take(&mut volume.tears) {
                     let power_loss = true;
@@ -141,6 +181,14 @@ impl World {
                 "durability: n-{slot} sends its vote for {candidate} in term {term}, which is not on its disk"
             );
         }
+        if let PeerBody::Raft(message) = &message.body
+            && let Body::AppendReply { result: Ok(_), .. } = message.body
+        {
+            assert!(
+                self.kind.volumes[slot].wal_model.term() >= message.term,
+                "durability: n-{slot} sends {message:?}, whose term is not on its disk"
+            );
+        }
         self.kind.safety.sent(from, to, message);
         if let PeerBody::SnapshotChunk { snapshot, .. } = &message.body
             && self
@@ -154,12 +202,15 @@ impl World {
     fn note_result(&mut self, slot: usize, result: &TaskResult) {
         match result {
             TaskResult::Applied { outcomes, .. } => self.kind.model.outcomes(outcomes),
-            TaskResult::SnapshotTaken(_) => self.counters.hit(Reached::SnapshotTaken),
+            TaskResult::SnapshotTaken(file) => {
+                self.counters.hit(Reached::SnapshotTaken);
+                self.kind.safety.check_snapshot(&file.meta);
+            }
             TaskResult::Installed { meta, .. } => {
                 self.counters.hit(Reached::SnapshotInstalled);
                 self.count_install(slot, meta);
                 if let Some(id) = self.identity(slot) {
-                    self.kind.safety.installed(id, meta.index);
+                    self.kind.safety.installed(id, meta);
                 }
             }
             TaskResult::Fatal(why) => {
@@ -211,8 +262,11 @@ impl World {
                 pending.committed
             );
         }
-        if let Reply::Refused(_) = reply {
-            self.kind.attempts.refuse(correlation_id);
+        match reply {
+            Reply::Refused(_) => self.kind.attempts.refuse(correlation_id),
+            Reply::Done => self.kind.attempts.check_change_done(correlation_id),
+            Reply::Outcome { index, .. } => self.kind.attempts.check_outcome(correlation_id, index),
+            _ => {}
         }
         match pending.requester {
             Requester::Client { client, op, since } => {
@@ -221,6 +275,15 @@ impl World {
             Requester::Admin => self.on_admin_reply(correlation_id, reply),
             Requester::Nemesis => self.on_nemesis_reply(reply),
             Requester::Plan(call) => self.on_plan_reply(slot, call, reply),
+            Requester::Replay(command) => {
+                if let Reply::Outcome {
+                    index,
+                    outcome: Outcome::Response(response),
+                } = reply
+                {
+                    self.kind.model.on_response(&command, index, &response);
+                }
+            }
             Requester::Burst => {}
         }
     }

@@ -4,21 +4,26 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_multi_raft_core::{PeerBody, PeerMessage, Record};
-use quorate_raft::{Body, Configuration, Entry, Index, MemberId, Payload, Raft, Role, Term};
+use quorate_raft::{
+    Body, Configuration, Entry, Index, MemberId, Payload, Raft, Role, SnapshotMeta, Term,
+};
 
 use crate::counters::Counters;
 use crate::raft::counters::Reached;
-use crate::trace::fingerprint;
 
 /// The Raft safety checker. Holds the history of all members across restarts.
 #[derive(Debug, Default)]
 pub struct SafetyChecker {
     leaders: BTreeMap<Term, MemberId>,
+    /// The terms of the entries that each term's leader had when it was elected.
+    leader_logs: BTreeMap<Term, Vec<Term>>,
+    /// Every configuration that was ever in a log.
+    configurations: BTreeMap<(Index, Term), Configuration>,
     votes: BTreeMap<(Term, MemberId), MemberId>,
-    /// The content hash and previous term of every entry that was ever in a log.
-    entries: BTreeMap<(Index, Term), (u64, Term)>,
+    /// The content and previous term of every entry that was ever in a log.
+    entries: BTreeMap<(Index, Term), (Payload, Term)>,
     /// The members that ever held each entry durably.
-    holders: BTreeMap<(Index, Term), BTreeSet<MemberId>>,
+    holders: BTreeSet<(Index, Term, MemberId)>,
     /// Up to where a member's durable state came from a snapshot.
     snapshots: BTreeMap<MemberId, Index>,
     /// Term of each committed entry, and the term in which it was committed first.
@@ -36,7 +41,6 @@ struct PreviousState {
     commit: Index,
     applied: Index,
     full: bool,
-    configuration: Configuration,
     configuration_index: Index,
 }
 
@@ -51,8 +55,14 @@ impl SafetyChecker {
         self.committed.len() as Index
     }
 
-    /// Checks the records that a member appends to its WAL.
-    pub fn logged(&mut self, raft: &Raft, records: &[Record], counters: &mut Counters) {
+    /// Checks the records that a member appends to its WAL. Returns whether they truncate its log.
+    pub fn logged(
+        &mut self,
+        raft: Option<&Raft>,
+        records: &[Record],
+        counters: &mut Counters,
+    ) -> bool {
+        let mut truncates = false;
         for record in records {
             let Record::Entries { entries, .. } = record else {
                 continue;
@@ -60,73 +70,124 @@ impl SafetyChecker {
             let Some(first) = entries.first() else {
                 continue;
             };
-            if let Some(seen) = self.seen.get_mut(&raft.id()) {
-                let leads = seen.role == Role::Leader
-                    && raft.role() == Role::Leader
-                    && seen.term == raft.term();
-                assert!(
-                    !leads || first.index > seen.last,
-                    "leader append-only: {} overwrote {}",
-                    raft.id(),
-                    first.index
-                );
-                if first.index <= seen.last {
-                    counters.hit(Reached::ConflictTruncated);
-                    if first.index <= seen.configuration_index {
-                        counters.hit(Reached::ConfigurationRolledBack);
-                    }
+            if let Some(seen) = raft.and_then(|raft| self.seen.get(&raft.id()))
+                && first.index <= seen.last
+            {
+                truncates = true;
+                counters.hit(Reached::ConflictTruncated);
+                if first.index <= seen.configuration_index {
+                    counters.hit(Reached::ConfigurationRolledBack);
                 }
-                seen.last = first.index - 1;
             }
-            let mut before = raft.term_at(first.index - 1);
+            let mut before = raft.and_then(|raft| raft.term_at(first.index - 1));
             for entry in entries {
                 self.entry(entry, before);
                 before = Some(entry.term);
             }
         }
+        truncates
     }
 
     /// Log matching: entries with the same index and term are equal, and so by induction are their prefixes.
     fn entry(&mut self, entry: &Entry, before: Option<Term>) {
-        let content = content(&entry.payload);
         let position = (entry.index, entry.term);
+        if let Payload::Configuration(configuration) = &entry.payload {
+            self.configurations
+                .entry(position)
+                .or_insert_with(|| configuration.clone());
+        }
         let Some(before) =
             before.or_else(|| self.entries.get(&position).map(|(_, before)| *before))
         else {
             return;
         };
-        let known = *self.entries.entry(position).or_insert((content, before));
+        let known = self
+            .entries
+            .entry(position)
+            .or_insert_with(|| (entry.payload.clone(), before));
         assert!(
-            known == (content, before),
+            known.0 == entry.payload && known.1 == before,
             "log matching: two entries at {position:?}"
         );
     }
 
     /// Records that a member's entries are durable.
     pub fn durable(&mut self, member: MemberId, entries: &[(Index, Term)]) {
-        for position in entries {
-            self.holders.entry(*position).or_default().insert(member);
+        for (index, term) in entries {
+            self.holders.insert((*index, *term, member));
         }
     }
 
     /// Records that a member durably installed a snapshot.
-    pub fn installed(&mut self, member: MemberId, index: Index) {
+    pub fn installed(&mut self, member: MemberId, snapshot: &SnapshotMeta) {
+        self.check_snapshot(snapshot);
+        self.snapshots.insert(member, snapshot.index);
+    }
+
+    /// A snapshot must end at a committed entry, and have the configuration that was in force there.
+    pub fn check_snapshot(&self, snapshot: &SnapshotMeta) {
+        let expected =
+            self.latest_configuration(snapshot.index, |index| self.committed_term(index));
         assert!(
-            index <= self.committed(),
-            "state machine safety: a snapshot at {index} holds what is not committed"
+            snapshot.index == 0
+                || (self.committed_term(snapshot.index) == Some(snapshot.term)
+                    && expected == Some((snapshot.configuration_index, &snapshot.configuration))),
+            "state machine safety: {snapshot:?} does not match the committed log"
         );
-        self.snapshots.insert(member, index);
+    }
+
+    /// Whether a committed configuration has removed the member.
+    pub fn is_removed(&self, member: MemberId) -> bool {
+        let latest =
+            self.latest_configuration(self.committed(), |index| self.committed_term(index));
+        latest.is_some_and(|(_, configuration)| !configuration.contains(member))
+    }
+
+    fn committed_term(&self, index: Index) -> Option<Term> {
+        Some(self.committed.get(index.checked_sub(1)? as usize)?.0)
+    }
+
+    /// The term of a member's entry, even if it is compacted.
+    fn term_at(&self, raft: &Raft, index: Index) -> Option<Term> {
+        raft.term_at(index).or_else(|| self.committed_term(index))
+    }
+
+    /// The last configuration up to an index, in the log that has these terms.
+    fn latest_configuration(
+        &self,
+        up_to: Index,
+        term_at: impl Fn(Index) -> Option<Term>,
+    ) -> Option<(Index, &Configuration)> {
+        let mut earlier = self.configurations.range(..=(up_to, Term::MAX));
+        let found = earlier.rfind(|((index, term), _)| term_at(*index) == Some(*term));
+        found.map(|((index, _), configuration)| (*index, configuration))
     }
 
     /// Checks a message that a member sends.
     pub fn sent(&mut self, from: MemberId, to: MemberId, message: &PeerMessage) {
-        if let PeerBody::Raft(message) = &message.body
-            && let Body::VoteReply {
+        let PeerBody::Raft(message) = &message.body else {
+            return;
+        };
+        match message.body {
+            Body::VoteReply {
                 pre: false,
                 granted: true,
-            } = message.body
-        {
-            self.vote(message.term, from, to);
+            } => self.vote(message.term, from, to),
+            Body::AppendReply {
+                result: Ok(index @ 1..),
+                ..
+            } => {
+                let inherited = self
+                    .leader_logs
+                    .get(&message.term)
+                    .and_then(|log| log.get(index as usize - 1));
+                let term = inherited.copied().unwrap_or(message.term);
+                assert!(
+                    self.holds(from, index, term),
+                    "durability: {from} acknowledges {index} of term {term}, which is not on its disk"
+                );
+            }
+            _ => {}
         }
     }
 
@@ -143,17 +204,6 @@ impl SafetyChecker {
         let id = raft.id();
         let before = self.seen.get(&id).cloned();
         if let Some(before) = &before {
-            assert!(
-                raft.term() >= before.term,
-                "{id} went back from term {} to {}",
-                before.term,
-                raft.term()
-            );
-            assert!(
-                raft.commit() >= before.commit,
-                "{id} lowered its commit index"
-            );
-            check_own_term(raft, before);
             check_bound(raft, before, counters);
         }
         let was_leader = before
@@ -162,12 +212,8 @@ impl SafetyChecker {
         if raft.role() == Role::Leader && !was_leader {
             self.elected(raft, counters);
         }
-        let configuration = before.as_ref().map(|seen| seen.configuration_index);
-        if configuration != Some(raft.configuration_index()) {
-            self.configured(raft);
-        }
         self.advance(raft, before.as_ref());
-        self.changed(raft, before.as_ref(), counters);
+        self.check_log(raft, before.as_ref());
         let seen = PreviousState {
             role: raft.role(),
             term: raft.term(),
@@ -175,26 +221,33 @@ impl SafetyChecker {
             commit: raft.commit(),
             applied: raft.applied(),
             full: raft.is_full(),
-            configuration: raft.configuration().clone(),
             configuration_index: raft.configuration_index(),
         };
         self.seen.insert(id, seen);
     }
 
-    /// The current configuration must equal the entry at its index, so truncation must roll it back.
-    fn configured(&self, raft: &Raft) {
-        let index = raft.configuration_index();
-        let committed = self.committed.get((index as usize).wrapping_sub(1));
-        let term = raft.term_at(index).or(committed.map(|(term, _)| *term));
-        let entry = term.and_then(|term| self.entries.get(&(index, term)));
-        if let Some((known, _)) = entry {
-            let in_force = Payload::Configuration(raft.configuration().clone());
-            assert!(
-                *known == content(&in_force),
-                "configurations: {} uses {in_force:?}, which is not the entry at {index}",
-                raft.id()
-            );
-        }
+    /// Compares what a member believes about its log with its disk and with the entries.
+    fn check_log(&self, raft: &Raft, before: Option<&PreviousState>) {
+        let (id, durable) = (raft.id(), raft.durable());
+        assert!(
+            durable <= raft.log_start().index
+                || raft
+                    .term_at(durable)
+                    .is_some_and(|term| self.holds(id, durable, term)),
+            "durability: {id} counts {durable}, which is not on its disk"
+        );
+        let latest =
+            self.latest_configuration(raft.last_index(), |index| self.term_at(raft, index));
+        let is_unchanged =
+            before.is_some_and(|seen| seen.configuration_index == raft.configuration_index());
+        assert!(
+            latest.is_none_or(|(index, configuration)| {
+                index == raft.configuration_index()
+                    && (is_unchanged || configuration == raft.configuration())
+            }),
+            "configurations: {id} uses {:?}, but the latest in its log is {latest:?}",
+            raft.configuration()
+        );
     }
 
     /// Records a restart, which may lower the commit index and drop unsynced entries. The recovered entries are durable,
@@ -214,6 +267,9 @@ impl SafetyChecker {
             "election safety: {leader} and {id} lead term {term}"
         );
         self.vote(term, id, id);
+        let log = (1..=raft.last_index()).map_while(|index| self.term_at(raft, index));
+        let log = log.collect();
+        self.leader_logs.insert(term, log);
         if self
             .latest_leader
             .replace(id)
@@ -260,111 +316,26 @@ impl SafetyChecker {
                         raft.id()
                     );
                     self.committed.push((term, raft.term()));
-                    self.check_quorum(raft, before, index, term);
+                    self.check_quorum(raft, index, term);
                 }
             }
         }
     }
 
-    /// A committed entry must be durable on a quorum of the current or the previous configuration.
-    fn check_quorum(&self, raft: &Raft, before: Option<&PreviousState>, index: Index, term: Term) {
-        let now = raft.configuration();
-        let held = self.is_held(now, index, term)
-            || before.is_some_and(|seen| self.is_held(&seen.configuration, index, term));
+    /// A committed entry must be durable on a quorum. `RuleChecker` checks the outgoing voters of a
+    /// joint configuration that this commit has ended.
+    fn check_quorum(&self, raft: &Raft, index: Index, term: Term) {
         assert!(
-            held,
+            is_quorum(raft.configuration(), |member| self
+                .holds(*member, index, term)),
             "durability: {} commits {index} of term {term}, which no quorum has on its disks",
             raft.id()
         );
     }
 
-    fn is_held(&self, configuration: &Configuration, index: Index, term: Term) -> bool {
-        let holders = self.holders.get(&(index, term));
-        is_quorum(configuration, |member| {
-            holders.is_some_and(|holders| holders.contains(member))
-                || self
-                    .snapshots
-                    .get(member)
-                    .is_some_and(|snapshot| *snapshot >= index)
-        })
+    fn holds(&self, member: MemberId, index: Index, term: Term) -> bool {
+        self.holders.contains(&(index, term, member)) || self.snapshots.get(&member) >= Some(&index)
     }
-
-    /// Checks and counts the leader's configuration changes.
-    fn changed(&self, raft: &Raft, before: Option<&PreviousState>, counters: &mut Counters) {
-        let Some(before) =
-            before.filter(|seen| seen.configuration_index < raft.configuration_index())
-        else {
-            return;
-        };
-        if raft.role() != Role::Leader {
-            return;
-        }
-        let (old, new) = (&before.configuration, raft.configuration());
-        // A change must build on a committed configuration and on a committed entry of the leader's term.
-        let is_settled = raft.commit() >= before.configuration_index
-            && raft.term_at(raft.commit()) == Some(raft.term());
-        assert!(
-            is_settled || old.is_joint() || before.role != Role::Leader,
-            "configurations: {} begins a change at commit index {}, too early",
-            raft.id(),
-            raft.commit()
-        );
-        match (old.is_joint(), new.is_joint()) {
-            (false, true) => counters.hit(Reached::JointEntered),
-            (true, false) => {
-                counters.hit(Reached::JointLeft);
-                if !new.is_voter(raft.id()) {
-                    counters.hit(Reached::LeaderLeft);
-                }
-            }
-            (false, false) => {
-                // Otherwise a quorum of the old voters and one of the new need not overlap (paper, section 6).
-                let changed = old.voters.symmetric_difference(&new.voters).count();
-                assert!(
-                    changed <= 1 || before.role != Role::Leader,
-                    "configurations: {} changes {changed} voters without a joint configuration",
-                    raft.id()
-                );
-            }
-            (true, true) => {}
-        }
-        let (learners, members) = (&old.learners, old.addresses.keys());
-        if new
-            .learners
-            .difference(learners)
-            .any(|id| !old.addresses.contains_key(id))
-        {
-            counters.hit(Reached::LearnerAdded);
-        }
-        if !new.is_joint()
-            && old.is_joint()
-            && new.voters.difference(&old.outgoing).next().is_some()
-        {
-            counters.hit(Reached::Promoted);
-        }
-        if members
-            .into_iter()
-            .any(|id| !new.addresses.contains_key(id))
-        {
-            counters.hit(Reached::Removed);
-        }
-    }
-}
-
-/// A leader may commit by counting replicas only entries of its own term (paper, section 5.4.2).
-fn check_own_term(raft: &Raft, before: &PreviousState) {
-    let stood = matches!(before.role, Role::Candidate | Role::Leader);
-    let counts = raft.role() == Role::Leader && stood && before.term == raft.term();
-    // A snapshot also raises the commit index, but then the log starts there.
-    let counted = raft.commit() > before.commit.max(raft.log_start().index);
-    assert!(
-        !(counts && counted) || raft.term_at(raft.commit()) == Some(raft.term()),
-        "old-term commit: {} counts {} in term {}, which is of term {:?}",
-        raft.id(),
-        raft.commit(),
-        raft.term(),
-        raft.term_at(raft.commit())
-    );
 }
 
 /// A follower whose apply backlog is full must accept no entries.
@@ -388,14 +359,4 @@ pub fn is_quorum(configuration: &Configuration, predicate: impl Fn(&MemberId) ->
     let halves = [&configuration.voters, &configuration.outgoing];
     let mut halves = halves.into_iter().filter(|half| !half.is_empty());
     halves.all(|half| half.iter().filter(|id| predicate(id)).count() > half.len() / 2)
-}
-
-fn content(payload: &Payload) -> u64 {
-    match payload {
-        Payload::Empty => 1,
-        Payload::Command(command) => fingerprint(command),
-        Payload::Configuration(configuration) => {
-            fingerprint(format!("{configuration:?}").as_bytes())
-        }
-    }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use fastrand::Rng;
 
-use crate::harness::{DataShape, FaultRates};
+use crate::harness::{
+    DataShape, FaultMix, FaultRates, draw_raft_limits, draw_run_length, draw_size,
+};
 use crate::queue::{Time, ms};
 
 /// The election timeout, in milliseconds.
@@ -19,13 +21,15 @@ pub const MAX_CLOCK_SPEED: u64 = 1070;
 pub const MAX_MEMBERS: usize = 7;
 
 /// Initial group sizes. Small groups are cheaper, and most faults need no more.
-const MEMBERS: [usize; 12] = [1, 2, 3, 3, 3, 3, 4, 4, 5, 5, 6, 7];
+const MEMBERS: [usize; 16] = [1, 2, 2, 3, 3, 3, 3, 3, 3, 3, 3, 4, 4, 5, 5, 7];
 
 /// The parameters of one run: its sizes, timeouts and enabled faults.
 #[derive(Clone, Debug)]
 pub struct Parameters {
     /// How many members the group has at first.
     pub members: usize,
+    /// How many nodes can become members.
+    pub nodes: usize,
     /// How many clients there are.
     pub clients: usize,
     /// How long faults last.
@@ -92,55 +96,85 @@ pub struct Parameters {
     pub chunk_bytes: usize,
     /// Leaders get bursts of writes, which make the state large and diverged logs long.
     pub write_bursts: bool,
+    /// What is slow for the whole run.
+    pub slowness: Option<Slowness>,
+    /// How many entries a member may lack and still count as caught up.
+    pub lag_bound: u64,
+    /// Each process draws its own batch sizes, windows and queue lengths.
+    pub has_small_limits: bool,
+}
+
+/// A delay under which the group must still make progress.
+#[derive(Clone, Copy, Debug)]
+pub enum Slowness {
+    /// Of every message and sync.
+    Everything(Time),
+    /// Of every sync, by up to an election timeout.
+    Syncs(Time),
 }
 
 impl Parameters {
     /// Draws random parameters.
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
-        let power_losses = rng.bool();
+        let mix = FaultMix::draw(rng);
         let scale = if shape.is_large { 8 } else { 1 };
-        let partial_partition = rng.u8(..8) == 0;
-        let faults_for = ms(rng.u64(1200..2600));
+        let slowness = match rng.u8(..24) {
+            0 | 1 => Some(Slowness::Everything(ms(rng.u64(5..=25)))),
+            2 => Some(Slowness::Syncs(ms(rng.u64(30..=ELECTION_MS)))),
+            _ => None,
+        };
+        // The time limits of partial partitions and gray failures assume that nothing else is slow.
+        let partial_partition = slowness.is_none() && rng.u8(..24) == 0;
+        let members = MEMBERS[rng.usize(..MEMBERS.len())];
+        let membership = mix.enables(rng);
+        let has_message_faults = rng.bool();
         Parameters {
-            members: MEMBERS[rng.usize(..MEMBERS.len())],
-            clients: rng.usize(2..=4),
-            faults_for: if partial_partition {
-                faults_for / 2
+            members,
+            nodes: (members + 2 * usize::from(membership)).min(MAX_MEMBERS),
+            clients: rng.usize(2..=3),
+            faults_for: draw_run_length(rng, ms(450)),
+            fault_interval: ms(rng.u64(20..90)),
+            think_time: ms(rng.u64(5..70)),
+            network: if has_message_faults {
+                FaultRates::draw(rng, 100, 100, 100)
             } else {
-                faults_for
+                FaultRates::default()
             },
-            fault_interval: ms(rng.u64(35..175)),
-            think_time: ms(rng.u64(2..25)),
-            network: FaultRates::draw(rng, 100, 100, 60),
-            partitions: rng.bool(),
-            one_way: rng.bool(),
+            partitions: mix.enables(rng),
+            one_way: mix.enables(rng),
             partial_partition,
-            crashes: rng.u8(..3) > 0,
-            power_losses,
-            outages: rng.u8(..3) == 0,
-            pauses: rng.bool(),
-            slow_disks: rng.bool(),
-            frozen_disks: rng.u8(..3) == 0,
-            failing_syncs: rng.u8(..3) == 0,
-            damage: rng.bool(),
-            membership: rng.bool(),
-            overlapping_changes: rng.u8(..3) == 0,
+            crashes: mix.enables(rng),
+            power_losses: rng.u8(..4) > 0,
+            outages: mix.enables(rng) && rng.bool(),
+            pauses: mix.enables(rng),
+            slow_disks: mix.enables(rng),
+            frozen_disks: mix.enables(rng),
+            failing_syncs: mix.enables(rng),
+            damage: mix.enables(rng),
+            membership,
+            overlapping_changes: rng.bool(),
             transfers: rng.bool(),
             full_disks: rng.u8(..4) == 0,
-            skew: rng.bool(),
+            skew: mix.enables(rng),
             short_sessions: rng.u8(..3) == 0,
-            gray_failure: GrayFailure::draw(rng),
-            keep_entries: rng.u64(1..20),
-            compact_after_entries: rng.u64(5..60) * scale,
+            gray_failure: GrayFailure::draw(rng).filter(|_| slowness.is_none()),
+            keep_entries: draw_size(rng, 15) as u64,
+            compact_after_entries: draw_size(rng, 127) as u64 * scale,
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
-            slow_installs: rng.u8(..4) == 0,
-            // Keep requests pending on a member throughout a long partition.
-            request_timeout_ms: if partial_partition { 4000 } else { 600 },
+            slow_installs: rng.u8(..6) == 0,
+            request_timeout_ms: match slowness {
+                None if !partial_partition => rng.u64(100..800),
+                // Keep requests pending on a member throughout a long partition or a slow commit.
+                _ => 4000,
+            },
             even_values: rng.bool(),
             pending_bytes: (scale as usize) << rng.u32(8..16),
-            segment_bytes: 1 << rng.u32(10..15),
-            chunk_bytes: rng.usize(16..400) * scale as usize,
-            write_bursts: shape.is_large,
+            segment_bytes: 1 << rng.u32(8..13),
+            chunk_bytes: 64 * draw_size(rng, 31) * scale as usize,
+            write_bursts: shape.is_large || mix.enables(rng),
+            slowness,
+            lag_bound: draw_size(rng, 31) as u64,
+            has_small_limits: true,
         }
     }
 
@@ -148,7 +182,7 @@ impl Parameters {
     pub fn configure(&self, slot: usize, config: &mut quorate_multi_raft_core::Config) {
         *config = quorate_multi_raft_core::Config {
             election_timeout: Duration::from_millis(ELECTION_MS),
-            lag_bound_entries: 20,
+            lag_bound_entries: self.lag_bound,
             request_timeout: Duration::from_millis(self.request_timeout_ms),
             max_sessions: 12,
             max_pending_bytes: self.pending_bytes,
@@ -163,6 +197,12 @@ impl Parameters {
             min_transfer_interval: Duration::from_millis(1000),
             ..config.clone()
         };
+        if self.has_small_limits {
+            draw_raft_limits(config);
+            let rng = &mut Rng::with_seed(config.seed);
+            config.max_sessions = draw_size(rng, 256) as u64;
+            config.max_pending_requests = draw_size(rng, 4096);
+        }
     }
 }
 
@@ -187,7 +227,7 @@ pub struct GrayFailure {
 }
 
 impl GrayFailure {
-    /// Draws a gray failure for half of the seeds.
+    /// Draws a gray failure for one seed in eight.
     pub fn draw(rng: &mut Rng) -> Option<Self> {
         let disks = [
             DiskFault::Hang,
@@ -198,6 +238,6 @@ impl GrayFailure {
         let disk = disks[rng.usize(..disks.len())];
         // Measured latencies vary too much in so short a run for all disks to look equally slow.
         let everywhere = rng.u8(..4) == 0 && disk != DiskFault::Slow;
-        rng.bool().then_some(GrayFailure { disk, everywhere })
+        (rng.u8(..8) == 0).then_some(GrayFailure { disk, everywhere })
     }
 }

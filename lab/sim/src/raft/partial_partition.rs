@@ -8,7 +8,6 @@ use quorate_raft::{MemberId, Role};
 
 use super::counters::Reached;
 use super::oracle::is_quorum;
-use super::parameters::MAX_MEMBERS;
 use super::state::{PartialPartition, Stage, World};
 use crate::queue::{Time, ms};
 
@@ -84,8 +83,8 @@ impl World {
         };
         let majority: BTreeSet<usize> = voters.into_iter().take(many).collect();
         let cut = [CutLinks::Inbound, CutLinks::Outbound, CutLinks::Some][self.rng.usize(..3)];
-        for from in 0..MAX_MEMBERS {
-            for to in (0..MAX_MEMBERS).filter(|to| *to != from) {
+        for from in 0..self.nodes.len() {
+            for to in (0..self.nodes.len()).filter(|to| *to != from) {
                 let (heard, hears) = (majority.contains(&from), majority.contains(&to));
                 let is_cut = match cut {
                     _ if heard && hears => false,

@@ -38,6 +38,9 @@ impl Target for Raft {
         let (mut kind, _) = Self::new(DataShape::PLAIN, rng);
         kind.parameters = Parameters {
             members,
+            nodes: MAX_MEMBERS,
+            has_small_limits: false,
+            lag_bound: 20,
             crashes: false,
             partial_partition: false,
             overlapping_changes: false,

@@ -2,13 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
 use quorate_raft::{CorrelationId, Index, MemberId};
 
 use super::attempts::Attempts;
+use super::check_quorum::QuorumChecker;
 use super::oracle::SafetyChecker;
 use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters};
 use super::raft_cluster::model::KvModel;
 use super::raft_cluster::state::{Client, Op};
+use super::rules::RuleChecker;
 use super::wal_model::WalModel;
 use crate::harness::Call;
 use crate::queue::Time;
@@ -30,6 +33,13 @@ pub struct Raft {
     pub(super) attempts: Attempts,
     pub(super) pending_requests: BTreeMap<CorrelationId, PendingRequest>,
     pub(super) last_id: u64,
+}
+
+/// The checkers of one process.
+#[derive(Default)]
+pub struct Process {
+    pub(super) quorum: QuorumChecker,
+    pub(super) rules: RuleChecker,
 }
 
 /// What the simulation knows about a node's disk.
@@ -72,10 +82,16 @@ pub enum Event {
 /// The sender of a request.
 #[derive(Clone, Debug)]
 pub(super) enum Requester {
-    Client { client: usize, op: Op, since: Time },
+    Client {
+        client: usize,
+        op: Op,
+        since: Time,
+    },
     Admin,
     Nemesis,
     Burst,
+    /// This command was sent with a sequence number that its session has already used.
+    Replay(Bytes),
     Plan(Call),
 }
 

@@ -89,6 +89,11 @@ impl WalModel {
         entries
     }
 
+    /// The durable term.
+    pub fn term(&self) -> Term {
+        self.durable.vote.term
+    }
+
     /// Whether the vote is durable, so that a crash cannot make the member vote for another candidate in `term`.
     pub fn has_voted(&self, term: Term, candidate: MemberId) -> bool {
         let vote = self.durable.vote;

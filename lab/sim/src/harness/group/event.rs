@@ -33,6 +33,10 @@ pub enum GroupEvent<'a> {
     },
     /// A round begins with these inputs.
     RoundStarted(&'a [Input]),
+    /// The member is about to handle an input.
+    Stepping(&'a Input),
+    /// It has handled that input, or flushed after the last one. No effect was executed yet.
+    Stepped,
     /// An effect is about to be executed.
     Effect(&'a Effect),
     /// All effects of a round were executed.

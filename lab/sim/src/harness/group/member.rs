@@ -152,19 +152,22 @@ impl<K: Kind> World<K> {
         K::on_group_event(self, at, GroupEvent::RoundStarted(&inputs));
         let clock = self.clock(at);
         let has_data_groups = self.group().config.metadata_voters.is_some();
+        let mut effects = Vec::new();
+        for input in inputs {
+            self.step_member(at, input, clock, &mut effects);
+        }
+        let member = self.nodes[at].member.as_ref();
+        let deadline = member.and_then(|member| member.groups.deadline());
+        if deadline.is_some_and(|due| due <= clock) {
+            self.step_member(at, Input::Tick, clock, &mut effects);
+        }
         let Some(Member { groups, .. }) = &mut self.nodes[at].member else {
             return;
         };
-        let mut effects = Vec::new();
-        for input in inputs {
-            metered(|| groups.step(input, clock, &mut effects));
-        }
-        if groups.deadline().is_some_and(|due| due <= clock) {
-            metered(|| groups.step(Input::Tick, clock, &mut effects));
-        }
         metered(|| groups.flush(clock, &mut effects));
-        if has_data_groups {
-            let changes = groups.take_changes();
+        let changes = has_data_groups.then(|| groups.take_changes());
+        K::on_group_event(self, at, GroupEvent::Stepped);
+        if let Some(changes) = changes {
             K::on_group_event(self, at, GroupEvent::Replicas(changes));
         }
         let changed = effects.iter().any(|it| matches!(it, Effect::Changed));
@@ -176,6 +179,14 @@ impl<K: Kind> World<K> {
             }
         }
         self.end_member_round(at, changed);
+    }
+
+    fn step_member(&mut self, at: usize, input: Input, clock: Duration, effects: &mut Vec<Effect>) {
+        K::on_group_event(self, at, GroupEvent::Stepping(&input));
+        if let Some(member) = &mut self.nodes[at].member {
+            metered(|| member.groups.step(input, clock, effects));
+            K::on_group_event(self, at, GroupEvent::Stepped);
+        }
     }
 
     fn end_member_round(&mut self, at: usize, changed: bool) {

@@ -10,7 +10,7 @@ use quorate_raft_cluster_core::{
 };
 
 use super::state::{Client, Op, Session};
-use crate::harness::{DataShape, GROUP, Phase};
+use crate::harness::{DataShape, GROUP, Phase, draw_size};
 use crate::queue::{Time, ms};
 use crate::raft::counters::Reached;
 use crate::raft::parameters::{ELECTION_MS, MAX_CLOCK_SPEED};
@@ -52,17 +52,31 @@ impl World {
                     },
                 };
             }
+            // The session table may be full.
+            if rng.bool() {
+                return Op::Write {
+                    command: command(client, unique_id, even, shape, rng),
+                    session: None,
+                    maybe: false,
+                };
+            }
             return Op::Read {
                 key: key(shape, rng),
                 floor,
             };
         };
-        match rng.u8(..20) {
-            0..=7 => Op::Read {
+        let choice = match (client.reads_done, client.writes_done) {
+            // The liveness checks wait for one operation of each type.
+            (0, 1..) => 0,
+            (1.., 0) => u8::MAX,
+            _ => rng.u8(..20),
+        };
+        match choice {
+            0..=5 => Op::Read {
                 key: key(shape, rng),
                 floor,
             },
-            8 => Op::Stale {
+            6..=8 => Op::Stale {
                 key: key(shape, rng),
             },
             9..=10 => Op::Write {
@@ -175,7 +189,8 @@ impl World {
         if self.rng.bool() {
             self.partition(leader);
         }
-        for _ in 0..self.rng.usize(20..200) {
+        let max_writes = if self.shape.is_large { 128 } else { 7 };
+        for _ in 0..draw_size(&mut self.rng, max_writes) {
             let key = Bytes::from(format!("burst-{}", self.next_id()));
             let command = Command::single(
                 Vec::new(),
@@ -195,6 +210,30 @@ impl World {
                 }),
             );
         }
+    }
+
+    /// Fault: a recent session write arrives again, or another command with its sequence number.
+    pub(in crate::raft) fn replay_write(&mut self, slot: usize) {
+        let unique_id = self.next_id();
+        let client = &self.kind.clients[self.rng.usize(..self.kind.clients.len())];
+        let recent = self
+            .rng
+            .choice(client.answered.iter().rev().take(2))
+            .cloned();
+        let Some((sequence, mut sent)) = recent.filter(|_| self.nodes[slot].process.is_some())
+        else {
+            return;
+        };
+        if self.rng.bool() {
+            sent = command(client, unique_id, true, self.shape, &mut self.rng);
+            self.kind.model.refuse(sent.clone());
+        }
+        self.counters.hit(Reached::Replayed);
+        let write = Write {
+            session: Some(sequence),
+            command: sent.clone(),
+        };
+        self.send_request(slot, Requester::Replay(sent), Request::Write(write));
     }
 
     fn next_id(&mut self) -> u64 {
@@ -296,7 +335,7 @@ impl World {
                     outcome: Outcome::SessionsFull,
                     ..
                 },
-            ) => self.retry_later(number),
+            ) => self.finish(number),
             (
                 Op::Close { .. },
                 Reply::Outcome {
@@ -326,11 +365,10 @@ impl World {
         since: Time,
         current: bool,
     ) {
-        let now = self.now();
         match outcome {
             Outcome::Response(response) => {
                 self.note_written(slot);
-                if self.kind.model.on_response(now, command, index, &response) {
+                if self.kind.model.on_response(command, index, &response) {
                     self.counters.hit(Reached::RetryAnswered);
                 }
                 let Ok((revision, verdict)) = CommandResponse::from_bytes(&response) else {
@@ -346,11 +384,13 @@ impl World {
                     if let (
                         Some(session),
                         Op::Write {
-                            session: Some(_), ..
+                            session: Some(sequence),
+                            ..
                         },
                     ) = (&mut client.session, op)
                     {
                         session.renewed = session.renewed.max(since);
+                        client.answered.push((*sequence, command.clone()));
                     }
                     self.finish(number);
                 }
@@ -425,7 +465,6 @@ impl World {
     }
 
     fn read(&mut self, number: usize, slot: usize, key: &Bytes, floor: Index, linearizable: bool) {
-        let now = self.now();
         let found = match read_state(&self.nodes[slot].disk.raft.store, GROUP) {
             Ok(Some(state)) => {
                 let view = View::new(state.as_ref(), GROUP);
@@ -452,7 +491,6 @@ impl World {
         client.revision = client.revision.max(revision);
         if linearizable {
             client.reads_done += 1;
-            self.kind.model.observe_revision(now, revision);
             let leads = self.leads(slot);
             self.counters.hit(if leads {
                 Reached::ReadByLeader

@@ -23,8 +23,8 @@ pub struct KvModel {
     keys: BTreeMap<Bytes, Vec<(u64, Option<Bytes>)>>,
     /// The log index at which each revision was created.
     revisions: Vec<(Index, u64)>,
-    /// The highest index whose effect any client has observed, over time.
-    observed: Vec<(Time, Index)>,
+    /// The highest commit index over time.
+    commits: Vec<(Time, Index)>,
 }
 
 impl KvModel {
@@ -144,13 +144,7 @@ impl KvModel {
     }
 
     /// Checks the response to a client's write. Returns true if it came from the session cache.
-    pub fn on_response(
-        &mut self,
-        now: Time,
-        command: &Bytes,
-        index: Index,
-        response: &Bytes,
-    ) -> bool {
+    pub fn on_response(&mut self, command: &Bytes, index: Index, response: &Bytes) -> bool {
         let applied_at = self.index_by_command.get(command).copied();
         let Some(applied_at) = applied_at else {
             panic!("an answer for {index} to a command that was never applied")
@@ -167,7 +161,6 @@ impl KvModel {
             first == Some(response),
             "sessions: a retry of {applied_at} did not get the first answer"
         );
-        self.observe(now, applied_at);
         applied_at < index
     }
 
@@ -182,13 +175,13 @@ impl KvModel {
 
     /// The index that a linearizable read beginning now must reach.
     pub fn floor(&self) -> Index {
-        self.observed.last().map_or(0, |(_, index)| *index)
+        self.commits.last().map_or(0, |(_, index)| *index)
     }
 
     /// The index that a read with a staleness bound of `time` must reach.
     pub fn floor_at(&self, time: Time) -> Index {
-        let later = self.observed.partition_point(|(since, _)| *since < time);
-        later.checked_sub(1).map_or(0, |at| self.observed[at].1)
+        let later = self.commits.partition_point(|(since, _)| *since < time);
+        later.checked_sub(1).map_or(0, |at| self.commits[at].1)
     }
 
     /// Checks a read. `floor` is [`KvModel::floor`] at the oldest time that the read may reflect.
@@ -200,7 +193,7 @@ impl KvModel {
         let min = self.revision_at(floor);
         assert!(
             revision >= min,
-            "linearizability: a read saw revision {revision}, revision {min} had already been observed"
+            "linearizability: a read saw revision {revision}, revision {min} was already committed"
         );
         let expected = self.keys.get(key).and_then(|versions| {
             let later = versions.partition_point(|(since, _)| *since <= revision);
@@ -211,16 +204,6 @@ impl KvModel {
             expected == found,
             "linearizability: {key:?} at revision {revision} is {expected:?}, a read saw {found:?}"
         );
-    }
-
-    /// Records that a linearizable read observed `revision`.
-    pub fn observe_revision(&mut self, now: Time, revision: u64) {
-        let at = self
-            .revisions
-            .partition_point(|(_, reached)| *reached < revision);
-        if let Some((index, _)) = self.revisions.get(at) {
-            self.observe(now, *index);
-        }
     }
 
     /// The value of every key at a revision.
@@ -237,9 +220,10 @@ impl KvModel {
         later.checked_sub(1).map_or(0, |at| self.revisions[at].1)
     }
 
-    fn observe(&mut self, now: Time, index: Index) {
+    /// Records the highest commit index of any member.
+    pub fn on_commit(&mut self, now: Time, index: Index) {
         if index > self.floor() {
-            self.observed.push((now, index));
+            self.commits.push((now, index));
         }
     }
 }

@@ -14,6 +14,8 @@ pub(in crate::raft) struct Client {
     pub(super) correlation_id: Option<CorrelationId>,
     /// The last revision seen, used in conditional writes.
     pub(super) revision: u64,
+    /// The session, sequence number and command of each answered session write.
+    pub(super) answered: Vec<((u64, u64), Bytes)>,
     /// Operations completed since the faults ended.
     pub reads_done: u64,
     pub writes_done: u64,
@@ -27,6 +29,7 @@ impl Client {
             op: None,
             correlation_id: None,
             revision: 0,
+            answered: Vec::new(),
             reads_done: 0,
             writes_done: 0,
         }
