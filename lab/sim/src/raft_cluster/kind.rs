@@ -6,15 +6,16 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use fastrand::Rng;
-use quorate_multi_raft_core::StateMachine;
 use quorate_raft_cluster_core::watch::WatchHub;
-use quorate_raft_cluster_core::{KeyValue, MVCC_LEVEL, Maintenance, MaintenanceConfig};
+use quorate_raft_cluster_core::{KeyValue, Limits, MVCC_LEVEL, Maintenance, MaintenanceConfig};
 
-use super::process::READABLE;
+use super::machine::ObservedMachine;
+use super::model::{MAX_DELETE_SIZE, Model, READABLE};
+use super::process::TICK;
 use super::state::{Event, Mvcc, Process, Watcher, World};
 use crate::harness::{
-    Config, DataShape, ELECTION, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis,
-    Phase, SNAPSHOT_TRANSFER,
+    Config, DataShape, ELECTION, FaultMix, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
+    Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length, draw_size,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -24,13 +25,16 @@ impl Kind for Mvcc {
     const COVERAGE: &[&str] = &[
         "renewals",
         "leases that expired with keys",
+        "leases deleted in several revisions",
+        "transactions that failed after a write",
+        "slow clusters",
         "hash reports",
         "reads at a past revision",
         "watches resumed after a restart",
         "watches served from the stored history",
         "watches cancelled by compaction",
     ];
-    const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER];
+    const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TICK];
     /// The `raft` simulation lists those of RaftCluster's page.
     const GUARANTEES: &[Guarantee] = &[];
     type Process = Process;
@@ -38,41 +42,49 @@ impl Kind for Mvcc {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
+        let limits = draw_limits(rng);
+        let mix = FaultMix::draw(rng);
         let kind = Mvcc {
             config: MaintenanceConfig {
-                retention: Duration::from_secs(rng.u64(..4)),
-                max_history_bytes: rng.u64(..3) * 1500,
-                hash_check_interval: Duration::from_secs(2),
+                retention: Duration::from_millis(rng.u64(..4) * 400),
+                max_history_bytes: rng.u64(..3) * draw_size(rng, 31) as u64 * 64,
+                hash_check_interval: Duration::from_millis(rng.u64(500..5000)),
             },
-            feed_bytes: 1 << rng.u8(8..16),
-            machine: Arc::default(),
-            model: Default::default(),
+            feed_bytes: draw_size(rng, 255) * 128,
+            machine: Arc::new(ObservedMachine::new(limits)),
+            model: Model::new(limits),
             watchers: Vec::new(),
             held_leases: Default::default(),
-            terms: Default::default(),
+            key_count: draw_size(rng, 31),
+            full_disk: None,
             last_request: 0,
         };
         let nemesis = Nemesis {
             faults: vec![
-                (1, rng.bool(), World::crash),
-                (1, rng.bool(), World::power_loss),
-                (1, rng.bool(), World::outage),
-                (2, rng.bool(), World::partition),
-                (1, rng.bool(), World::delay_one_way),
-                (1, rng.bool(), World::pause),
-                (2, rng.bool(), World::stall_disk),
-                (1, rng.bool(), World::stall_group_leader),
-                (1, rng.bool(), World::transfer_leadership),
+                (1, mix.enables(rng), World::crash),
+                (1, mix.enables(rng), World::power_loss),
+                (1, mix.enables(rng), World::outage),
+                (2, mix.enables(rng), World::partition),
+                (1, mix.enables(rng), World::delay_one_way),
+                (1, mix.enables(rng), World::pause),
+                (2, mix.enables(rng), World::stall_disk),
+                (1, mix.enables(rng), World::stall_group_leader),
+                (1, mix.enables(rng), World::transfer_leadership),
+                (1, mix.enables(rng), World::toggle_full_disk),
             ],
-            duration: ms(8000),
-            interval: ms(rng.u64(200..1000)),
-            max_pause: ms(3000),
+            start: ms(150),
+            duration: draw_run_length(rng, ms(1200)),
+            interval: ms(rng.u64(100..500)),
+            max_downtime: ms(500),
+            max_partition: ms(700),
+            max_pause: ms(2000),
             ..Nemesis::default()
         };
-        let nodes = if rng.u8(..5) == 0 { 1 } else { 3 };
+        let nodes = if rng.bool() { 1 } else { 3 };
         let group = GroupConfig {
             feature_level: MVCC_LEVEL,
-            upgrade_at: ms(rng.u64(..3) * 1000),
+            upgrade_at: if rng.u8(..4) == 0 { ms(400) } else { 0 },
+            machine: kind.machine.clone(),
             network: FaultRates::draw(rng, 20, 20, 20),
             crashes_in_tasks: rng.bool(),
             ..GroupConfig::new(nodes, KeyValue)
@@ -81,14 +93,18 @@ impl Kind for Mvcc {
             nodes,
             nemesis,
             group: Some(group),
-            recovery_timeout: ms(12_000),
-            description: format!("{nodes} members, {:?}", kind.config),
+            recovery_timeout: ms(20_000),
+            description: format!("{nodes} members, {:?}, {limits:?}", kind.config),
             ..Config::default()
         };
         (kind, config)
     }
 
     fn begin(world: &mut World) {
+        if world.rng.u8(..10) == 0 {
+            let delay = ms(world.rng.u64(5..=25));
+            world.slow_down(delay);
+        }
         world.after(ms(20), Event::Client);
         for (number, range_end) in ["", "H", "\0"].map(Bytes::from).into_iter().enumerate() {
             let key = world.random_key().min("G".into());
@@ -102,7 +118,7 @@ impl Kind for Mvcc {
     }
 
     fn start(world: &mut World, at: usize) -> Process {
-        let mut hub = WatchHub::default();
+        let mut hub = WatchHub::with_limits(world.kind.machine.limits);
         hub.publish(Vec::new(), world.view(at).revision().expect(READABLE), 0);
         let maintenance = Maintenance::new(world.kind.config, world.clock(at));
         Process {
@@ -136,15 +152,17 @@ impl Kind for Mvcc {
         } = &world.kind;
         let mut headers = (0..world.nodes.len()).map(|at| world.view(at).header().expect(READABLE));
         if let Some(header) =
-            headers.find(|it| it.leases > 0 || it.is_purging || it.revision < model.revision())
+            headers.find(|it| it.leases > 0 || it.is_purging || it.revision < model.keys.revision())
         {
             return Some(format!("a member remains at {header:?}"));
         }
         assert!(
-            model.keys.values().all(|kv| kv.lease == 0),
+            model.keys.current.values().all(|kv| kv.lease == 0),
             "lease: a key outlives it"
         );
-        let behind = watchers.iter().find(|it| it.after < model.revision())?;
+        let behind = watchers
+            .iter()
+            .find(|it| it.after < model.keys.revision())?;
         Some(format!("a watcher remains at revision {}", behind.after))
     }
 
@@ -163,10 +181,10 @@ impl Kind for Mvcc {
     /// As in production, a tick can wait for longer than a short TTL.
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         config.request_timeout = Duration::from_secs(3);
-    }
-
-    fn member_machine(&self, _: usize) -> Option<Arc<dyn StateMachine>> {
-        Some(self.machine.clone())
+        draw_raft_limits(config);
+        config.compact_after_entries = 8;
+        config.keep_entries = 2;
+        config.segment_bytes = 2 << 10;
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
@@ -175,5 +193,19 @@ impl Kind for Mvcc {
 
     fn bugs() -> Vec<Bug> {
         bugs_of!(quorate_raft_cluster_core)
+    }
+}
+
+fn draw_limits(rng: &mut Rng) -> Limits {
+    Limits {
+        max_purge_rows: draw_size(rng, 63),
+        min_range_delete_rows: draw_size(rng, 15),
+        max_tick_leases: draw_size(rng, 63),
+        max_page_rows: draw_size(rng, 31),
+        max_page_bytes: draw_size(rng, 63) * 64,
+        max_feed_changes: draw_size(rng, 31),
+        max_delete_bytes: draw_size(rng, 31) * MAX_DELETE_SIZE,
+        max_full_disk_undo_bytes: draw_size(rng, 1023),
+        index_page_keys: draw_size(rng, 7),
     }
 }

@@ -2,7 +2,10 @@
 //! compaction, leases, watches and hash checks. The `raft` simulation covers consensus itself.
 
 mod client;
+mod keys;
 mod kind;
+mod lease;
+mod machine;
 mod model;
 mod process;
 mod state;

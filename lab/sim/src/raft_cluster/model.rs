@@ -1,230 +1,289 @@
-//! The reference model: every revision's keys in full, and the true times of lease renewals.
+//! The reference model. It predicts the response and the changes of every committed command.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use bytes::Bytes;
-use quorate_etcd_proto::compare::TargetUnion;
-use quorate_etcd_proto::request_op::Request;
-use quorate_etcd_proto::{EtcdError, KeyValue, TxnRequest};
+use quorate_etcd_proto::{Empty, EtcdError, LeaseGrantResponse};
 use quorate_raft_cluster_core::{
-    Change, Command, KeyRange, Op, OpResponse, Operation, Output, Proposal,
+    Change, Command, LeaseTtls, Limits, MVCC_LEVEL, Op, OpResponse, Operation, Output, Proposal,
+    Tick, View,
 };
 
+use super::keys::{Keys, event_of};
+use super::lease::Lease;
+use super::machine::Observation;
 use crate::counters::Counters;
-use crate::harness::Applied;
+use crate::harness::{Applied, GROUP};
 use crate::queue::{Time, ms};
 
-/// A revision, a key, and its pair after the change.
-pub(super) type KeyEvent = (u64, Bytes, Option<KeyValue>);
-
-pub(super) fn event_of(change: &Change) -> KeyEvent {
-    let record = change.record().expect("the record decodes");
-    (
-        change.revision,
-        change.key.clone(),
-        record.map(|it| it.into_key_value(change.key.clone())),
-    )
-}
-
-struct Lease {
-    ttl: u64,
-    /// When the grant or the latest renewal was sent.
-    renewed: Time,
-    /// The ticks since then.
-    ticks: u64,
-}
+pub(super) const READABLE: &str = "the store is readable";
+/// No delete of a client's key counts for more against [`Limits::max_delete_bytes`].
+pub(super) const MAX_DELETE_SIZE: usize = 200;
 
 #[derive(Default)]
 pub(super) struct Model {
-    pub keys: BTreeMap<Bytes, KeyValue>,
-    /// The keys at each revision from 1 on.
-    past: Vec<Vec<KeyValue>>,
-    pub events: Vec<KeyEvent>,
-    /// It learns late of the expiry of a lease that has no key.
+    limits: Limits,
+    pub keys: Keys,
+    /// When each revision was first applied.
+    pub revision_times: Vec<Time>,
+    /// The last revision before the upgrade, up to which no history is stored.
+    pub upgrade_revision: u64,
+    pub compacted: u64,
+    /// The compacted and the latest revision after each command, by log index.
+    readable: BTreeMap<u64, (u64, u64)>,
     leases: BTreeMap<i64, Lease>,
+    /// Leases that ended with too many keys for one revision.
+    draining: BTreeSet<i64>,
+    full_disks: BTreeSet<u64>,
+    clock_ms: u64,
 }
 
 impl Model {
-    pub fn revision(&self) -> u64 {
-        self.past.len() as u64
+    pub fn new(limits: Limits) -> Self {
+        Self {
+            limits,
+            ..Self::default()
+        }
     }
 
-    pub fn at(&self, revision: u64) -> &[KeyValue] {
-        revision
-            .checked_sub(1)
-            .map_or(&[], |at| &self.past[at as usize])
+    /// The compacted and the latest revision of a member that has applied the log up to `index`.
+    pub fn readable_at(&self, index: u64) -> (u64, u64) {
+        self.readable
+            .range(..=index)
+            .next_back()
+            .map_or((0, 0), |(_, it)| *it)
     }
 
-    /// Applies a committed command, and checks the changes that the store made for it.
+    /// Applies a committed command, and checks what the store did for it.
     pub fn apply(
         &mut self,
         applied: &Applied,
-        changes: &[Change],
-        term_start: Time,
+        entry: &Observation,
         now: Time,
         counters: &mut Counters,
     ) {
-        let (first, command) = (self.events.len(), applied.command.clone());
+        assert!(
+            self.clock_ms <= entry.clock_ms && ms(entry.clock_ms) <= now,
+            "the group's clock goes from {} to {} ms",
+            self.clock_ms,
+            entry.clock_ms
+        );
+        self.clock_ms = entry.clock_ms;
+        let first_event = self.keys.events.len();
+        let command = applied.command.clone();
         if Command::is_encoded_in(&command) {
-            for operation in Command::decode(command).expect("it decodes").operations {
-                match operation {
-                    Operation::Put { key, value, .. } => self.put(key, value, 0),
-                    Operation::Delete { key } => self.delete(&|kv| kv.key == key),
-                }
-            }
+            self.apply_batch(Command::decode(command).expect("it decodes"), entry);
         } else {
+            assert!(
+                entry.level >= MVCC_LEVEL,
+                "a command precedes its feature level"
+            );
             let op = Proposal::from_bytes(command)
                 .ok()
                 .and_then(|it| it.op)
                 .expect("it decodes");
-            if let Op::Tick(_) = op {
-                self.tick(changes, term_start, now);
-                counters.add_if("leases that expired with keys", !changes.is_empty());
-            }
             let response = OpResponse::from_bytes(applied.response.clone()).expect("it decodes");
-            self.execute(op, response.into_result(), now, counters);
+            let (revision, found) = (response.revision, response.into_result());
+            let expected = self.execute(op.clone(), found.is_err(), entry, now, counters);
+            if matches!(found, Err(EtcdError::DeleteTooLarge)) {
+                let bytes = self.keys.roll_back() * MAX_DELETE_SIZE;
+                assert!(
+                    bytes > self.limits.max_delete_bytes,
+                    "{op:?} is not too large"
+                );
+            } else {
+                assert_eq!(found, expected, "the result of {op:?}");
+                if found.is_err() {
+                    counters.add_if(
+                        "transactions that failed after a write",
+                        self.keys.roll_back() > 0,
+                    );
+                }
+            }
+            self.keys.commit();
+            assert_eq!(revision, self.keys.revision(), "the revision after {op:?}");
         }
-        self.end_revision();
-        let found = Vec::from_iter(changes.iter().map(event_of));
+        let found = Vec::from_iter(entry.changes.iter().map(event_of));
         assert_eq!(
             found,
-            self.events[first..],
+            self.keys.events[first_event..],
             "the changes of entry {}",
             applied.index
         );
+        self.leases
+            .retain(|id, lease| !lease.is_implicit || !self.keys.of_lease(*id).is_empty());
+        self.compact_for_space(&entry.changes);
+        let revision = self.keys.revision();
+        if entry.level < MVCC_LEVEL {
+            (self.compacted, self.upgrade_revision) = (revision, revision);
+        }
+        self.revision_times.resize(revision as usize + 1, now);
+        self.readable
+            .insert(applied.index, (self.compacted, revision));
+    }
+
+    fn apply_batch(&mut self, command: Command, entry: &Observation) {
+        for operation in command.operations {
+            match operation {
+                Operation::Put {
+                    key,
+                    value,
+                    ttl: None,
+                } => self.keys.set(key, value, 0),
+                Operation::Put {
+                    key,
+                    value,
+                    ttl: Some(ttl),
+                } => {
+                    let id = event_of(&entry.changes[0]).2.expect("it is a put").lease;
+                    let replaced = self.leases.insert(id, Lease::new(ttl, true, 0, entry));
+                    assert!(
+                        id != 0 && replaced.is_none(),
+                        "lease: the ID {id} is not new"
+                    );
+                    self.keys.set(key, value, id);
+                }
+                Operation::Delete { key } => _ = self.keys.delete(&|it| *it == key),
+            }
+        }
+        self.keys.commit();
     }
 
     fn execute(
         &mut self,
         op: Op,
-        result: Result<Output, EtcdError>,
+        is_refused: bool,
+        entry: &Observation,
         now: Time,
         counters: &mut Counters,
-    ) {
-        match (op, result) {
-            (Op::Put(put), Ok(_)) => self.put(put.key, put.value, put.lease),
-            (Op::Put(put), Err(EtcdError::LeaseNotFound)) => self.not_found(put.lease, now),
-            (Op::Txn(txn), Ok(_)) => self.txn(txn),
-            (Op::LeaseGrant(grant), Ok(_)) => {
-                let lease = Lease {
-                    ttl: grant.ttl as u64,
-                    renewed: grant.id as Time,
-                    ticks: 0,
-                };
-                self.leases.insert(grant.id, lease);
-            }
-            (Op::LeaseRenew(request), Ok(Output::LeaseRenew(response))) => {
-                let (id, sent) = (request.ids[0], -request.ids[1] as Time);
-                if response.ttls[0] == 0 {
-                    return self.not_found(id, now);
+    ) -> Result<Output, EtcdError> {
+        let is_live = |id: i64| self.leases.contains_key(&id);
+        match op {
+            Op::Put(put) => return self.keys.put(put, &is_live).map(Output::Put),
+            Op::Txn(txn) => return self.keys.txn(txn, &is_live).map(Output::Txn),
+            Op::LeaseGrant(grant) => {
+                let (id, ttl) = (grant.id, grant.ttl);
+                // An ID stays in use until some tick after the deletion of its last key.
+                let may_linger = self.draining.contains(&id) && is_refused;
+                if is_live(id) || may_linger || !self.keys.of_lease(id).is_empty() {
+                    return Err(EtcdError::LeaseExist);
                 }
-                let lease = self
-                    .leases
-                    .get_mut(&id)
-                    .expect("lease: renewed after its end");
-                (lease.renewed, lease.ticks) = (lease.renewed.max(sent), 0);
-                counters.add("renewals");
-            }
-            (Op::LeaseRevoke(id), Ok(_)) => {
                 self.leases
-                    .remove(&id)
-                    .expect("lease: revoked after its end");
-                self.delete(&|kv| kv.lease == id);
+                    .insert(id, Lease::new(ttl as u64, false, id as Time, entry));
+                return Ok(Output::LeaseGrant(LeaseGrantResponse {
+                    header: None,
+                    id,
+                    ttl,
+                }));
             }
-            (Op::LeaseRevoke(id), Err(EtcdError::LeaseNotFound)) => self.not_found(id, now),
-            (Op::ReportHash(_), Ok(_)) => counters.add("hash reports"),
-            (Op::Compact(_), Ok(_) | Err(EtcdError::Compacted))
-            | (Op::Tick(_) | Op::StartHashCheck(_), Ok(_)) => {}
-            (op, result) => panic!("{op:?} has the result {result:?}"),
-        }
-    }
-
-    fn txn(&mut self, txn: TxnRequest) {
-        let holds = txn.compare.iter().all(|compare| {
-            let found = self.keys.get(&compare.key).map_or(0, |kv| kv.mod_revision);
-            compare.target_union == Some(TargetUnion::ModRevision(found))
-        });
-        for op in if holds { txn.success } else { txn.failure } {
-            match op.request {
-                Some(Request::RequestPut(put)) => self.put(put.key, put.value, put.lease),
-                Some(Request::RequestDeleteRange(it)) => {
-                    self.delete(&|kv| KeyRange::new(&it.key, &it.range_end).contains(&kv.key))
+            Op::LeaseRenew(request) => {
+                let mut ttls = vec![0, 0];
+                if let Some(lease) = self.leases.get_mut(&request.ids[0]) {
+                    lease.renew(-request.ids[1] as Time, entry);
+                    ttls[0] = lease.ttl as i64;
+                    counters.add("renewals");
                 }
-                other => unreachable!("no client sends {other:?}"),
+                return Ok(Output::LeaseRenew(LeaseTtls { ttls }));
+            }
+            Op::LeaseRevoke(id) => {
+                self.leases.remove(&id).ok_or(EtcdError::LeaseNotFound)?;
+                self.delete_keys_of(id, &entry.changes, counters);
+            }
+            Op::Compact(revision) => match revision as u64 {
+                revision if revision > self.keys.revision() => return Err(EtcdError::FutureRev),
+                revision if revision <= self.compacted => return Err(EtcdError::Compacted),
+                revision => self.compacted = revision,
+            },
+            Op::Tick(tick) => self.tick(&tick, entry, now, counters),
+            Op::ReportDisk(disk) if disk.is_full => _ = self.full_disks.insert(disk.member),
+            Op::ReportDisk(disk) => _ = self.full_disks.remove(&disk.member),
+            Op::ReportHash(_) => counters.add("hash reports"),
+            Op::StartHashCheck(_) => {}
+            op => unreachable!("no client sends {op:?}"),
+        }
+        Ok(Output::Done(Empty {}))
+    }
+
+    /// The store chooses how much a tick does. The model checks both bounds.
+    fn tick(&mut self, tick: &Tick, entry: &Observation, now: Time, counters: &mut Counters) {
+        let view = View::new(entry.after_tick.as_ref().expect("it is a tick"), GROUP);
+        let may_defer = self.leases.len() + self.draining.len() > self.limits.max_tick_leases;
+        let live = view.lease_ids().expect(READABLE);
+        for (id, lease) in &mut self.leases {
+            lease.tick(entry);
+            if live.contains(id) {
+                assert!(
+                    may_defer || !lease.is_overdue(),
+                    "lease: {id} outlives its TTL"
+                );
+                let attached = view.time_to_live(*id, true).expect(READABLE).keys;
+                assert_eq!(attached, self.keys.of_lease(*id), "lease: the keys of {id}");
+            } else {
+                lease.check_expiry(*id, entry, now);
             }
         }
-    }
-
-    /// The store chooses which leases a tick ends. The model checks that it may.
-    fn tick(&mut self, changes: &[Change], term_start: Time, now: Time) {
-        self.leases.values_mut().for_each(|lease| lease.ticks += 1);
-        for revision in changes.chunk_by(|a, b| a.revision == b.revision) {
-            let id = self.keys[&revision[0].key].lease;
-            let ttl = self
-                .leases
-                .get(&id)
-                .expect("lease: a key without one expired")
-                .ttl;
+        self.leases.retain(|id, _| live.contains(id));
+        assert_eq!(
+            self.leases.len(),
+            live.len(),
+            "lease: one of {live:?} has ended"
+        );
+        for changes in entry.changes.chunk_by(|a, b| a.revision == b.revision) {
+            let id = self.keys.current[&changes[0].key].lease;
             assert!(
-                now >= term_start + ms(ttl * 1000),
-                "lease: {id} expired soon after an election"
+                id != 0 && !live.contains(&id),
+                "lease: a key expires before {id}"
             );
-            self.delete(&|kv| kv.lease == id);
-            self.end_revision();
-            self.not_found(id, now);
+            self.delete_keys_of(id, changes, counters);
+            counters.add("leases that expired with keys");
         }
-    }
-
-    fn not_found(&mut self, id: i64, now: Time) {
-        if let Some(Lease {
-            ttl,
-            renewed,
-            ticks,
-        }) = self.leases.remove(&id)
-        {
+        for id in self.keys.current.values().map(|kv| kv.lease) {
             assert!(
-                now >= renewed + ms(ttl * 1000),
-                "lease: {id} expired within its TTL"
-            );
-            assert!(ticks > ttl, "lease: {id} expired because the log stalled");
-            assert!(
-                self.keys.values().all(|kv| kv.lease != id),
+                id == 0 || live.contains(&id) || self.draining.contains(&id),
                 "lease: a key outlives {id}"
             );
         }
-    }
-
-    fn put(&mut self, key: Bytes, value: Bytes, lease: i64) {
+        self.compacted = self.compacted.max(tick.compact_to);
+        self.compact_for_space(&entry.changes);
+        let found = view.header().expect(READABLE).compacted;
         assert!(
-            lease == 0 || self.leases.contains_key(&lease),
-            "lease: used after its end"
+            found == self.compacted || (found > self.compacted && tick.target_bytes.is_some()),
+            "compaction: {tick:?} ends at {found}, not at {}",
+            self.compacted
         );
-        let revision = self.revision() + 1;
-        let created = KeyValue {
-            key: key.clone(),
-            create_revision: revision as i64,
-            ..KeyValue::default()
-        };
-        let kv = self.keys.entry(key.clone()).or_insert(created);
-        (kv.mod_revision, kv.value, kv.lease) = (revision as i64, value, lease);
-        kv.version += 1;
-        self.events.push((revision, key, Some(kv.clone())));
+        self.compacted = found;
     }
 
-    fn delete(&mut self, matches: &dyn Fn(&KeyValue) -> bool) {
-        let revision = self.revision() + 1;
-        let deleted = self.keys.extract_if(.., |_, kv| matches(kv));
-        self.events
-            .extend(deleted.map(|(key, _)| (revision, key, None)));
+    /// Deletes an ended lease's keys in one revision, or the first of them if they exceed the limit.
+    fn delete_keys_of(&mut self, id: i64, changes: &[Change], counters: &mut Counters) {
+        let mut attached = self.keys.of_lease(id);
+        if deleted_bytes(changes) > self.limits.max_delete_bytes {
+            counters.add_if(
+                "leases deleted in several revisions",
+                changes.len() < attached.len(),
+            );
+            attached.truncate(changes.len());
+            self.draining.insert(id);
+        }
+        self.keys.delete(&|key| attached.contains(key));
+        self.keys.commit();
     }
 
-    fn end_revision(&mut self) {
-        if self
-            .events
-            .last()
-            .is_some_and(|event| event.0 > self.revision())
-        {
-            self.past.push(self.keys.values().cloned().collect());
+    /// While a disk is full, a large delete is compacted at once.
+    fn compact_for_space(&mut self, changes: &[Change]) {
+        for changes in changes.chunk_by(|a, b| a.revision == b.revision) {
+            if !self.full_disks.is_empty()
+                && deleted_bytes(changes) > self.limits.max_full_disk_undo_bytes
+            {
+                self.compacted = self.compacted.max(changes[0].revision);
+            }
         }
     }
+}
+
+fn deleted_bytes(changes: &[Change]) -> usize {
+    changes
+        .iter()
+        .filter(|it| it.stored.is_none())
+        .map(Change::size)
+        .sum()
 }

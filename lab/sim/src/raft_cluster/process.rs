@@ -1,18 +1,20 @@
 //! A member's process: its background tasks, and the audit of its store.
 
 use quorate_etcd_proto::RangeRequest;
-use quorate_multi_raft_core::{Request, TaskResult};
+use quorate_multi_raft_core::{Request, TaskResult, applied_meta};
 use quorate_raft::Role;
-use quorate_raft_cluster_core::{HashAction, MemberFacts, Op, View};
+use quorate_raft_cluster_core::{HashAction, KvError, MemberFacts, Op, View};
 
+use super::model::READABLE;
 use super::state::{Process, World};
 use crate::harness::{GROUP, GroupEvent};
+use crate::queue::micros;
 
-pub(super) const READABLE: &str = "the store is readable";
+pub(super) const TICK: &str = "faults aimed at a lease or compaction tick";
 
 impl World {
     pub(super) fn view(&self, at: usize) -> View<'_> {
-        View::new(&self.nodes[at].disk.raft.store, GROUP)
+        View::new(&self.nodes[at].disk.raft.store, GROUP).with_limits(&self.kind.machine.limits)
     }
 
     pub(super) fn process(&mut self, at: usize) -> &mut Process {
@@ -25,6 +27,11 @@ impl World {
         self.kind.last_request
     }
 
+    /// Fault: a member reports that its disk is full, or that it has space again.
+    pub(super) fn toggle_full_disk(&mut self, at: usize) {
+        self.kind.full_disk = self.kind.full_disk.xor(Some(at));
+    }
+
     pub(super) fn maintain(&mut self, at: usize) {
         let Some(raft) = self.raft(at) else { return };
         let facts = MemberFacts {
@@ -32,7 +39,7 @@ impl World {
             leader_term: (raft.role() == Role::Leader).then_some(raft.term()),
             voters: raft.configuration().voters.iter().map(|id| id.0).collect(),
             free_bytes: u64::MAX,
-            is_full: false,
+            is_full: self.kind.full_disk == Some(at),
         };
         let (now, store) = (self.clock(at), self.nodes[at].disk.raft.store.clone());
         let (view, process) = (View::new(&store, GROUP), self.process(at));
@@ -47,6 +54,17 @@ impl World {
                 .poll(now, &view, &facts)
                 .expect(READABLE),
         };
+        if let Some(Op::Tick(tick)) = &op {
+            let retention = micros(self.kind.config.retention);
+            let revision = tick.compact_to as usize;
+            assert!(
+                revision == 0
+                    || (retention > 0
+                        && self.kind.model.revision_times[revision] + retention <= self.now()),
+                "compaction: revision {revision} is within the retention time"
+            );
+            self.in_progress(TICK, [at, at]);
+        }
         self.process(at).pending = op.map(|op| self.propose(at, op.into()));
     }
 
@@ -54,19 +72,14 @@ impl World {
         let now = self.now();
         match event {
             GroupEvent::Reply(id, _) => _ = self.process(at).pending.take_if(|it| *it == id),
-            GroupEvent::RoundEnded => {
-                let term = self.raft(at).map_or(0, |raft| raft.term());
-                self.kind.terms.entry(term).or_insert(now);
-            }
             GroupEvent::Applied(applied) => {
-                let changes = self.kind.machine.entries()[&applied.index].1.clone();
+                let changes = self.kind.machine.entries()[&applied.index].changes.clone();
                 self.process(at).unpublished.extend(changes);
             }
             GroupEvent::Committed(applied) => {
                 let kind = &mut self.kind;
-                let (term, changes) = &kind.machine.entries()[&applied.index];
-                kind.model
-                    .apply(applied, changes, kind.terms[term], now, &mut self.counters);
+                let entry = &kind.machine.entries()[&applied.index];
+                kind.model.apply(applied, entry, now, &mut self.counters);
             }
             GroupEvent::TaskDone(TaskResult::Applied { .. } | TaskResult::Installed { .. }) => {
                 let (revision, feed_bytes) = (
@@ -76,34 +89,50 @@ impl World {
                 let Process {
                     hub, unpublished, ..
                 } = self.process(at);
-                hub.publish(std::mem::take(unpublished), revision, feed_bytes);
+                let woken = hub.publish(std::mem::take(unpublished), revision, feed_bytes);
+                for stream in woken {
+                    self.kind.watchers[stream as usize].is_idle = false;
+                }
             }
             _ => {}
         }
     }
 
-    /// Compares the oldest, the newest and a random revision with the model.
+    /// The compacted and the latest revision that a member must have.
+    pub(super) fn readable(&self, at: usize) -> (u64, u64) {
+        let applied = applied_meta(&self.nodes[at].disk.raft.store, GROUP).expect(READABLE);
+        self.kind.model.readable_at(applied.index)
+    }
+
+    /// Compares reads with the model, within the readable revisions and just beyond them.
     pub(super) fn audit_revisions(&mut self, at: usize) {
-        let header = self.view(at).header().expect(READABLE);
-        let oldest = header.compacted.max(1).min(header.revision);
+        let (oldest, latest) = self.readable(at);
+        let between = self.rng.u64(oldest..=latest);
         for revision in [
+            oldest.saturating_sub(1),
             oldest,
-            self.rng.u64(oldest..=header.revision),
-            header.revision,
+            between,
+            latest,
+            latest + 1,
         ] {
             let request = RangeRequest {
-                range_end: "\0".into(),
                 revision: revision as i64,
-                ..Default::default()
+                ..self.random_range()
             };
-            let found = self.view(at).range(&request, usize::MAX).expect(READABLE);
+            let found = self
+                .view(at)
+                .range(&request, usize::MAX)
+                .map_err(|error| match error {
+                    KvError::Etcd(error) => error,
+                    KvError::State(error) => panic!("n-{at} fails {request:?}: {error}"),
+                });
             assert_eq!(
-                found.kvs,
-                self.kind.model.at(revision),
-                "n-{at} at revision {revision}"
+                found,
+                self.kind.model.keys.read(&request, oldest, latest),
+                "n-{at} answers {request:?}"
             );
-            self.counters
-                .add_if("reads at a past revision", revision < header.revision);
         }
+        self.counters
+            .add_if("reads at a past revision", oldest < latest);
     }
 }

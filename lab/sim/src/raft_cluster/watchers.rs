@@ -2,10 +2,10 @@
 //! once and in order, unless its revision is compacted.
 
 use quorate_raft_cluster_core::watch::Delivery;
-use quorate_raft_cluster_core::{Change, Compacted, Interval, KeyRange};
+use quorate_raft_cluster_core::{Change, Compacted, Interval};
 
-use super::model::event_of;
-use super::process::READABLE;
+use super::keys::{event_of, in_range};
+use super::model::READABLE;
 use super::state::{Event, World};
 use crate::harness::Phase;
 use crate::queue::ms;
@@ -13,7 +13,7 @@ use crate::queue::ms;
 impl World {
     pub(super) fn watcher_step(&mut self, number: usize) {
         let is_slow = self.phase == Phase::Faults && self.rng.u8(..15) == 0;
-        let pause = self.rng.u64(1..ms(if is_slow { 2000 } else { 100 }));
+        let pause = self.rng.u64(1..ms(if is_slow { 1000 } else { 100 }));
         self.after(pause, Event::Watcher(number));
         match self.kind.watchers[number].connection {
             Some((at, generation)) if self.is_running(at, generation) => {
@@ -34,6 +34,7 @@ impl World {
             let range = Interval::new(&watcher.key, &watcher.range_end);
             process.hub.add(number as u64, 0, range, watcher.after);
             watcher.connection = Some((at, node.generation));
+            watcher.is_idle = false;
             self.counters
                 .add_if("watches resumed after a restart", node.generation > 1);
         }
@@ -46,9 +47,15 @@ impl World {
 
     fn deliver(&mut self, number: usize, at: usize) {
         let hub = &mut self.process(at).hub;
-        let (changes, reached) = match hub.next(number as u64) {
+        let (next, published) = (hub.next(number as u64), hub.revision());
+        let was_idle = std::mem::replace(&mut self.kind.watchers[number].is_idle, next.is_none());
+        assert!(
+            !was_idle || next.is_none(),
+            "watch: the stream was not woken for {next:?}"
+        );
+        let (changes, reached) = match next {
             // A progress notification.
-            None => (Vec::new(), hub.revision()),
+            None => (Vec::new(), published),
             Some((_, Delivery::Changes(changes))) => {
                 let reached = changes.last().map_or(0, |last| last.revision);
                 (changes, reached)
@@ -65,9 +72,13 @@ impl World {
                         (changes, reached)
                     }
                     Err(Compacted(revision)) => {
-                        let compacted = self.view(at).header().expect(READABLE).compacted;
+                        // The events of the compacted revision itself remain.
+                        let (compacted, latest) = self.readable(at);
+                        let unavailable = compacted
+                            .saturating_sub(1)
+                            .max(self.kind.model.upgrade_revision.min(latest));
                         assert!(
-                            after < compacted,
+                            after < revision && revision == unavailable,
                             "watch: revision {after} is not compacted"
                         );
                         self.counters.add("watches cancelled by compaction");
@@ -81,16 +92,16 @@ impl World {
     }
 
     fn check_delivery(&mut self, number: usize, at: usize, changes: &[Change], reached: u64) {
+        if changes.is_empty() && reached <= self.kind.watchers[number].after {
+            return;
+        }
         let compacted = self.view(at).header().expect(READABLE).compacted;
-        let (model, watcher) = (&self.kind.model, &mut self.kind.watchers[number]);
-        let (range, after) = (
-            KeyRange::new(&watcher.key, &watcher.range_end),
-            watcher.after,
-        );
+        let (model, watcher) = (&self.kind.model.keys, &mut self.kind.watchers[number]);
+        let after = watcher.after;
         let later = &model.events[model.events.partition_point(|it| it.0 <= after)..];
         let expected = later
             .iter()
-            .filter(|it| it.0 <= reached && range.contains(&it.1));
+            .filter(|it| it.0 <= reached && in_range(&it.1, &watcher.key, &watcher.range_end));
         let found = Vec::from_iter(changes.iter().map(event_of));
         assert_eq!(
             found,
