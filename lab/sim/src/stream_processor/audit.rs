@@ -156,6 +156,7 @@ impl World {
                 has_copy
                     || segment.files == 0
                     || kind.parameters.shared_checkpoints
+                    || kind.parameters.voters == 1
                     || kind.parameters.min_replicas == 1,
                 "{} has only one copy",
                 segment.name

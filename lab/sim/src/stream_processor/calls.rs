@@ -16,7 +16,7 @@ const REQUEST_OVERHEAD: usize = 1024;
 
 impl World {
     pub(super) fn broker_time(&self) -> i64 {
-        START_MS + (self.now() / ms(1)) as i64
+        START_MS + self.kind.brokers_skipped_ms + (self.now() / ms(1)) as i64
     }
 
     /// The time that a request, a reply or a sync takes.

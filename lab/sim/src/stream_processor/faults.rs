@@ -52,6 +52,7 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
             (2, parameters.faulty_volume.is_some(), World::damage_volume),
             (3, draw(has_failures), World::fail_broker),
             (3, draw(has_failures), World::delay_calls),
+            (2, draw(has_failures), World::expire_transactions),
             (1, draw(has_failures), World::outlast_producers),
         ],
         start: ms(300),
@@ -129,6 +130,13 @@ impl World {
     fn delay_calls(&mut self, at: usize) {
         self.counters.add("delayed links to the brokers");
         self.kind.calls_delayed_until[at] = self.now() + self.rng.u64(..MAX_FAULT);
+    }
+
+    /// The brokers' clock passes the timeout of every open transaction.
+    fn expire_transactions(&mut self, _: usize) {
+        self.counters.add("transaction timeouts");
+        self.kind.brokers_skipped_ms += 61_000;
+        self.poll_brokers();
     }
 
     /// As if the job had been down for a week, while others wrote to a shard's progress partition.

@@ -10,7 +10,7 @@ use quorate_wire::stream_processor::{self as wire, Job};
 use super::brokers::Brokers;
 use super::faults::nemesis;
 use super::oracle::Oracle;
-use super::parameters::{NODES, Parameters, Slow, VOTERS};
+use super::parameters::{NODES, Parameters, Slow};
 use super::queries::Query;
 use super::state::{
     CHECKPOINT, COMMIT, COMPACTION, Event, MOVE, Process, RESTORE, StreamProcessor, World,
@@ -100,7 +100,7 @@ impl Kind for StreamProcessor {
             group: Some(GroupConfig {
                 feature_level: FEATURE_LEVEL,
                 upgrade_at: ms(parameters.upgrade_at_ms.unwrap_or(0)),
-                ..GroupConfig::new(VOTERS, Machine)
+                ..GroupConfig::new(parameters.voters, Machine)
             }),
             recovery_timeout: ms(if parameters.slow.is_some() {
                 60_000
@@ -124,6 +124,7 @@ impl Kind for StreamProcessor {
             calls_delayed_until: [0; NODES],
             is_producing: false,
             skipped_ms: 0,
+            brokers_skipped_ms: 0,
             restored: None,
             calls: Default::default(),
             last_call: 0,
@@ -141,7 +142,7 @@ impl Kind for StreamProcessor {
         if world.kind.parameters.slow == Some(Slow::Links) {
             world.slow_down(ms(20));
         }
-        for node in &mut world.nodes[VOTERS..] {
+        for node in &mut world.nodes[world.kind.parameters.voters..] {
             node.is_wanted = false;
         }
         world.prepare_topics();

@@ -3,7 +3,7 @@
 use quorate_stream_processor_core::{Input, Request, coordinator};
 use quorate_wire::stream_processor::{JobPhase, JobStatus};
 
-use super::parameters::{NODES, VOTERS};
+use super::parameters::NODES;
 use super::script::EXTRA_INSERT;
 use super::state::{Event, World};
 use crate::queue::ms;
@@ -47,7 +47,9 @@ impl World {
             if !node.is_wanted && at < self.kind.job.replicas as usize {
                 node.is_wanted = true;
                 self.start_after(ms(1), at);
-            } else if node.is_wanted && at >= needed.unwrap_or(NODES).max(VOTERS) {
+            } else if node.is_wanted
+                && at >= needed.unwrap_or(NODES).max(self.kind.parameters.voters)
+            {
                 node.is_wanted = false;
                 self.counters
                     .add_if("members removed", node.process.is_some());

@@ -10,7 +10,7 @@ use super::script::{Script, Start};
 use crate::harness::{DataShape, draw_size};
 
 pub const NODES: usize = 5;
-pub const VOTERS: usize = 3;
+const VOTERS: usize = 3;
 pub const JOB_NAME: &str = "sim.job";
 
 /// What stays slow for a whole run. The job must still make progress.
@@ -43,6 +43,8 @@ pub struct Parameters {
     /// Whether a second job continues from a savepoint at the end.
     pub restores_savepoint: bool,
     pub has_late_events: bool,
+    /// The size of the metadata group.
+    pub voters: usize,
     pub min_replicas: u32,
     max_replicas: u32,
     pub partitions: i32,
@@ -63,7 +65,7 @@ impl Parameters {
         let slow = rng
             .choice([Slow::Links, Slow::Volumes, Slow::Brokers])
             .filter(|_| rng.u8(..12) == 0);
-        let script = Script::draw(slow.is_some(), rng);
+        let script = Script::draw(rng);
         let has_failures = rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
         let is_exactly_once = rng.u8(..5) > 0;
         let shared_checkpoints = rng.u8(..4) == 0;
@@ -71,6 +73,12 @@ impl Parameters {
             (has_failures && !shared_checkpoints && rng.u8(..3) == 0).then(|| rng.usize(..2));
         let restores_savepoint =
             is_exactly_once && script.start == Start::Earliest && rng.u8(..4) == 0;
+        // A group of one is cheaper to simulate, and allows files with one copy.
+        let voters = if has_failures && faulty_volume.is_none() && rng.bool() {
+            1
+        } else {
+            VOTERS
+        };
         // Small buffers take a checkpoint for every few rows.
         let scale = if shape.is_large || slow.is_some() {
             8
@@ -92,6 +100,7 @@ impl Parameters {
             has_late_events: is_exactly_once
                 && !restores_savepoint
                 && script.event_time_queries().eq([Query::Tumble]),
+            voters,
             min_replicas: 1 + u32::from(faulty_volume.is_some() || rng.bool()),
             max_replicas: if rng.u8(..3) == 0 { NODES } else { VOTERS } as u32,
             partitions: rng.i32(1..=4),

@@ -11,7 +11,7 @@ use quorate_stream_processor_core::{
 };
 
 use super::audit::barrier_operation;
-use super::parameters::{NODES, Slow, VOTERS};
+use super::parameters::{NODES, Slow};
 use super::state::{Event, Process, World};
 use super::volumes::{Access, SHARED};
 use crate::harness::{Phase, metered};
@@ -25,7 +25,8 @@ impl World {
             .member_config(&self.nodes[at].name, self.rng.u64(..));
         Process {
             incarnation: config.incarnation,
-            coordinator: (at < VOTERS).then(|| Driver::new(Coordinator::new(config.clone()))),
+            coordinator: (at < self.kind.parameters.voters)
+                .then(|| Driver::new(Coordinator::new(config.clone()))),
             worker: Worker::new(config, Arc::new(self.kind.volumes.state[at].clone())),
             status: None,
             is_draining: false,
@@ -145,7 +146,7 @@ impl World {
         self.audit_copies(at);
         if let Some(operation) = barrier_operation(&self.kind.metadata) {
             // A delta may be durable, and the checkpoint is not complete.
-            let peer = self.rng.usize(..VOTERS);
+            let peer = self.rng.usize(..self.kind.parameters.voters);
             self.in_progress(operation, [at, peer]);
         }
         let delay = self.task_delay(at);

@@ -32,12 +32,10 @@ pub struct Script {
     pub has_idle_partition: bool,
     pub has_keyed_sinks: bool,
     commits_offsets: bool,
-    /// Whether transactions time out during a pause.
-    has_short_transactions: bool,
 }
 
 impl Script {
-    pub fn draw(is_slow: bool, rng: &mut Rng) -> Self {
+    pub fn draw(rng: &mut Rng) -> Self {
         let mut queries = Vec::new();
         while queries.is_empty() {
             for choices in [&[Query::Projection][..], &Query::AGGREGATES, &Query::JOINS] {
@@ -58,7 +56,6 @@ impl Script {
             has_idle_partition: uses_event_time && start == Start::Earliest && rng.u8(..6) == 0,
             has_keyed_sinks: rng.bool(),
             commits_offsets: rng.u8(..4) == 0,
-            has_short_transactions: !is_slow && rng.u8(..4) == 0,
         }
     }
 
@@ -115,11 +112,6 @@ impl Script {
                 (is_keyed, "key.format", "json"),
                 (is_keyed, "key.fields", "k"),
                 (has_prefix, "sink.transactional-id-prefix", "edited"),
-                (
-                    self.has_short_transactions,
-                    "properties.transaction.timeout.ms",
-                    "200",
-                ),
             ]);
             let table = format!("CREATE TABLE {topic} (k BIGINT, a BIGINT, b BIGINT");
             tables += &if query.is_updating() {

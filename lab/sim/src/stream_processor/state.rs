@@ -50,8 +50,9 @@ pub struct StreamProcessor {
     pub(super) calls_delayed_until: [Time; NODES],
     /// Whether the producer has started.
     pub(super) is_producing: bool,
-    /// How far the members' wall clocks have been set forward.
+    /// How far the members' and the brokers' wall clocks have been set forward.
     pub(super) skipped_ms: i64,
+    pub(super) brokers_skipped_ms: i64,
     /// A cluster with the last savepoint, and whether its job has a new `reset`.
     pub(super) restored: Option<(Cluster, bool)>,
     pub(super) oracle: Oracle,
