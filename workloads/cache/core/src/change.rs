@@ -187,6 +187,9 @@ impl Journal {
 
     /// [`Journal::touch`] for many slots. It deduplicates, because a transaction can repeat it without limit.
     fn touch_all(&mut self, slots: impl Iterator<Item = u16>) {
+        if !self.is_enabled {
+            return;
+        }
         if self.touched.len() > 4 * usize::from(SLOTS) {
             self.touched.sort_unstable();
             self.touched.dedup();
@@ -358,6 +361,12 @@ impl Journal {
     }
 
     pub(crate) fn drop_slots(&mut self, slots: &Slots) {
+        self.record_drop(slots);
+        self.touch_all(slots.iter());
+    }
+
+    /// Like [`Self::drop_slots`], for a journal whose changed slots are not needed.
+    pub(crate) fn record_drop(&mut self, slots: &Slots) {
         if let Some(out) = self.begin(DROP, 0) {
             write_varint(out, slots.ranges().count() as u64);
             for range in slots.ranges() {
@@ -365,7 +374,6 @@ impl Journal {
                 write_varint(out, range.end.into());
             }
         }
-        self.touch_all(slots.iter());
     }
 }
 
@@ -462,10 +470,7 @@ pub(crate) fn filter_slots(bytes: &[u8], slots: &Slots) -> Vec<u8> {
                 // A shard has no keys in other databases.
                 Change::Flush { .. } => {}
                 Change::Drop { slots: dropped } => {
-                    let both: Slots = dropped
-                        .iter()
-                        .filter(|slot| slots.contains(*slot))
-                        .collect();
+                    let both = dropped.intersection(slots);
                     if !both.is_empty() {
                         journal.drop_slots(&both);
                     }
@@ -543,7 +548,7 @@ fn read_slots(from: &mut &[u8]) -> Option<Slots> {
         if start >= end || end > SLOTS.into() {
             return None;
         }
-        slots.extend(start as u16..end as u16);
+        slots.insert_range(start as u16..end as u16);
     }
     Some(slots)
 }

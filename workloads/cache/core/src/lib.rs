@@ -42,6 +42,7 @@ mod tracking;
 pub use acl::AclOverlap;
 pub use blocking::Block;
 pub use change::{CorruptFrame, Journal};
+pub use collection::NodeSizes;
 pub use command::Wait;
 pub use engine::{Engine, Io, Outcome, Prefetcher, Section, Snapshot, render_info};
 pub use event_classes::EventClasses;

@@ -5,6 +5,7 @@ use std::time::Duration;
 pub use quorate_lua::REDIS_VERSION;
 use quorate_lua::Stopwatch;
 
+use crate::collection::NodeSizes;
 use crate::event_classes::EventClasses;
 use crate::eviction::Eviction;
 use crate::origin::Origin;
@@ -39,6 +40,8 @@ pub struct Settings {
     pub max_collection_bytes: Option<usize>,
     /// The size of the pieces in which a snapshot copies a collection. Not zero.
     pub piece_bytes: usize,
+    /// At most the default sizes.
+    pub node_sizes: NodeSizes,
     /// Times scripts. The default stands still.
     pub stopwatch: Stopwatch,
 }
@@ -66,6 +69,7 @@ impl Default for Settings {
             origins: Vec::new(),
             max_collection_bytes: None,
             piece_bytes: 64 << 10,
+            node_sizes: NodeSizes::default(),
             stopwatch: Duration::default,
         }
     }

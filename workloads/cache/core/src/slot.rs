@@ -79,6 +79,56 @@ impl Slots {
         }
     }
 
+    /// Adds a range, which must end within [`SLOTS`].
+    pub(crate) fn insert_range(&mut self, Range { mut start, end }: Range<u16>) {
+        while start < end {
+            let count = (end - start).min(64 - start % 64);
+            self.0[usize::from(start / 64)] |= u64::MAX >> (64 - count) << (start % 64);
+            start += count;
+        }
+    }
+
+    /// Adds the slots of another set.
+    pub(crate) fn insert_all(&mut self, other: &Self) {
+        self.combine(other, |own, other| own | other);
+    }
+
+    /// Removes the slots of another set.
+    pub(crate) fn remove_all(&mut self, other: &Self) {
+        self.combine(other, |own, other| own & !other);
+    }
+
+    /// The slots that are in both sets.
+    #[must_use]
+    pub fn intersection(&self, other: &Self) -> Self {
+        let mut both = self.clone();
+        both.combine(other, |own, other| own & other);
+        both
+    }
+
+    fn combine(&mut self, other: &Self, operation: impl Fn(u64, u64) -> u64) {
+        for (own, other) in self.0.iter_mut().zip(other.0.iter()) {
+            *own = operation(*own, *other);
+        }
+    }
+
+    /// The set's first slot from this one on, or else [`SLOTS`].
+    pub(crate) fn next_from(&self, from: u16) -> u16 {
+        self.next_bit(from, 0)
+    }
+
+    /// The first bit that is set after each word is XORed with `flip`, or else [`SLOTS`].
+    fn next_bit(&self, mut from: u16, flip: u64) -> u16 {
+        while from < SLOTS {
+            let rest = (self.0[usize::from(from / 64)] ^ flip) >> (from % 64);
+            if rest != 0 {
+                return from + rest.trailing_zeros() as u16;
+            }
+            from += 64 - from % 64;
+        }
+        SLOTS
+    }
+
     /// The number of slots.
     pub fn len(&self) -> usize {
         self.0.iter().map(|word| word.count_ones() as usize).sum()
@@ -91,18 +141,21 @@ impl Slots {
 
     /// The slots in ascending order.
     pub fn iter(&self) -> impl Iterator<Item = u16> {
-        (0..SLOTS).filter(|slot| self.contains(*slot))
+        let mut at = 0;
+        std::iter::from_fn(move || {
+            let slot = self.next_from(at);
+            at = slot + 1;
+            (slot < SLOTS).then_some(slot)
+        })
     }
 
     /// The slots as maximal ranges, in ascending order.
     pub fn ranges(&self) -> impl Iterator<Item = Range<u16>> {
         let mut at = 0;
         std::iter::from_fn(move || {
-            let start = (at..SLOTS).find(|slot| self.contains(*slot))?;
-            at = (start..SLOTS)
-                .find(|slot| !self.contains(*slot))
-                .unwrap_or(SLOTS);
-            Some(start..at)
+            let start = self.next_from(at);
+            at = self.next_bit(start, u64::MAX);
+            (start < SLOTS).then_some(start..at)
         })
     }
 }
@@ -146,6 +199,23 @@ mod tests {
         ];
         for (key, slot) in cases {
             assert_eq!(of(key.as_bytes()), slot, "{key}");
+        }
+    }
+
+    #[test]
+    fn operations_on_words_match_those_on_single_slots() {
+        let thirds: Slots = (0..SLOTS).step_by(3).collect();
+        for range in [0..1, 0..64, 63..65, 5..300, 16320..SLOTS, 0..SLOTS] {
+            let mut slots = Slots::none();
+            slots.insert_range(range.clone());
+            assert!(slots.iter().eq(range.clone()));
+            let (inside, outside): (Slots, Slots) =
+                range.clone().partition(|slot| thirds.contains(*slot));
+            assert_eq!(slots.intersection(&thirds), inside);
+            slots.remove_all(&thirds);
+            assert_eq!(slots, outside);
+            slots.insert_all(&inside);
+            assert!(slots.iter().eq(range));
         }
     }
 

@@ -33,6 +33,8 @@ pub struct Settings {
     pub backlog: u64,
     /// The approximate size of one snapshot message.
     pub snapshot_chunk_bytes: usize,
+    /// The maximum number of unacknowledged messages per replica. Not zero.
+    pub send_window: usize,
     /// The nodes that run the Raft members.
     pub group: Vec<Name>,
     /// How long the controller waits for all nodes before it creates the first shards.
@@ -50,6 +52,7 @@ impl Default for Settings {
             is_persistent: false,
             backlog: 16 << 20,
             snapshot_chunk_bytes: 64 << 10,
+            send_window: 16,
             group: Vec::new(),
             bootstrap_wait: Duration::from_secs(3),
         }

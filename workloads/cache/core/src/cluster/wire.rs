@@ -247,7 +247,7 @@ impl Wire for Slots {
             if start >= end || end > SLOTS {
                 return Err(Malformed("invalid slot range"));
             }
-            slots.extend(start..end);
+            slots.insert_range(start..end);
         }
         Ok(slots)
     }

@@ -5,6 +5,7 @@ mod element;
 mod garbage;
 mod hash;
 mod list;
+mod node_sizes;
 mod piece;
 mod rank_tree;
 mod records;
@@ -26,6 +27,7 @@ use crate::table::Table;
 pub use edit::Edit;
 pub(crate) use garbage::Garbage;
 pub(crate) use hash::HashTable;
+pub use node_sizes::NodeSizes;
 pub(crate) use piece::PieceCursor;
 pub(crate) use records::{Record, Records};
 pub(crate) use sorted_set::SortedSet;
@@ -55,6 +57,15 @@ impl Collection {
             Kind::HashTable => Self::Hash(Box::default()),
             Kind::Stream => Self::Stream(Records::default()),
             _ => Self::List(List::default()),
+        }
+    }
+
+    /// Sets the sizes for later edits. They must not exceed the current ones.
+    pub fn set_node_sizes(&mut self, sizes: NodeSizes) {
+        match self {
+            Self::SortedSet(sorted) => sorted.node_sizes = sizes,
+            Self::Stream(records) => records.node_sizes = sizes,
+            Self::List(_) | Self::Set(_) | Self::Hash(_) => {}
         }
     }
 

@@ -1,8 +1,5 @@
 //! A counted B+ tree: a sequence with search, insertion, removal and access by rank in logarithmic time.
 
-/// The most items of a leaf, and children of a branch.
-const MAX_WIDTH: usize = if cfg!(test) { 8 } else { 64 };
-
 #[derive(Clone, Debug)]
 pub(super) enum RankTree<T> {
     Leaf(Vec<T>),
@@ -48,8 +45,8 @@ fn locate<T>(children: &[Child<T>], mut rank: usize) -> (usize, usize) {
 }
 
 /// Merges a child that is too narrow with a neighbour, and splits one that is too wide.
-fn rebalance<T: Copy>(children: &mut Vec<Child<T>>, mut at: usize) {
-    if children[at].tree.width() < MAX_WIDTH / 4 {
+fn rebalance<T: Copy>(children: &mut Vec<Child<T>>, mut at: usize, max_width: usize) {
+    if children[at].tree.width() < max_width / 4 {
         at = at.saturating_sub(1);
         let right = children.remove(at + 1);
         children[at].len += right.len;
@@ -59,7 +56,7 @@ fn rebalance<T: Copy>(children: &mut Vec<Child<T>>, mut at: usize) {
             _ => unreachable!("siblings have the same height"),
         }
     }
-    if children[at].tree.width() >= MAX_WIDTH {
+    if children[at].tree.width() >= max_width {
         let right = Child::new(children[at].tree.split());
         children[at].len -= right.len;
         children.insert(at + 1, right);
@@ -119,16 +116,16 @@ impl<T: Copy> RankTree<T> {
         }
     }
 
-    pub fn insert(&mut self, rank: usize, item: T) {
-        self.update(rank, 1, |items, at| items.insert(at, item));
-        if self.width() >= MAX_WIDTH {
+    pub fn insert(&mut self, rank: usize, item: T, max_width: usize) {
+        self.update(rank, 1, max_width, |items, at| items.insert(at, item));
+        if self.width() >= max_width {
             let right = Child::new(self.split());
             *self = Self::Branch(vec![Child::new(std::mem::take(self)), right]);
         }
     }
 
-    pub fn remove(&mut self, rank: usize) {
-        self.update(rank, -1, |items, at| {
+    pub fn remove(&mut self, rank: usize, max_width: usize) {
+        self.update(rank, -1, max_width, |items, at| {
             items.remove(at);
         });
         if let Self::Branch(children) = self
@@ -138,19 +135,25 @@ impl<T: Copy> RankTree<T> {
         }
     }
 
-    pub fn replace(&mut self, rank: usize, item: T) {
-        self.update(rank, 0, |items, at| items[at] = item);
+    pub fn replace(&mut self, rank: usize, item: T, max_width: usize) {
+        self.update(rank, 0, max_width, |items, at| items[at] = item);
     }
 
     /// Changes the leaf of a rank, whose length changes by `added`.
-    fn update(&mut self, rank: usize, added: isize, change: impl FnOnce(&mut Vec<T>, usize)) {
+    fn update(
+        &mut self,
+        rank: usize,
+        added: isize,
+        max_width: usize,
+        change: impl FnOnce(&mut Vec<T>, usize),
+    ) {
         match self {
             Self::Leaf(items) => change(items, rank),
             Self::Branch(children) => {
                 let (at, rank) = locate(children, rank);
-                children[at].tree.update(rank, added, change);
+                children[at].tree.update(rank, added, max_width, change);
                 children[at].len = children[at].len.wrapping_add_signed(added);
-                rebalance(children, at);
+                rebalance(children, at, max_width);
             }
         }
     }
@@ -169,12 +172,12 @@ mod tests {
             let rank = tree.partition_point(&|known| *known < item);
             assert_eq!(rank, model.partition_point(|known| *known < item));
             if rank == model.len() || (random.u8(..4) > 0) == (step < 8000) {
-                tree.insert(rank, item);
+                tree.insert(rank, item, 8);
                 model.insert(rank, item);
             } else {
                 let (leaf, at) = tree.leaf(rank);
                 assert_eq!(leaf[at], model.remove(rank));
-                tree.remove(rank);
+                tree.remove(rank, 8);
             }
         }
     }

@@ -4,10 +4,11 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use super::element::{Sizes, shrunk};
+use super::node_sizes::NodeSizes;
 use crate::encoding::{read_bytes, write_bytes};
 
-/// A larger block is split, unless it has only one record.
-const BLOCK_BYTES: usize = if cfg!(test) { 256 } else { 4096 };
+/// The most spare capacity that a growing block reserves.
+const MAX_SPARE_BYTES: usize = 1024;
 /// The headers of a block's two allocations.
 const MALLOC_BYTES: usize = 32;
 
@@ -52,7 +53,7 @@ impl Block {
             let needed = key.len() + value.len() + 10;
             if self.bytes.capacity() < old_len + needed {
                 self.bytes
-                    .reserve_exact(needed + old_len.min(BLOCK_BYTES / 4));
+                    .reserve_exact(needed + old_len.min(MAX_SPARE_BYTES));
             }
             write_bytes(&mut self.bytes, key);
             write_bytes(&mut self.bytes, value);
@@ -117,6 +118,7 @@ pub(super) fn read_record<'a>(from: &mut &'a [u8]) -> Option<Record<'a>> {
 pub(crate) struct Records {
     blocks: VecDeque<Block>,
     pub(super) sizes: Sizes,
+    pub(super) node_sizes: NodeSizes,
 }
 
 /// A copy has no spare capacity, so its sizes differ.
@@ -124,11 +126,19 @@ impl Clone for Records {
     fn clone(&self) -> Self {
         let (blocks, mut sizes) = (self.blocks.clone(), Sizes::default());
         blocks.iter().for_each(|block| block.add_to(&mut sizes));
-        Self { blocks, sizes }
+        Self {
+            blocks,
+            sizes,
+            node_sizes: self.node_sizes,
+        }
     }
 }
 
 impl Records {
+    fn block_bytes(&self) -> usize {
+        self.node_sizes.block_bytes.into()
+    }
+
     pub fn count_blocks(&self) -> usize {
         self.blocks.len()
     }
@@ -218,7 +228,7 @@ impl Records {
         let replaced = usize::from(block.is_some_and(|it| at < it.len() && it.record(at).0 == key));
         // Appends leave full blocks behind, where a split would leave half-empty ones.
         if block.is_none_or(|it| {
-            at == it.len() && it.bytes.len() + key.len() + value.len() + 4 > BLOCK_BYTES
+            at == it.len() && it.bytes.len() + key.len() + value.len() + 4 > self.block_bytes()
         }) {
             if block.is_some() {
                 self.update(index, Block::shrink);
@@ -233,7 +243,7 @@ impl Records {
     }
 
     fn split(&mut self, index: usize) {
-        while self.blocks[index].bytes.len() > BLOCK_BYTES && self.blocks[index].len() > 1 {
+        while self.blocks[index].bytes.len() > self.block_bytes() && self.blocks[index].len() > 1 {
             let right = self.update(index, |block| block.split_off(block.len() / 2));
             right.add_to(&mut self.sizes);
             self.blocks.insert(index + 1, right);
@@ -299,7 +309,11 @@ mod tests {
     #[test]
     fn it_behaves_like_an_ordered_map_and_accounts_for_its_memory() {
         let mut random = fastrand::Rng::with_seed(1);
-        let (mut records, mut model) = (Records::default(), BTreeMap::new());
+        let mut records = Records {
+            node_sizes: NodeSizes::SMALL,
+            ..Records::default()
+        };
+        let mut model = BTreeMap::new();
         for _ in 0..10_000 {
             let (from, to) = ([random.u8(..200)], [random.u8(..200)]);
             if random.u8(..30) == 0 {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use super::element::growth;
+use super::node_sizes::NodeSizes;
 use super::rank_tree::RankTree;
 use super::set::Set;
 use crate::hashing::Hashing;
@@ -17,11 +18,16 @@ pub(crate) struct SortedSet {
     pub(super) scores: Vec<f64>,
     /// Scores with positions.
     order: RankTree<(f64, usize)>,
+    pub(super) node_sizes: NodeSizes,
 }
 
 impl SortedSet {
     pub fn len(&self) -> usize {
         self.scores.len()
+    }
+
+    fn tree_width(&self) -> usize {
+        self.node_sizes.tree_width.into()
     }
 
     pub fn bytes(&self) -> usize {
@@ -63,7 +69,7 @@ impl SortedSet {
     pub(super) fn insert(&mut self, member: &[u8], score: f64, hashing: &Hashing) {
         let position = self.members.position(member, hashing).unwrap_or(self.len());
         if position < self.len() {
-            self.order.remove(self.rank_of(position));
+            self.order.remove(self.rank_of(position), self.tree_width());
             self.scores[position] = score;
         } else {
             self.members.push(member, hashing);
@@ -71,8 +77,11 @@ impl SortedSet {
                 .reserve_exact(growth(self.len(), self.scores.capacity()));
             self.scores.push(score);
         }
-        self.order
-            .insert(self.rank(member, score), (score, position));
+        self.order.insert(
+            self.rank(member, score),
+            (score, position),
+            self.tree_width(),
+        );
     }
 
     pub(super) fn rank_of(&self, position: usize) -> usize {
@@ -85,6 +94,7 @@ impl SortedSet {
             return ranks.rev().for_each(|rank| self.remove_rank(rank, hashing));
         }
         let old = std::mem::take(self);
+        self.node_sizes = old.node_sizes;
         let leaves = (0..ranks.start)
             .chain(ranks.end..old.len())
             .map(|rank| old.order.leaf(rank));
@@ -98,10 +108,13 @@ impl SortedSet {
     pub(super) fn remove_rank(&mut self, rank: usize, hashing: &Hashing) {
         let (leaf, at) = self.order.leaf(rank);
         let (gap, last) = (leaf[at].1, self.len() - 1);
-        self.order.remove(rank);
+        self.order.remove(rank, self.tree_width());
         if gap != last {
-            self.order
-                .replace(self.rank_of(last), (self.scores[last], gap));
+            self.order.replace(
+                self.rank_of(last),
+                (self.scores[last], gap),
+                self.tree_width(),
+            );
         }
         self.members.swap_remove(gap, hashing);
         self.scores.swap_remove(gap);

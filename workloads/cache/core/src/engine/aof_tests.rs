@@ -27,6 +27,7 @@ impl Volume {
     fn start(&self, fsync: AppendFsync) -> Result<Member, LogError> {
         let mut client = Client::new(Settings {
             piece_bytes: 2,
+            node_sizes: crate::NodeSizes::SMALL,
             ..Settings::default()
         });
         let options = LogFileOptions {

@@ -53,6 +53,7 @@ fn a_replica_converges_through_a_snapshot_and_aborted_scripts_change_nothing() {
         let mut random = Rng::with_seed(seed);
         let [mut primary, mut replica] = [(); 2].map(|()| {
             Client::new(Settings {
+                node_sizes: crate::NodeSizes::SMALL,
                 journal: true,
                 stopwatch,
                 ..Settings::default()

@@ -61,6 +61,7 @@ fn filled(seed: u64, random: &mut Rng) -> (Client, &'static str) {
     let mut client = Client::new(Settings {
         seed,
         piece_bytes: 2,
+        node_sizes: crate::NodeSizes::SMALL,
         ..Settings::default()
     });
     (0..100).for_each(|_| drop(client.request(&draw(writes, random))));

@@ -39,6 +39,7 @@ fn with_tiny_pieces(level: u32, seed: u64) -> Client {
         level,
         Settings {
             piece_bytes: 2,
+            node_sizes: crate::NodeSizes::SMALL,
             seed,
             ..Settings::default()
         },

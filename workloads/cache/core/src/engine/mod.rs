@@ -288,6 +288,11 @@ impl Engine {
         self.is_sharded
     }
 
+    /// The slots whose requests are not redirected.
+    pub fn served_slots(&self) -> &Slots {
+        &self.served
+    }
+
     /// Sets the served slots. Keys in other slots stay until they are dropped.
     pub fn set_served_slots(&mut self, slots: &Slots) {
         self.served = slots.clone();

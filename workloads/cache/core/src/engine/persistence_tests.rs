@@ -33,6 +33,7 @@ fn a_snapshot_has_the_writes_to_all_databases_until_its_end() {
         let (mut random, writes) = (Rng::with_seed(seed), WRITES[seed as usize % WRITES.len()]);
         let mut source = Client::new(Settings {
             piece_bytes: 2,
+            node_sizes: crate::NodeSizes::SMALL,
             seed,
             ..Settings::default()
         });

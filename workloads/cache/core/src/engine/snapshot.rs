@@ -158,11 +158,11 @@ impl Snapshot {
     pub fn remaining_slots(&self) -> Slots {
         let next = self.at.map_or(0, |cursor| cursor.slot);
         let pending = self.pending.iter().map(|key| slot::of(&key.name));
-        self.slots
-            .iter()
-            .filter(|slot| *slot >= next)
-            .chain(pending)
-            .collect()
+        let mut ahead = Slots::none();
+        ahead.insert_range(next..SLOTS);
+        let mut remaining = self.slots.intersection(&ahead);
+        remaining.extend(pending);
+        remaining
     }
 }
 
@@ -178,7 +178,7 @@ impl Engine {
         let mut journal = Journal::appending_to(std::mem::take(out));
         let mut cursor = snapshot.at.unwrap_or_else(|| {
             // The receiver first discards its own keys in these slots.
-            journal.drop_slots(&snapshot.slots);
+            journal.record_drop(&snapshot.slots);
             journal.end_frame();
             Cursor::default()
         });
@@ -186,7 +186,7 @@ impl Engine {
             !snapshot.is_standalone && (snapshot.database > 0 || self.next_database(0).is_some());
         while cursor.slot < SLOTS && journal.bytes().len() < end {
             if !snapshot.slots.contains(cursor.slot) {
-                cursor = Cursor::at(cursor.slot + 1);
+                cursor = Cursor::at(snapshot.slots.next_from(cursor.slot));
                 continue;
             }
             if !snapshot.is_slot_scanned {
@@ -214,6 +214,9 @@ impl Engine {
             if snapshot.is_slot_scanned && snapshot.pending.is_empty() {
                 snapshot.is_slot_scanned = false;
                 cursor = Cursor::at(cursor.slot + 1);
+                if journal.bytes().len() < end {
+                    cursor = Cursor::at(self.keyspace.next_used_slot(cursor.slot));
+                }
             }
             if cursor.slot == SLOTS
                 && snapshot.is_standalone

@@ -14,6 +14,7 @@ fn member(seed: u64) -> Client {
         is_unsharded: true,
         journal: true,
         piece_bytes: 2,
+        node_sizes: crate::NodeSizes::SMALL,
         seed,
         stopwatch,
         memory: 16 << 20,

@@ -177,6 +177,7 @@ impl Keyspace {
             }
             if self.has_keys_outside(database, slots) {
                 slots
+                    .intersection(&self.index.used_slots)
                     .iter()
                     .for_each(|slot| self.clear_slot(database, slot));
             } else {

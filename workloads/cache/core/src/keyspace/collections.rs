@@ -202,9 +202,10 @@ impl Keyspace {
     pub fn put_collection(
         &mut self,
         key: &Key<'_>,
-        collection: Collection,
+        mut collection: Collection,
         expires: Option<Millis>,
     ) -> Result<EntryAddr, WriteError> {
+        collection.set_node_sizes(self.node_sizes);
         if collection.kind() == Kind::Stream {
             // A replicated stream proves that the cluster has the level.
             self.has_level_4 |= self.is_replica;

@@ -2,7 +2,7 @@
 
 use crate::hashing::{Hashing, Key};
 use crate::memory::{EntryAddr, Pages};
-use crate::slot::SLOTS;
+use crate::slot::{SLOTS, Slots};
 use crate::table::Table;
 
 /// The number of databases.
@@ -20,6 +20,8 @@ struct Database {
 pub(crate) struct Index {
     pub hashing: Hashing,
     databases: Vec<Database>,
+    /// The slots that have had a key in any database. Snapshots and drops skip the others.
+    pub used_slots: Slots,
     bytes: usize,
 }
 
@@ -28,6 +30,7 @@ impl Index {
         Self {
             hashing,
             databases: (0..DATABASES).map(|_| Database::default()).collect(),
+            used_slots: Slots::none(),
             bytes: 0,
         }
     }
@@ -71,6 +74,7 @@ impl Index {
             self.bytes += usize::from(SLOTS) * size_of::<Table<EntryAddr>>();
         }
         database.keys += 1;
+        self.used_slots.insert(key.slot);
         let table = &mut database.slots[usize::from(key.slot)];
         let hash = |addr: &EntryAddr| self.hashing.hash(pages.entry(*addr).key());
         let before = table.bytes();

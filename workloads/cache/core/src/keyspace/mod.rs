@@ -39,6 +39,7 @@ use self::undo::UndoLog;
 use self::versions::Versions;
 use self::wheel::TimingWheel;
 use crate::change::Journal;
+use crate::collection::NodeSizes;
 use crate::eviction::{Eviction, Policy};
 use crate::hashing::Hashing;
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, PAGE, Pages};
@@ -133,6 +134,7 @@ pub(crate) struct Keyspace {
     pub max_value_bytes: usize,
     pub max_collection_bytes: Option<usize>,
     piece_bytes: usize,
+    node_sizes: NodeSizes,
     /// Whether all members can apply collections and demotions.
     pub has_level_2: bool,
     /// Whether all members can apply streams.
@@ -181,6 +183,7 @@ impl Keyspace {
             max_value_bytes: MAX_VALUE_LEN,
             max_collection_bytes: settings.max_collection_bytes,
             piece_bytes: settings.piece_bytes,
+            node_sizes: settings.node_sizes,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
             versions: Versions::default(),

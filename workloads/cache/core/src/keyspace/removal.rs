@@ -2,7 +2,7 @@
 
 use super::{Cause, DATABASES, Index, Keyspace, TimingWheel};
 use crate::memory::{EntryAddr, Kind, Pages};
-use crate::slot::{SLOTS, Slots};
+use crate::slot::Slots;
 use crate::table::Table;
 
 impl Keyspace {
@@ -118,7 +118,8 @@ impl Keyspace {
 
     /// Whether a database has keys in other slots than these.
     pub(super) fn has_keys_outside(&self, database: u8, slots: &Slots) -> bool {
-        let tables = slots
+        let used = slots.intersection(&self.index.used_slots);
+        let tables = used
             .iter()
             .filter_map(|slot| self.index.table(database, slot));
         tables.map(Table::len).sum::<usize>() < self.len(database)
@@ -152,7 +153,8 @@ impl Keyspace {
             self.policy = self.eviction.policy();
         } else {
             let was_enabled = self.journal.pause();
-            (0..SLOTS).for_each(|slot| self.clear_slot(database, slot));
+            let used = self.index.used_slots.clone();
+            used.iter().for_each(|slot| self.clear_slot(database, slot));
             self.journal.resume(was_enabled);
         }
         self.journal.flush(database);

@@ -47,6 +47,11 @@ impl Keyspace {
         self.index.hashing.hash(self.entry(addr).key())
     }
 
+    /// The first slot from this one on that may have keys, or else [`SLOTS`].
+    pub fn next_used_slot(&self, from: u16) -> u16 {
+        self.index.used_slots.next_from(from)
+    }
+
     /// Appends one hash table segment of the cursor's slot. Returns where to continue in that slot, if it has more.
     fn segment(&self, database: u8, cursor: Cursor, out: &mut Vec<EntryAddr>) -> Option<Cursor> {
         let table = self.index.table(database, cursor.slot)?;

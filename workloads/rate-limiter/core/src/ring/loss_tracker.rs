@@ -71,10 +71,16 @@ impl LossTracker {
     /// Creates the state of a member that has seen no ring.
     #[must_use]
     pub fn new(id: ProcessId) -> Self {
+        Self::with_slots(id, SLOTS)
+    }
+
+    /// Like [`Self::new`], for a caller whose shard keys are all in the first `slots` slots.
+    #[must_use]
+    pub fn with_slots(id: ProcessId, slots: u16) -> Self {
         Self {
             id,
             version: 0,
-            slots: vec![SlotState::default(); SLOTS.into()],
+            slots: vec![SlotState::default(); slots.into()],
             gossip: Default::default(),
             gossip_completions: Default::default(),
         }

@@ -146,7 +146,7 @@ impl Command {
 }
 
 /// Shard keys map to this many slots, and each slot has one owner. This is enough to balance a hundred members.
-const SLOTS: u16 = 4096;
+pub const SLOTS: u16 = 4096;
 
 fn slot(shard_key: u64) -> u16 {
     (shard_key % u64::from(SLOTS)) as u16

@@ -338,7 +338,7 @@ impl ClusterMap {
         self.shard(to).filter(|_| to != shard)?;
         let number = self.version;
         let state = self.shard_mut(shard)?;
-        let has = slots.iter().all(|slot| state.slots.contains(slot));
+        let has = state.slots.intersection(&slots) == slots;
         if state.migration.is_some() || !has {
             return None;
         }
@@ -365,8 +365,8 @@ impl ClusterMap {
         self.shard(to).filter(|target| target.epoch == to_epoch)?;
         let state = self.shard_mut(shard)?;
         let slots = state.migration.take()?.slots;
-        slots.iter().for_each(|slot| state.slots.remove(slot));
-        self.shard_mut(to)?.slots.extend(slots.iter());
+        state.slots.remove_all(&slots);
+        self.shard_mut(to)?.slots.insert_all(&slots);
         Some(())
     }
 }

@@ -78,8 +78,9 @@ impl Backlog {
     /// The slots that have changed since an offset; `None` if tracking does not reach back that far.
     pub fn changed_since(&self, offset: u64) -> Option<Slots> {
         let changes = self.changes.as_ref()?;
-        let changed = |slot: &u16| changes.latest[usize::from(*slot)] > offset;
-        (offset >= changes.since).then(|| (0..SLOTS).filter(changed).collect())
+        let latest = changes.latest.iter().enumerate();
+        let changed = latest.filter(|(_, latest)| **latest > offset);
+        (offset >= changes.since).then(|| changed.map(|(slot, _)| slot as u16).collect())
     }
 
     /// Clears the backlog and continues at an offset.

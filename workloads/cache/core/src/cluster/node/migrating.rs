@@ -135,7 +135,7 @@ pub(super) fn served_slots(state: &Shard, migrating: Option<&Migrating>) -> Slot
     if let Some(migration) =
         migration.filter(|_| migrating.is_some_and(Migrating::has_stopped_serving))
     {
-        migration.slots.iter().for_each(|slot| slots.remove(slot));
+        slots.remove_all(&migration.slots);
     }
     slots
 }

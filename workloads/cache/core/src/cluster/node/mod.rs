@@ -39,7 +39,7 @@ use self::primary::Primary;
 use self::replica::Replica;
 use self::shutdown::Handover;
 use self::staleness::ReadIndexes;
-use super::bus::{ControllerRequest, ControllerResponse, Message, ReplicationMessage};
+use super::bus::{ControllerRequest, ControllerResponse, Message, Position, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
 use crate::aof::{LogBuffer, Provenance};
@@ -682,6 +682,11 @@ impl Node {
     /// The replication offset.
     pub fn offset(&self) -> u64 {
         self.replication.backlog.end()
+    }
+
+    /// The position that the keyspace reflects; `None` during a resync.
+    pub fn position(&self) -> Option<Position> {
+        self.replication.position()
     }
 
     /// Whether the keyspace matches the offset. False during a full resync.

@@ -25,6 +25,7 @@ impl Node {
         let context = SendContext {
             history: &self.replication,
             snapshot_chunk_bytes: self.settings.snapshot_chunk_bytes,
+            send_window: self.settings.send_window,
             heartbeat_interval: self.settings.renew_interval,
             now,
         };

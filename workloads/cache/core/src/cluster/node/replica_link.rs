@@ -20,8 +20,6 @@ use crate::cluster::map::ProcessId;
 use crate::planted::planted;
 use crate::slot::Slots;
 
-/// The maximum number of unacknowledged messages per replica.
-const WINDOW: usize = 16;
 /// The maximum unacknowledged bytes. For a slow replica, each message waits in memory as a copy.
 const WINDOW_BYTES: usize = 2 << 20;
 
@@ -56,6 +54,7 @@ pub(super) struct ReplicaLink {
 pub(super) struct SendContext<'a> {
     pub history: &'a ReplicationState,
     pub snapshot_chunk_bytes: usize,
+    pub send_window: usize,
     /// An idle stream gets a heartbeat after this time.
     pub heartbeat_interval: Duration,
     pub now: Duration,
@@ -158,7 +157,7 @@ impl ReplicaLink {
         if self.last_heard.is_none() {
             return;
         }
-        while self.has_room() {
+        while self.has_room(context.send_window) {
             let idle = context.now >= self.last_sent + context.heartbeat_interval;
             let payload = match self.next_payload(context, data, is_candidate) {
                 Some(payload) => payload,
@@ -176,8 +175,8 @@ impl ReplicaLink {
         self.in_flight.iter().map(|(_, bytes)| bytes).sum()
     }
 
-    fn has_room(&self) -> bool {
-        self.in_flight.len() < WINDOW && self.in_flight_bytes() < WINDOW_BYTES
+    fn has_room(&self, window: usize) -> bool {
+        self.in_flight.len() < window && self.in_flight_bytes() < WINDOW_BYTES
     }
 
     fn next_payload(
@@ -196,7 +195,7 @@ impl ReplicaLink {
             }
             let missing = rest.as_ref().and_then(|rest| {
                 let mut missing = context.history.backlog.changed_since(self.sent)?;
-                missing.extend(rest.iter());
+                missing.insert_all(rest);
                 Some(missing)
             });
             let payload = match &missing {
@@ -206,7 +205,7 @@ impl ReplicaLink {
             // A replica gets every slot, including those being imported.
             let mut slots = missing.unwrap_or_else(Slots::all);
             if let Some(only) = &self.slot_filter {
-                slots = only.iter().filter(|slot| slots.contains(*slot)).collect();
+                slots = only.intersection(&slots);
             }
             self.sync_state = SyncState::SendingSnapshot(Snapshot::of(&slots));
             self.sent = end;

@@ -43,6 +43,7 @@ impl Stream {
         let context = SendContext {
             history: &self.history,
             snapshot_chunk_bytes: 1024,
+            send_window: 16,
             heartbeat_interval: SECOND,
             now: self.now,
         };

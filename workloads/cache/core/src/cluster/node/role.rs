@@ -66,7 +66,7 @@ impl Node {
         if let (Some(primary), Some(state)) = (&mut self.primary, role.shard(&self.map)) {
             primary.update_in_sync(state, &self.id);
             primary.remove_former_replicas(state);
-            state.slots.iter().for_each(|slot| stale.remove(slot));
+            stale.remove_all(&state.slots);
             if !stale.is_empty() {
                 data.engine.drop_slots(&stale);
             }
