@@ -5,12 +5,12 @@ use std::time::Duration;
 use quorate_cache_core::cluster::Role;
 use quorate_cache_core::cluster::member::{AdmitError, Route};
 
-use super::commands::HOT_KEY;
-use super::invariants::includes;
+use super::commands::TYPES;
 use super::op::{Kind, Op, Reply};
+use super::parameters::Dataset;
 use super::process::{Owner, PendingReply, Process};
 use super::state::{Event, World};
-use super::store::{KEYS, slot_of};
+use super::store::{KEYS, keys_in, slot_of};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
@@ -22,9 +22,15 @@ impl World {
         if self.phase >= Phase::Draining || self.kind.clients[client].busy.is_some() {
             return;
         }
-        let key = (HOT_KEY + self.shape.pick(KEYS.into(), &mut self.rng) as u8) % KEYS;
+        let is_hot = self.rng.u8(..4) < if self.shape.is_skewed { 3 } else { 1 };
+        let key = if is_hot {
+            self.kind.parameters.hot_key
+        } else {
+            self.rng.u8(..KEYS)
+        };
         // Some keys are not written during the faults, so that no later write hides their loss.
         let is_cold = key.is_multiple_of(4)
+            && usize::from(key) >= TYPES.len()
             && self.phase == Phase::Faults
             && self.now() > self.nemesis.start + COLD_AFTER;
         let kind = match self.rng.u8(..8) {
@@ -70,6 +76,8 @@ impl World {
         let now = self.now();
         let clock = self.clock(at);
         let ttl = ms(self.rng.u64(20..400));
+        // A write would hide a wrong value.
+        self.check_keys(at, [op.key]);
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
@@ -81,7 +89,7 @@ impl World {
         } = process;
         if op.kind == Kind::StaleRead {
             let is_replica = matches!(node.role(), Role::Replica { .. });
-            let (bound, mut effects) = (ms(20 << (op.number % 5)), Vec::new());
+            let (bound, mut effects) = (ms(5 << (op.number % 7)), Vec::new());
             let is_fresh = node.check_staleness(
                 Duration::from_micros(bound),
                 clock,
@@ -98,7 +106,7 @@ impl World {
                     .oracle
                     .floor_before(op.key, now.saturating_sub(bound));
                 assert!(
-                    !is_fresh || includes(value, floor, self.kind.parameters.dataset),
+                    !is_fresh || self.kind.oracle.includes(op.key, value, floor),
                     "staleness: key {} shows {value:?}, but {floor} was acknowledged over {bound} us ago",
                     op.key
                 );
@@ -114,7 +122,8 @@ impl World {
             return self.send_reply(client, op, Reply::Failed);
         }
         // Small seeds skip the server's backpressure during the faults, so that replicas often fall out of the backlog.
-        let has_backpressure = self.shape.is_large || self.phase != Phase::Faults;
+        let has_backpressure =
+            self.kind.parameters.dataset != Dataset::Mixed || self.phase != Phase::Faults;
         if has_backpressure
             && matches!(op.kind, Kind::Write { .. })
             && node.should_throttle_writes(clock)
@@ -124,9 +133,12 @@ impl World {
         }
         let mut done = Some(());
         if let Kind::Write { appends } = op.kind {
-            let write = self.kind.oracle.next_write(now + ttl);
+            let write = self.kind.oracle.next_write(now, ttl);
             self.kind.oracle.requests.insert(write, op.number);
             done = store.write(op.key, write, appends, ttl, now);
+            if done.is_some() {
+                store.write_companions(op.key, now, &mut self.counters);
+            }
         }
         let barrier = node.on_executed(&mut store.data(now));
         let primary = matches!(node.role(), Role::Primary { .. });
@@ -150,6 +162,13 @@ impl World {
             _ => Owner::Another,
         };
         self.kind.oracle.executed(op, value, now);
+        if let (Kind::Write { .. }, Role::Primary { shard, epoch }) = (op.kind, node.role()) {
+            self.kind
+                .oracle
+                .epoch(shard, epoch)
+                .changes
+                .push((node.offset(), op.key, Some(value)));
+        }
         replies.push(PendingReply {
             client,
             op,
@@ -158,17 +177,38 @@ impl World {
             offset: node.offset(),
             owner,
         });
+        self.record_evictions(at);
         self.end_round_soon(at);
+    }
+
+    /// A client sends `FLUSHALL`, and does not wait for the reply.
+    pub(super) fn flush_all(&mut self, at: usize) {
+        let now = self.now();
+        let clock = self.clock(at);
+        if let Some(Process {
+            node,
+            store,
+            stalled: None,
+            ..
+        }) = &mut self.nodes[at].process
+            && let Role::Primary { .. } = node.role()
+            && node.admits(true, clock).is_ok()
+        {
+            self.counters.add("flushes");
+            self.trace
+                .event(now, &[11, at as u64], || format!("n-{at} runs FLUSHALL"));
+            store.flush_all(now);
+            node.on_executed(&mut store.data(now));
+            keys_in(store.engine.served_slots()).for_each(|key| self.kind.oracle.on_removed(key));
+            self.record_all_keys(at);
+            self.end_round_soon(at);
+        }
     }
 
     /// A node sends a reply. From now on the request counts as acknowledged.
     pub(super) fn acknowledge(&mut self, at: usize, reply: &PendingReply) {
         let PendingReply {
-            client,
-            op,
-            value,
-            owner,
-            ..
+            client, op, value, ..
         } = *reply;
         let now = self.now();
         let name = &self.nodes[at].name;
@@ -176,7 +216,7 @@ impl World {
             .event(now, &[7, at as u64, op.number, value.write], || {
                 format!("{name} answers client {client}: {op:?} with {value:?}")
             });
-        self.check_reply(at, op, value, owner);
+        self.check_reply(at, reply);
         self.send_reply(client, op, Reply::Done);
     }
 
@@ -209,7 +249,11 @@ impl World {
 
     fn schedule_client(&mut self, client: usize) {
         self.kind.clients[client].busy = None;
-        let pause: Time = self.rng.u64(..2 * self.kind.parameters.think_time);
+        let mut think_time = self.kind.parameters.think_time;
+        if self.phase != Phase::Faults {
+            think_time = think_time.max(self.kind.parameters.sustainable_think_time());
+        }
+        let pause = self.rng.u64(..2 * think_time);
         self.after(pause, Event::Client { client });
     }
 }

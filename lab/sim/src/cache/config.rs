@@ -3,7 +3,7 @@
 use quorate_cache_core::cluster::MapStateMachine;
 
 use super::parameters::{MAX_DRIFT, Parameters};
-use super::state::{Cache, World};
+use super::state::{Cache, Event, World};
 use super::store::WALL_SKEW;
 use crate::harness::{Config, GroupConfig, Nemesis};
 use crate::queue::ms;
@@ -25,14 +25,20 @@ impl Parameters {
                 (1, self.leader_changes, World::transfer_leadership),
                 (2, self.leader_changes, World::stall_group_leader),
                 (1, self.restarts, World::restart),
-                (1, self.restarts, World::step_down),
+                (1, self.restarts || self.latency > 0, World::step_down),
+                (1, self.flushes, |world, at| {
+                    world.after_on(0, at, Event::Flush { at })
+                }),
                 (1, self.outages, World::outage),
                 (1, self.slow_disks, World::slow_disk),
                 (1, self.slow_disks, World::stall_disk),
             ],
             duration: self.fault_duration,
             interval: self.fault_interval,
-            ..Nemesis::default()
+            start: ms(400) + 40 * self.latency,
+            max_downtime: ms(600),
+            max_partition: ms(800),
+            max_pause: ms(600),
         };
         if self.one_crash {
             nemesis.faults = vec![
@@ -41,8 +47,10 @@ impl Parameters {
             ];
             // By then the shards have their replicas.
             nemesis.start = ms(1000);
-        } else if self.fsync.is_some() {
-            nemesis.faults.push((1, true, World::outage));
+        } else if self.fsync.is_some() && self.latency == 0 {
+            nemesis
+                .faults
+                .push((1, self.crashes || self.restarts, World::outage));
             nemesis.faults.push((1, self.crashes, World::power_loss));
         }
         Config {
@@ -56,7 +64,9 @@ impl Parameters {
                 network: self.network,
                 ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
             }),
-            recovery_timeout: ms(4000),
+            recovery_timeout: ms(4000)
+                + ms(8000) / self.settings.send_window as u64
+                + 1000 * self.latency,
             description: format!("{self:?}"),
         }
     }

@@ -4,28 +4,19 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_cache_core::SLOTS;
 use quorate_cache_core::aof::{AppendFsync, Provenance};
 use quorate_cache_core::cluster::{Acknowledge, ClusterMap, MapStateMachine, Role, Shard};
 
-use super::commands::Dataset;
-use super::op::{Kind, Op};
+use super::op::Kind;
 use super::process::{Owner, PendingReply};
 use super::state::World;
-use super::store::{KEYS, Value, expires, slot_of};
-
-pub(super) fn keys_of(state: &Shard) -> impl Iterator<Item = u8> + '_ {
-    (0..KEYS).filter(|key| state.slots.contains(slot_of(*key)))
-}
-
-/// Whether a value is at least as new as a write, or may have been evicted.
-pub(super) fn includes(value: Value, write: u64, dataset: Dataset) -> bool {
-    value.write >= write || dataset == Dataset::Evicting && value == Value::default()
-}
+use super::store::{KEYS, expires, keys_in, slot_of};
 
 impl World {
     /// Checks a node's memory and every key that it serves, whether or not a client reads it.
     pub(super) fn audit_node(&mut self, at: usize) {
-        let (now, kind) = (self.now(), &self.kind);
+        let kind = &self.kind;
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
@@ -39,71 +30,14 @@ impl World {
             "memory checks after evictions",
             process.store.engine.statistics().evicted > 0,
         );
-        let is_replicated = kind.parameters.settings.acknowledge == Acknowledge::Replica;
-        let shard = kind
-            .map
-            .shards
-            .iter()
-            .find(|it| is_replicated && it.has_in_sync(process.node.id()));
-        for key in 0..KEYS {
-            let Some(value) = process.store.read(key, now) else {
-                continue;
-            };
-            kind.oracle.check_read(key, value, now);
-            let is_candidate = shard.is_some_and(|it| it.slots.contains(slot_of(key)));
-            assert!(
-                !is_candidate || includes(value, kind.oracle.floor(key), kind.parameters.dataset),
-                "durability: n-{at} is in sync, but has the old {value:?} of key {key}"
-            );
-        }
+        self.check_keys(at, 0..KEYS);
     }
 
-    /// Checks that no primary serves once most voters have been down for a lease.
-    pub(super) fn check_leases_need_quorum(&mut self) {
-        let settings = &self.kind.parameters.settings;
-        let voters = &self.nodes[..settings.group.len()];
-        let running = voters.iter().filter(|it| it.process.is_some()).count();
-        let lease = settings.lease * (100 + settings.drift_percent) / 100;
-        if 2 * running > voters.len()
-            || u128::from(self.now() - self.kind.oracle.voter_exited_at) <= lease.as_micros()
-        {
-            return;
-        }
-        for (at, host) in self.nodes.iter().enumerate() {
-            if let Some(process) = &host.process
-                && let Role::Primary { .. } = process.node.role()
-            {
-                assert!(
-                    process.node.admits(false, self.clock(at)).is_err(),
-                    "leases: n-{at} serves without a quorum"
-                );
-                self.counters.add("leases checked without a quorum");
-            }
-        }
-    }
-
-    /// Checks that a replaced primary holds no lease.
-    fn check_lease_ended(&self, old: &Shard) {
-        let Some(at) = old
-            .primary
-            .as_ref()
-            .and_then(|id| self.node_named(&id.name))
-        else {
-            return;
-        };
-        let Some(process) = &self.nodes[at].process else {
-            return;
-        };
-        let is_primary =
-            matches!(process.node.role(), Role::Primary { epoch, .. } if epoch == old.epoch);
-        assert!(
-            !is_primary || process.node.admits(false, self.clock(at)).is_err(),
-            "leases: epoch {} ends while n-{at} holds its lease",
-            old.epoch
-        );
-    }
-
-    pub(super) fn check_reply(&mut self, at: usize, op: Op, value: Value, owner: Owner) {
+    pub(super) fn check_reply(&mut self, at: usize, reply: &PendingReply) {
+        let PendingReply {
+            op, value, owner, ..
+        } = *reply;
+        self.check_has_lease(at);
         let Some(id) = self.id(at) else { return };
         let map = self.kind.map.clone();
         assert!(
@@ -126,7 +60,7 @@ impl World {
         if op.kind == Kind::Read {
             let floor = op.floor.min(self.kind.oracle.floor(op.key));
             assert!(
-                includes(value, floor, self.kind.parameters.dataset),
+                self.kind.oracle.includes(op.key, value, floor),
                 "lost: key {} shows write {}, but {floor} was acknowledged",
                 op.key,
                 value.write
@@ -155,12 +89,25 @@ impl World {
             }
         }
         let replicated = self.kind.parameters.settings.acknowledge == Acknowledge::Replica;
-        // If the slot migrated before the reply was sent, check its new shard.
-        let mut states = map.shards.iter();
-        let holder = states.find(|state| state.slots.contains(slot_of(op.key)));
-        if let Some(state) = holder.filter(|_| replicated && own.is_some()) {
-            self.check_durability(state, op.key, value);
-            self.counters.add("durability checks");
+        if let Some((number, state)) = own.filter(|_| replicated) {
+            assert!(
+                self.kind.oracle.epoch(number, state.epoch).replicated >= reply.offset,
+                "durability: {id} acknowledges {op:?}, which no replica has had"
+            );
+            // If the slot migrated before the reply was sent, check its new shard.
+            let holder = map
+                .shards
+                .iter()
+                .position(|it| it.slots.contains(slot_of(op.key)));
+            let holder = holder.expect("every slot has an owner");
+            for process in self.nodes.iter().flat_map(|it| &it.process) {
+                let other = process.node.id();
+                assert!(
+                    process.node.is_complete() || !map.shards[holder].has_in_sync(other),
+                    "durability: {id} acknowledges {op:?} while {other} is in sync without data"
+                );
+            }
+            self.check_candidates(holder as u32, std::iter::once(op.key));
         }
     }
 
@@ -211,30 +158,6 @@ impl World {
         }
     }
 
-    /// Checks that every failover candidate has an acknowledged write.
-    fn check_durability(&mut self, state: &Shard, key: u8, value: Value) {
-        let now = self.now();
-        for other in &mut self.nodes {
-            let process = other.process.as_mut();
-            let Some(process) = process.filter(|it| state.has_in_sync(it.node.id())) else {
-                continue;
-            };
-            // A node that does not serve the slot yet cannot be read.
-            let held = process.store.read(key, now);
-            assert!(
-                process.node.is_complete()
-                    && held.is_none_or(|held| includes(
-                        held,
-                        value.write,
-                        self.kind.parameters.dataset
-                    )),
-                "durability: write {} of key {key} is acknowledged, but {} lacks it and may be promoted",
-                value.write,
-                other.name
-            );
-        }
-    }
-
     /// Applies a committed command to the oracle's copy of the map.
     pub(super) fn on_commit(&mut self, command: Bytes) {
         let (now, before) = (self.now(), self.kind.map.clone());
@@ -243,7 +166,28 @@ impl World {
         self.trace.event(now, &[6, map.version], || {
             format!("the group has map {}: {}", map.version, describe(map))
         });
+        self.check_outdated_requests();
         self.check_map_change(&before);
+        let map = self.kind.map.clone();
+        for (number, state) in (0..).zip(&map.shards) {
+            if let Some(migration) = &state.migration {
+                let revision = map.shards[migration.to as usize].revision;
+                self.kind
+                    .oracle
+                    .target_revisions
+                    .entry(migration.id)
+                    .or_insert(revision);
+            }
+            if before
+                .shard(number)
+                .is_some_and(|old| old.revision != state.revision || old.slots != state.slots)
+            {
+                self.check_candidates(number, keys_in(&state.slots));
+            }
+        }
+        for process in self.nodes.iter_mut().flat_map(|it| &mut it.process) {
+            process.polled.clear();
+        }
     }
 
     /// Checks a map change, and stops requiring the writes that a failover is allowed to lose.
@@ -256,6 +200,11 @@ impl World {
             map.layout,
             before.layout
         );
+        let slots: usize = map.shards.iter().map(|it| it.slots.len()).sum();
+        assert!(
+            map.shards.is_empty() || slots == usize::from(SLOTS),
+            "layout: the shards own {slots} slots"
+        );
         let removed = map.shards.len()..before.shards.len();
         let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
         for held in processes.flat_map(|process| &mut process.replies) {
@@ -263,7 +212,7 @@ impl World {
                 held.owner = Owner::Removed;
             }
         }
-        for (state, old) in map.shards.iter().zip(&before.shards) {
+        for (number, (state, old)) in (0..).zip(map.shards.iter().zip(&before.shards)) {
             let migrated = old.migration.is_some() && state.migration.is_none();
             self.counters.add_if("slot migrations", migrated);
             if state.epoch == old.epoch {
@@ -273,8 +222,19 @@ impl World {
                 }
                 continue;
             }
-            self.check_lease_ended(old);
+            self.check_lease_ended(number, old.epoch);
+            let truth = self.kind.oracle.epoch(number, old.epoch);
+            truth.has_ended = true;
+            assert!(
+                self.kind.parameters.latency == 0 || truth.has_resigned || old.primary.is_none(),
+                "liveness: shard {number} fails over although its primary is only slow"
+            );
             let emptied = state.emptied_epoch == state.epoch;
+            assert!(
+                emptied || state.primary.iter().all(|id| old.has_in_sync(id)),
+                "failover: {:?} is promoted from outside the in-sync set",
+                state.primary
+            );
             let stepped_down = old
                 .primary
                 .as_ref()
@@ -290,8 +250,8 @@ impl World {
             let mut promoted = processes.filter(|it| primary == Some(it.node.id()));
             let mut promoted = promoted.next();
             let lossy = self.kind.parameters.settings.acknowledge == Acknowledge::Primary;
-            for key in keys_of(state) {
-                let floor = &mut self.kind.oracle.floor[usize::from(key)];
+            for key in keys_in(&state.slots) {
+                let mut floor = self.kind.oracle.floor(key);
                 let durable = &mut self.kind.oracle.durable[usize::from(key)];
                 self.kind
                     .oracle
@@ -302,19 +262,22 @@ impl World {
                     *durable = 0;
                 }
                 if emptied {
-                    *floor = (*floor).min(*durable);
-                    let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
+                    floor = floor.min(*durable);
+                    let held = promoted.as_mut().map(|it| it.store.peek(key, now));
                     assert!(
-                        held.is_none_or(|held| held.write >= *floor),
+                        held.is_none_or(|held| self.kind.oracle.includes(key, held, floor)),
                         "recovery: key {key} restarts with {held:?}, but write {floor} was durable"
                     );
                 } else if lossy {
-                    let held = promoted.as_mut().and_then(|it| it.store.read(key, now));
-                    let held = held.map_or(0, |held| held.write);
-                    *floor = held.min(*floor);
+                    floor = floor.min(
+                        promoted
+                            .as_mut()
+                            .map_or(0, |it| it.store.peek(key, now).write),
+                    );
                 }
+                self.kind.oracle.floor[usize::from(key)] = floor;
                 for (_, earlier) in self.kind.oracle.floors.range_mut((key, 0)..(key + 1, 0)) {
-                    *earlier = (*earlier).min(*floor);
+                    *earlier = (*earlier).min(floor);
                 }
             }
             self.counters.add_if("failovers", old.epoch > 0 && !emptied);
@@ -381,7 +344,7 @@ impl World {
                 state.epoch
             );
         }
-        let acknowledged = keys_of(state).any(|key| self.kind.oracle.floor(key) > 0);
+        let acknowledged = keys_in(&state.slots).any(|key| self.kind.oracle.floor(key) > 0);
         assert!(
             !(self.kind.parameters.one_crash && acknowledged),
             "data loss: epoch {} starts empty after a single crash",

@@ -7,20 +7,20 @@ use fastrand::Rng;
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{
-    ClusterMap, ControllerResponse, Envelope, MapStateMachine, Message, Name, control,
+    ControllerRequest, ControllerResponse, Envelope, Message, Name, control,
 };
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::commands::Dataset;
 use super::oracle::Oracle;
-use super::parameters::{MAX_DRIFT, Parameters};
+use super::parameters::{Dataset, MAX_DRIFT, Parameters};
 use super::process::Process;
 use super::state::{
-    Cache, Client, Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC, World,
+    Cache, Client, Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RECOVERY, RESYNC,
+    SAVE, World,
 };
 use crate::harness::{
-    Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MetadataKind, Phase,
+    Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MetadataKind, Phase, draw_raft_limits,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -29,6 +29,13 @@ impl Kind for Cache {
     const NAME: &str = "cache";
     const COVERAGE: &[&str] = &[
         "busy primaries checked",
+        "blocked clients served",
+        "changes of watched keys",
+        "scripts undone",
+        "values restored from a dump",
+        "flushes",
+        "imports compared with their source",
+        "slow clusters",
         "WAIT counts checked",
         "writes acknowledged",
         "reads",
@@ -77,6 +84,8 @@ impl Kind for Cache {
         MIGRATION_COMMIT,
         FAILOVER,
         IN_SYNC_CHANGE,
+        RECOVERY,
+        SAVE,
     ];
     const GUARANTEES: &[Guarantee] = &[
         (
@@ -146,6 +155,7 @@ impl Kind for Cache {
             // The worst case for leases: the first controller has the fastest clock.
             world.nodes[0].clock.rate = 1_000_000 + MAX_DRIFT;
         }
+        world.slow_down(world.kind.parameters.latency);
         world.reconcile();
         for client in 0..world.kind.clients.len() {
             world.after(ms(100), Event::Client { client });
@@ -170,9 +180,19 @@ impl Kind for Cache {
         world.end_round(at);
     }
 
-    fn receive(world: &mut World, at: usize, _: usize, Envelope { from, message }: Envelope) {
+    fn receive(world: &mut World, at: usize, sender: usize, Envelope { from, message }: Envelope) {
         match message {
             Message::Request(request) => {
+                if let ControllerRequest::Renew { position, .. } = request
+                    && let Some(process) = &mut world.nodes[at].process
+                    && let Some(answer) = process.polled.get_mut(&sender)
+                {
+                    let is_active = process
+                        .controller
+                        .as_ref()
+                        .is_some_and(|it| it.controller().is_active());
+                    *answer = is_active.then(|| (from.clone(), position));
+                }
                 world.controller_event(at, control::Event::Request(from, request))
             }
             message => world.step_node(at, Input::Message { from, message }),
@@ -204,6 +224,7 @@ impl Kind for Cache {
             Event::ExpectFailover { role } => world.check_failed_over(role),
             Event::Load { at } => world.load(at),
             Event::LogWritten { at } => world.finish_log_write(at),
+            Event::Flush { at } => world.flush_all(at),
             Event::Scale => world.scale(),
             Event::Reconcile => world.reconcile(),
             Event::Observed { map } => world.on_observed(&map),
@@ -250,6 +271,10 @@ impl Kind for Cache {
         config.election_timeout = Duration::from_millis(100);
         config.heartbeat_interval = Duration::from_millis(30);
         config.request_timeout = Duration::from_millis(200);
+        // A plan has no clients of this kind, and keeps the default limits.
+        if !self.clients.is_empty() {
+            draw_raft_limits(config);
+        }
     }
 
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
@@ -301,7 +326,8 @@ impl MetadataKind for Cache {
     /// Sometimes deposes a controller between its decision to promote and the proposal, which the next leader then receives.
     fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
         let may_delay = world.kind.parameters.leader_changes && world.phase == Phase::Faults;
-        if !(may_delay && replaces_primary(&world.kind.map, &request) && world.rng.bool()) {
+        let replaces_primary = matches!(&request, Request::VersionedWrite { write, .. } if world.check_proposal(at, &write.command));
+        if !(may_delay && replaces_primary && world.rng.bool()) {
             return world.group_request(at, id, request);
         }
         world.counters.add("promotions delayed");
@@ -309,15 +335,4 @@ impl MetadataKind for Cache {
         let delay = ms(world.rng.u64(20..300));
         world.after_on(delay, at, Event::Propose { at, id, request });
     }
-}
-
-/// Whether a request would end the epoch of a shard's primary.
-fn replaces_primary(map: &ClusterMap, request: &Request) -> bool {
-    let Request::VersionedWrite { write, .. } = request else {
-        return false;
-    };
-    let mut next = map.clone();
-    MapStateMachine::run(&mut next, write.command.clone()).expect("a proposed command decodes");
-    let mut shards = map.shards.iter().zip(&next.shards);
-    shards.any(|(old, new)| old.primary.is_some() && old.epoch != new.epoch)
 }

@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 
 use quorate_cache_core::slot::SLOTS;
 
-use super::invariants::keys_of;
 use super::state::World;
-use super::store::{KEYS, expires, slot_of};
+use super::store::{KEYS, expires, keys_in, slot_of};
 
 impl World {
     pub(super) fn not_healed(&self) -> Option<String> {
@@ -14,7 +13,7 @@ impl World {
         // A shard that owns none of the test keys gets no writes.
         let silent = silent.filter(|number| {
             let state = self.kind.map.shard(*number);
-            state.is_none_or(|state| keys_of(state).next().is_some())
+            state.is_none_or(|state| keys_in(&state.slots).next().is_some())
         });
         silent.map(|number| format!("shard {number} acknowledges no writes"))
     }
@@ -67,14 +66,14 @@ impl World {
         if let Some(missing) = self.not_replicated().or_else(|| self.not_healthy()) {
             return Some(missing);
         }
-        let (now, map) = (self.now(), self.kind.map.clone());
+        let map = self.kind.map.clone();
         for (number, state) in (0..).zip(&map.shards) {
             let members = self
                 .nodes
                 .iter_mut()
                 .filter_map(|other| other.process.as_mut());
             let members = members.filter(|process| state.has_in_sync(process.node.id()));
-            let mut offsets: Vec<_> = members
+            let offsets: Vec<_> = members
                 .map(|process| (process.node.offset(), process))
                 .collect();
             let offset = offsets.first()?.0;
@@ -94,16 +93,6 @@ impl World {
                 assert!(
                     counts.len() == 1,
                     "divergence: shard {number} has or should have {counts:?} keys in slot {slot}"
-                );
-            }
-            for key in keys_of(state) {
-                let held = offsets
-                    .iter_mut()
-                    .map(|(_, process)| process.store.read(key, now));
-                let held: BTreeSet<_> = held.collect();
-                assert!(
-                    held.len() == 1 || expires(key),
-                    "divergence: the members of shard {number} hold {held:?} for key {key}"
                 );
             }
         }

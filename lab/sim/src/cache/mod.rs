@@ -12,16 +12,22 @@
 //! | `client`, `operator` | requests; scaling |
 //! | `stall` | commands that block a node, and the time that a failover takes |
 //! | `op` | a client's operation and its reply |
-//! | `commands` | random commands of every data type, and bulk data |
-//! | `oracle`, `invariants` | the written values; safety checks |
+//! | `commands`, `companions` | random commands of every data type; their execution |
+//! | `watcher` | checks `WATCH` and client-side caching |
+//! | `oracle` | the written values, and the truth about each epoch |
+//! | `invariants`, `proposals` | check replies and map changes; messages and proposals |
+//! | `leases`, `replication`, `migration` | check each step of these protocols |
 //! | `liveness` | recovery checks after the faults end |
 
 mod client;
 mod commands;
+mod companions;
 mod config;
 mod invariants;
 mod kind;
+mod leases;
 mod liveness;
+mod migration;
 mod op;
 mod operator;
 mod oracle;
@@ -29,10 +35,13 @@ mod parameters;
 mod persistence;
 mod plan;
 mod process;
+mod proposals;
+mod replication;
 mod stall;
 mod state;
 mod store;
 #[cfg(test)]
 mod tests;
+mod watcher;
 
 pub use state::Cache;

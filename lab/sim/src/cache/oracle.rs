@@ -3,15 +3,53 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use quorate_cache_core::cluster::Command;
+
 use super::op::{Kind, Op};
-use super::store::{KEYS, Value, WALL_SKEW, expires};
+use super::store::{JITTER_PERCENT, KEYS, Value, WALL_SKEW, expires};
 use crate::queue::{Time, ms};
+
+/// The truth about one epoch of one shard.
+#[derive(Debug, Default)]
+pub struct Epoch {
+    /// When the last lease that any controller has granted ends.
+    pub lease_end: Time,
+    pub has_resigned: bool,
+    /// Whether the committed map has a later epoch.
+    pub has_ended: bool,
+    /// The primary's changes in order: offset, key and value. `None` while the shard does not own
+    /// the key.
+    pub changes: Vec<(u64, u8, Option<Value>)>,
+    /// The highest offset that any replica has reached.
+    pub replicated: u64,
+}
+
+impl Epoch {
+    /// The number of changes up to an offset.
+    pub fn count_changes(&self, offset: u64) -> usize {
+        self.changes.partition_point(|(at, ..)| *at <= offset)
+    }
+
+    /// The primary's value of a key at an offset.
+    pub fn value_at(&self, key: u8, offset: u64) -> Option<Value> {
+        let changes = &self.changes[..self.count_changes(offset)];
+        changes.iter().rfind(|(_, other, _)| *other == key)?.2
+    }
+}
 
 /// The history of writes and acknowledgements.
 #[derive(Debug, Default)]
 pub struct Oracle {
-    /// Per write: its expiry time, if its key expires.
-    expiries: Vec<Time>,
+    /// By shard and epoch.
+    pub epochs: BTreeMap<(u32, u64), Epoch>,
+    /// What nodes have asked a controller to commit, for as long as the map could accept it.
+    pub requested: Vec<Command>,
+    /// Per migration: the revision of the target's in-sync set at its start.
+    pub target_revisions: BTreeMap<u64, u64>,
+    /// Per key: the latest write that a primary may have evicted or flushed.
+    removed: [u64; KEYS as usize],
+    /// Per write: its time, and its TTL if its key expires.
+    expiries: Vec<(Time, Time)>,
     /// Per write: the number of its request.
     pub requests: BTreeMap<u64, u64>,
     /// Every value that any node has stored for a key.
@@ -31,9 +69,39 @@ pub struct Oracle {
 }
 
 impl Oracle {
-    /// Allocates a write number. If the key expires, the value must not be visible after `until`.
-    pub fn next_write(&mut self, until: Time) -> u64 {
-        self.expiries.push(until);
+    pub fn epoch(&mut self, shard: u32, epoch: u64) -> &mut Epoch {
+        self.epochs.entry((shard, epoch)).or_default()
+    }
+
+    /// Records that a primary has evicted or flushed a key.
+    pub fn on_removed(&mut self, key: u8) {
+        self.removed[usize::from(key)] = self.expiries.len() as u64;
+    }
+
+    /// Whether a value is at least as new as a write, or is rightly missing.
+    pub fn includes(&self, key: u8, value: Value, write: u64) -> bool {
+        value.write >= write || value == Value::default() && self.removed[usize::from(key)] >= write
+    }
+
+    /// Whether a copy equals the original, or is rightly missing.
+    pub fn is_copy(&self, key: u8, copy: Value, original: Value, now: Time) -> bool {
+        let may_have_expired = |value: Value| {
+            let (written, ttl) = self.expiries[value.write as usize - 1];
+            expires(key)
+                && written + ttl * u64::from(100 - JITTER_PERCENT) / 100 <= now + ms(WALL_SKEW + 1)
+        };
+        match (copy.write, original.write) {
+            _ if copy == original => true,
+            (0, write) => self.includes(key, copy, write) || may_have_expired(original),
+            // The read that found the original expired precedes the replicated deletion.
+            (_, 0) => may_have_expired(copy),
+            _ => false,
+        }
+    }
+
+    /// Allocates a write number.
+    pub fn next_write(&mut self, now: Time, ttl: Time) -> u64 {
+        self.expiries.push((now, ttl));
         self.expiries.len() as u64
     }
 
@@ -75,7 +143,8 @@ impl Oracle {
             self.written.contains(&(key, value)),
             "phantom: key {key} never had {value:?}"
         );
-        let until = self.expiries[value.write as usize - 1] + ms(WALL_SKEW + 1);
+        let (written, ttl) = self.expiries[value.write as usize - 1];
+        let until = written + ttl + ms(WALL_SKEW + 1);
         assert!(
             !expires(key) || now <= until,
             "expired: key {key} shows {value:?} {} us too late",

@@ -7,9 +7,8 @@ use fastrand::Rng;
 use quorate_cache_core::aof::AppendFsync;
 use quorate_cache_core::cluster::{Acknowledge, Layout, Settings};
 
-use super::commands::Dataset;
-use super::store::MEMORY;
-use crate::harness::{DataShape, FaultRates};
+use super::commands::TYPES;
+use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
 
 /// How much faster than the slowest clock the fastest may run, in percent.
@@ -17,12 +16,40 @@ const DRIFT_PERCENT: u32 = 5;
 /// How far one clock may be off, in millionths. Two clocks differ by twice this, which must stay below the bound.
 pub const MAX_DRIFT: u64 = DRIFT_PERCENT as u64 * 10_000 / 2 - 700;
 
+/// A node's memory budget in a random seed.
+const MEMORY: u64 = 4 << 20;
+/// The lease of the runs that time failovers. Other seeds draw a shorter one.
+pub const MAX_LEASE: Duration = Duration::from_millis(300);
+
+/// The data that a seed stores besides its numbered keys.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Dataset {
+    /// Companions.
+    Mixed,
+    /// Companions, and one slot with thousands of keys and a long list.
+    HugeSlot,
+    /// More strings than fit in memory.
+    Evicting,
+}
+
 /// The randomly drawn faults and sizes of one simulation run.
 #[derive(Clone, Debug)]
 pub struct Parameters {
     /// The settings of every node.
     pub settings: Settings,
     pub dataset: Dataset,
+    /// The key that gets most requests. It selects the data type that the seed tests most.
+    pub hot_key: u8,
+    /// Some scripts exceed their memory limit.
+    pub aborts_scripts: bool,
+    /// Clients send `FLUSHALL`.
+    pub flushes: bool,
+    /// Unless it is 0, all links and disks are this slow, and nothing fails.
+    pub latency: Time,
+    /// The size of a segment of the log.
+    pub segment_bytes: u64,
+    /// One in this many writes of the log starts a snapshot.
+    pub save_odds: u32,
     /// Set if the nodes are persistent.
     pub fsync: Option<AppendFsync>,
     /// A node's memory budget.
@@ -72,16 +99,16 @@ pub struct Parameters {
 impl Parameters {
     /// Draws a random configuration.
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
-        let shards = rng.u32(1..=3);
-        let replicas = rng.u32(0..=2);
+        let shards = [1, 1, 1, 2, 2, 3][rng.usize(..6)];
+        let replicas = [0, 1, 1, 2, 2][rng.usize(..5)];
         let nodes = shards * (1 + replicas);
-        let voters = if nodes < 3 || rng.u8(..4) == 0 { 1 } else { 3 };
+        let voters = if nodes < 3 || rng.bool() { 1 } else { 3 };
         let acknowledge = match replicas > 0 && rng.u8(..3) > 0 {
             true => Acknowledge::Replica,
             false => Acknowledge::Primary,
         };
         let mut settings = Settings {
-            lease: Duration::from_millis(300),
+            lease: MAX_LEASE,
             drift_percent: DRIFT_PERCENT,
             renew_interval: Duration::from_millis(60),
             replication_timeout: Duration::from_millis(rng.u64(130..250)),
@@ -89,13 +116,15 @@ impl Parameters {
             is_persistent: false,
             backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),
             snapshot_chunk_bytes: 1 << rng.u32(0..10).min(rng.u32(0..12)),
+            send_window: 16,
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),
         };
-        let dataset = match shape.is_large {
-            false => Dataset::Mixed,
-            true if rng.u8(..3) == 0 => Dataset::Evicting,
-            true => Dataset::HugeSlot,
+        // A large seed takes as long as many small ones.
+        let dataset = match rng.u8(..8) {
+            0 if shape.is_large => Dataset::HugeSlot,
+            1 | 2 if shape.is_large => Dataset::Evicting,
+            _ => Dataset::Mixed,
         };
         // As in production, the backlog is about 1/16 of a large dataset.
         match dataset {
@@ -103,8 +132,7 @@ impl Parameters {
             Dataset::HugeSlot => settings.backlog = 8 << 10,
             Dataset::Evicting => settings.backlog = MEMORY / 16,
         }
-        // A draw from `rng` itself would change every seed in `planted.txt`.
-        let fsync = match rng.clone().fork().u8(..6) {
+        let fsync = match rng.u8(..6) {
             _ if dataset == Dataset::Evicting => None,
             0 => Some(AppendFsync::Always),
             1 => Some(AppendFsync::EverySecond),
@@ -116,15 +144,28 @@ impl Parameters {
             shards,
             replicas,
         };
-        let one_crash = acknowledge == Acknowledge::Replica && rng.u8(..5) == 0;
-        let mut some = || !one_crash && rng.bool();
-        let (partitions, one_way, pauses, leader_changes) = (some(), some(), some(), some());
-        let (crashes, restarts, slow_disks, outages) = (some(), some(), some(), some() && some());
-        let network = match one_crash {
-            true => FaultRates::draw(rng, 0, 60, 0),
-            false => FaultRates::draw(rng, 10, 60, 30),
+        let one_crash = acknowledge == Acknowledge::Replica && rng.u8(..12) == 0;
+        let is_slow = !one_crash && dataset == Dataset::Mixed && rng.u8(..20) == 0;
+        let mut mix = FaultMix::NONE;
+        let mut network = FaultRates::draw(rng, 0, 60, 0);
+        if !one_crash && !is_slow {
+            mix = FaultMix::draw(rng);
+            network = FaultRates::draw(rng, 10, 60, 30);
+            settings.lease = MAX_LEASE * rng.u32(60..=100) / 100;
+            if dataset == Dataset::Mixed && rng.u8(..4) == 0 {
+                settings.send_window = draw_size(rng, 15);
+            }
+        }
+        let scales = if one_crash || rng.bool() {
+            0
+        } else {
+            rng.u32(1..4)
         };
-        let scales = if one_crash { 0 } else { rng.u32(..5) };
+        let typical_duration = ms(if one_crash || dataset != Dataset::Mixed {
+            1500
+        } else {
+            900
+        });
         let max_shards = if scales == 0 {
             shards
         } else {
@@ -140,6 +181,12 @@ impl Parameters {
             dataset,
             fsync,
             memory: MEMORY,
+            hot_key: rng.u8(..TYPES.len() as u8),
+            aborts_scripts: dataset == Dataset::Mixed && rng.u8(..4) == 0,
+            flushes: dataset == Dataset::Mixed && mix.enables(rng) && rng.bool(),
+            latency: if is_slow { ms(rng.u64(4..15)) } else { 0 },
+            segment_bytes: 256 * draw_size(rng, 64) as u64,
+            save_odds: 4 * draw_size(rng, 64) as u32,
             layout,
             scales,
             // A layout with fewer replicas would need more shards for its voters.
@@ -147,21 +194,31 @@ impl Parameters {
             max_shards,
             replicas,
             clients: rng.usize(2..=4),
-            fault_duration: ms(rng.u64(1500..4000)),
+            fault_duration: if one_crash {
+                typical_duration
+            } else {
+                draw_run_length(rng, typical_duration)
+            },
             fault_interval: ms(rng.u64(40..320)),
-            think_time: ms(rng.u64(1..10)),
+            think_time: ms(rng.u64(1..16)),
             network,
-            partitions,
-            one_way,
-            crashes,
-            restarts,
-            outages,
-            pauses,
-            leader_changes,
-            slow_disks,
+            partitions: mix.enables(rng),
+            one_way: mix.enables(rng),
+            crashes: mix.enables(rng),
+            restarts: mix.enables(rng),
+            outages: mix.enables(rng) && rng.bool(),
+            pauses: mix.enables(rng),
+            leader_changes: mix.enables(rng),
+            slow_disks: mix.enables(rng),
             skew: rng.u8(..4) > 0,
             one_crash,
         }
+    }
+
+    /// The think time at which writes leave room in the send window for a resync.
+    pub(super) fn sustainable_think_time(&self) -> Time {
+        let round_trips = ms(12) + 8 * self.latency;
+        round_trips * self.clients as u64 / self.settings.send_window as u64
     }
 
     /// The maximum number of nodes.

@@ -1,18 +1,22 @@
 //! The disk of a persistent Cache node: the production log on simulated files, and snapshots.
 
 use std::sync::Arc;
+use std::time::Duration;
 
-use quorate_cache_core::aof::{LogFile, LogFileOptions};
+use quorate_cache_core::aof::{AppendFsync, Checkpoint, LogFile, LogFileOptions, Provenance};
 use quorate_cache_core::cluster::member::Input;
 
 use super::process::{OpenLog, Process};
-use super::state::{Event, World};
+use super::state::{Event, RECOVERY, SAVE, World};
 use crate::queue::ms;
 
-const SEGMENT_BYTES: u64 = 16 << 10;
-/// One in this many writes of the log starts a snapshot.
-const SNAPSHOT_ODDS: u32 = 100;
-const SNAPSHOT_CHUNK_BYTES: usize = 256;
+/// The shard and epoch that a log follows.
+fn stream_of(end: Checkpoint) -> Option<(u32, u64)> {
+    match end.provenance {
+        Provenance::Shard { shard, epoch, .. } => Some((shard, epoch)),
+        _ => None,
+    }
+}
 
 impl World {
     /// Loads the snapshot and the log.
@@ -33,7 +37,7 @@ impl World {
             disk: Arc::new(host.disk.fs.clone()),
             dir: "log".into(),
             fsync,
-            segment_bytes: SEGMENT_BYTES,
+            segment_bytes: self.kind.parameters.segment_bytes,
         };
         let file = LogFile::open(options, volume.checkpoint, replay)
             .unwrap_or_else(|error| panic!("recovery: n-{at} cannot start: {error}"));
@@ -42,14 +46,29 @@ impl World {
         process.log = Some(OpenLog {
             file,
             in_flight: None,
+            synced: end,
+            unsynced_since: None,
             saving: None,
         });
         let power_losses = host.disk.power_losses;
-        if std::mem::replace(&mut volume.power_losses, power_losses) == power_losses {
+        let had_power = std::mem::replace(&mut volume.power_losses, power_losses) == power_losses;
+        let due = if had_power {
+            volume.written
+        } else {
+            volume.synced
+        };
+        assert!(
+            end.sequence >= due,
+            "recovery: n-{at} has lost batch {due}, and loads {end:?}"
+        );
+        volume.written = end.sequence;
+        volume.synced = end.sequence;
+        if had_power {
             self.kind.oracle.on_synced(at);
         }
         self.kind.oracle.unsynced.retain(|(node, _), _| *node != at);
         self.step_node(at, Input::Loaded(end.provenance));
+        self.in_progress(RECOVERY, [at, self.group_leader().unwrap_or(at)]);
     }
 
     /// Starts the next write or sync of the log, at the end of a round.
@@ -100,7 +119,22 @@ impl World {
         log.file.append(&batches, clock).expect("the disk works");
         let buffer = store.engine.log_mut().expect("it has started");
         buffer.commit(log.file.end().sequence);
-        if log.file.sync_deadline().is_none() {
+        let end = log.file.end();
+        let volume = self.kind.volumes.entry(at).or_default();
+        volume.written = end.sequence;
+        if let Some(deadline) = log.file.sync_deadline() {
+            let since = *log.unsynced_since.get_or_insert(clock);
+            assert!(
+                self.kind.parameters.fsync == Some(AppendFsync::EverySecond)
+                    && stream_of(end) == stream_of(log.synced)
+                    && deadline <= since + Duration::from_secs(1),
+                "log: n-{at} postpones the sync of {end:?}, after {:?}",
+                log.synced
+            );
+        } else {
+            log.synced = end;
+            log.unsynced_since = None;
+            volume.synced = end.sequence;
             self.kind.oracle.on_synced(at);
         }
         self.end_round_soon(at);
@@ -118,12 +152,15 @@ impl World {
         };
         let engine = &mut store.engine;
         let Some((mut snapshot, mut saved)) = log.saving.take() else {
-            if self.rng.u32(..SNAPSHOT_ODDS) == 0 {
+            if self.rng.u32(..self.kind.parameters.save_odds) == 0 {
                 log.saving = Some((engine.begin_save(), Vec::new()));
             }
             return;
         };
-        let (frames, has_more) = engine.save_next(&mut snapshot, SNAPSHOT_CHUNK_BYTES);
+        let (frames, has_more) = engine.save_next(
+            &mut snapshot,
+            self.kind.parameters.settings.snapshot_chunk_bytes.min(256),
+        );
         saved.extend(frames);
         if has_more {
             log.saving = Some((snapshot, saved));
@@ -135,5 +172,6 @@ impl World {
         volume.checkpoint = engine.log_mut().expect("it has started").checkpoint();
         log.file.compact(volume.checkpoint).expect("the disk works");
         self.counters.add("logs compacted");
+        self.in_progress(SAVE, [at, at]);
     }
 }

@@ -9,7 +9,7 @@ use quorate_wire::cache::VOTERS;
 use serde_json::{Value, json};
 
 use super::op::{Kind, Op, Reply};
-use super::parameters::Parameters;
+use super::parameters::{MAX_LEASE, Parameters};
 use super::state::{Cache, World};
 use super::store::{FIRST_EXPIRING_KEY, slot_of};
 use crate::harness::{Action, Call, DataShape, Kind as _, Response};
@@ -45,6 +45,10 @@ impl Target for Cache {
             memory: memory(spec)?,
             fsync: fsync(spec)?,
             scales: 0,
+            latency: 0,
+            aborts_scripts: false,
+            segment_bytes: 16 << 10,
+            save_odds: 100,
             leader_changes: false,
             skew: false,
             is_unsharded,
@@ -52,6 +56,8 @@ impl Target for Cache {
             ..kind.parameters
         };
         let settings = &mut kind.parameters.settings;
+        settings.lease = MAX_LEASE;
+        settings.send_window = 16;
         settings.is_persistent = kind.parameters.fsync.is_some();
         settings.group = numbered("n", voters).into_iter().map(Into::into).collect();
         (settings.backlog, settings.snapshot_chunk_bytes) = (64 << 10, 16 << 10);

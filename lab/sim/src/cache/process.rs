@@ -1,15 +1,16 @@
 //! A simulated Cache server process. It passes inputs to the production node state machine and performs its I/O.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_cache_core::Snapshot;
-use quorate_cache_core::aof::{Batch, LogFile};
+use quorate_cache_core::aof::{Batch, Checkpoint, LogFile};
 use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
 use quorate_cache_core::cluster::{
     ControllerRequest, ControllerResponse, Endpoint, Envelope, Keepalive, Message, Name, Payload,
-    ProcessId, ReplicationMessage, Role,
+    Position, ProcessId, ReplicationMessage, Role,
 };
 use quorate_multi_raft_core::metadata::Driver;
 
@@ -29,6 +30,12 @@ pub struct Process {
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
     pub keepalive: Keepalive,
+    /// The nodes that its controller has polled under the current map, with their answers.
+    pub polled: BTreeMap<usize, Option<(ProcessId, Option<Position>)>>,
+    /// The evictions that the oracle knows of.
+    pub evicted: u64,
+    /// As a primary: its offset after the latest imported frames.
+    pub imported_offset: u64,
     /// While a long command blocks the node: the events that wait for it.
     pub stalled: Option<Vec<Event>>,
     /// When its shutdown began, if it was a primary with an in-sync replica then.
@@ -38,6 +45,9 @@ pub struct Process {
 /// The log of a persistent node that has loaded its keys.
 pub struct OpenLog {
     pub file: LogFile,
+    pub synced: Checkpoint,
+    /// The clock at the first write since then.
+    pub unsynced_since: Option<Duration>,
     pub in_flight: Option<Vec<Batch>>,
     /// The snapshot in progress, with its frames so far.
     pub saving: Option<(Snapshot, Vec<u8>)>,
@@ -82,15 +92,12 @@ impl World {
         let controller = || Driver::new(Controller::new(id.clone(), settings.clone(), clock));
         Process {
             controller: host.member.is_some().then(controller),
-            store: Store::new(
-                id.incarnation,
-                self.kind.parameters.dataset,
-                self.kind.parameters.is_unsharded,
-                self.kind.parameters.memory,
-                host.clock.wall(0),
-            ),
+            store: Store::new(id.incarnation, &self.kind.parameters, host.clock.wall(0)),
             node: Node::new(id, endpoint, settings.clone(), clock),
             log: None,
+            polled: BTreeMap::new(),
+            evicted: 0,
+            imported_offset: 0,
             replies: Vec::new(),
             keepalive: Keepalive::new(settings, Duration::from_micros(MAX_STALL)),
             stalled: None,
@@ -115,10 +122,37 @@ impl World {
         };
         let mut effects = Vec::new();
         let mut data = process.store.data(now);
-        let was_complete = process.node.is_complete();
+        let role = process.node.role();
+        let position = process.node.position();
+        let map = process.node.map().clone();
+        let is_data = matches!(
+            input,
+            Input::Message {
+                message: Message::Replication(ReplicationMessage::Data { .. }),
+                ..
+            }
+        );
         process.node.step(input, clock, &mut data, &mut effects);
-        if !was_complete && process.node.is_complete() {
-            self.audit_soon(at);
+        if is_data && process.node.position() != position {
+            process.imported_offset = process.node.offset();
+        }
+        let has_new_map = process.node.map().version != map.version;
+        let has_moved = process.node.role() != role
+            || has_new_map
+                && process.node.shard().map(|it| &it.slots) != role.shard(&map).map(|it| &it.slots);
+        if has_moved {
+            process.store.disconnect_blocked(now);
+        }
+        if !effects.iter().any(|it| matches!(it, Effect::Fatal(_))) {
+            self.record_evictions(at);
+            self.check_step(at, role, position);
+            self.check_lease_end(at);
+            if has_new_map || role.shard(&map).is_some_and(|it| it.migration.is_some()) {
+                self.check_served_slots(at);
+            }
+            if has_moved {
+                self.record_all_keys(at);
+            }
         }
         self.apply_effects(at, effects);
         self.end_round_soon(at);
@@ -155,6 +189,8 @@ impl World {
             }
         }
         let deadline = process.node.deadline();
+        self.record_evictions(at);
+        self.check_drained(at);
         self.apply_effects(at, effects);
         self.tick_controller(at);
         self.release_replies(at);
@@ -204,6 +240,7 @@ impl World {
                 }
                 Effect::Fatal(why) => {
                     self.counters.add("fatal exits");
+                    assert!(!why.contains("replication"), "divergence: n-{at} {why}");
                     self.trace
                         .event(now, &[2, at as u64], || format!("n-{at} ends: {why}"));
                     self.kill(at);
@@ -227,6 +264,7 @@ impl World {
                 _ => {}
             }
         }
+        self.check_message(&from, [at, target], &message);
         self.report_progress([at, target], &message);
         let envelope = Envelope { from, message };
         if self.rng.u8(..16) == 0 {

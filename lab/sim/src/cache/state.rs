@@ -16,6 +16,8 @@ use super::parameters::Parameters;
 pub(super) const RESYNC: &str = "faults aimed at a resync";
 pub(super) const MIGRATION: &str = "faults aimed at a slot migration";
 pub(super) const MIGRATION_COMMIT: &str = "faults aimed at the commit of a slot migration";
+pub(super) const RECOVERY: &str = "faults aimed at a recovery from disk";
+pub(super) const SAVE: &str = "faults aimed at a compaction of the log";
 pub(super) const FAILOVER: &str = "faults aimed at a failover";
 pub(super) const IN_SYNC_CHANGE: &str = "faults aimed at a change of an in-sync set";
 
@@ -43,6 +45,9 @@ pub struct Cache {
 pub(super) struct Volume {
     pub snapshot: Vec<u8>,
     pub checkpoint: Checkpoint,
+    /// The latest batches that must outlast a crash, and a power loss.
+    pub written: u64,
+    pub synced: u64,
     /// The disk's count at the latest load.
     pub power_losses: u64,
 }
@@ -71,6 +76,8 @@ pub enum Event {
     Reply { client: usize, op: Op, reply: Reply },
     /// A client's request times out.
     ClientTimeout { client: usize, number: u64 },
+    /// A `FLUSHALL` arrives at a node.
+    Flush { at: usize },
     /// The desired layout changes.
     Scale,
     /// The operator reconciles.

@@ -1,14 +1,22 @@
-//! The data of a simulated Cache node: the production storage engine, accessed with Redis commands. Values consist of write
-//! numbers, so a lost or duplicated write is detected.
+//! The data of a simulated Cache node: the production storage engine, accessed with Redis commands.
+//! Values consist of write numbers, so a lost or duplicated write is detected.
 
+use std::sync::LazyLock;
 use std::time::Duration;
 
 use fastrand::Rng;
 use quorate_cache_core::cluster::member::EngineHandle;
-use quorate_cache_core::{Engine, Millis, Outcome, Session, Settings, slot};
+use quorate_cache_core::{
+    Engine, Eviction, Millis, NodeSizes, Outcome, Session, Settings, Slots, slot,
+};
 use quorate_resp::Request;
 
-use super::commands::{Dataset, key};
+use super::commands::TYPES;
+use super::companions::{Companions, execute};
+use super::parameters::{Dataset, Parameters};
+use super::watcher::Watcher;
+use crate::counters::Counters;
+use crate::harness::draw_size;
 use crate::queue::Time;
 use crate::trace::fingerprint;
 
@@ -20,10 +28,22 @@ const REPLACE_LIST: &str =
     "redis.call('del', KEYS[1]) return redis.call('rpush', KEYS[1], ARGV[1])";
 /// How far a wall clock may be ahead, in milliseconds.
 pub const WALL_SKEW: Millis = 20;
-/// A node's memory budget in a random seed.
-pub const MEMORY: u64 = 4 << 20;
+/// By how much some nodes shorten TTLs.
+pub const JITTER_PERCENT: u8 = 30;
+const HUGE_SLOT_KEYS: usize = 4000;
+const BULK_KEYS: usize = 250;
+const FILLER_BYTES: usize = 12 << 10;
 
-/// A summary of a key's value.
+/// The name and slot of each key.
+static NAMES: LazyLock<[(String, u16); KEYS as usize]> = LazyLock::new(|| {
+    std::array::from_fn(|number| {
+        let name = format!("key-{number}");
+        let slot = slot::of(name.as_bytes());
+        (name, slot)
+    })
+});
+
+/// A summary of a key's value. The default stands for a missing key.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Value {
     /// The latest write's number. Numbers increase in global execution order.
@@ -33,22 +53,30 @@ pub struct Value {
 }
 
 /// An engine with its wall clock.
-#[derive(Debug)]
 pub struct Store {
     pub engine: Engine,
     dataset: Dataset,
-    /// Whether the companions are in database 1, and those of one key in different slots.
-    spreads_companions: bool,
-    /// Per key: the requests that read its companions, and whether the order of each reply is undefined.
-    companion_reads: Vec<Vec<(Request, bool)>>,
+    hot_key: u8,
+    aborts_scripts: bool,
+    /// Those of the first keys, one per data type.
+    companions: Vec<Companions>,
+    watcher: Option<Watcher>,
     rng: Rng,
     /// Its wall clock's reading at simulation time 0.
     wall_origin: Millis,
 }
 
-/// The slot of a key.
+fn name_of(number: u8) -> &'static str {
+    &NAMES[usize::from(number)].0
+}
+
 pub fn slot_of(number: u8) -> u16 {
-    slot::of(key(number).as_bytes())
+    NAMES[usize::from(number)].1
+}
+
+/// The keys in these slots.
+pub fn keys_in(slots: &Slots) -> impl Iterator<Item = u8> + Clone + '_ {
+    (0..KEYS).filter(|key| slots.contains(slot_of(*key)))
 }
 
 /// Whether a key has a short TTL.
@@ -58,51 +86,62 @@ pub fn expires(number: u8) -> bool {
 
 /// Whether a key holds a list, whose elements together are its value.
 fn is_list(number: u8) -> bool {
-    !expires(number) && number.is_multiple_of(3)
+    number.is_multiple_of(3)
 }
 
-fn parse(command: &str, spreads_companions: bool) -> Request {
-    if spreads_companions {
-        return Request::of(command.replace("}b", "b}").split(' '));
-    }
-    Request::of(command.split(' '))
+/// The write numbers in a reply, latest first. Each ends with a semicolon.
+fn write_numbers(reply: &[u8]) -> impl Iterator<Item = u64> + '_ {
+    reply.rsplit(|byte| *byte == b';').skip(1).map(|part| {
+        let digits = part.rsplit(|byte| *byte == b'\n').next();
+        digits
+            .and_then(|it| str::from_utf8(it).ok()?.parse().ok())
+            .expect("phantom: clients write only numbers")
+    })
 }
 
 impl Store {
-    pub fn new(
-        seed: u64,
-        dataset: Dataset,
-        is_unsharded: bool,
-        memory: u64,
-        wall_origin: Duration,
-    ) -> Self {
-        let settings = Settings {
-            memory,
-            jitter_percent: (seed % 2 * 30) as u8,
+    pub fn new(seed: u64, parameters: &Parameters, wall_origin: Duration) -> Self {
+        let mut rng = Rng::with_seed(seed);
+        let dataset = parameters.dataset;
+        let mut engine = Engine::new(Settings {
+            memory: parameters.memory,
+            eviction: Eviction::ALL[rng.usize(..Eviction::ALL.len())].0,
+            jitter_percent: JITTER_PERCENT * rng.u8(..2),
             // With tiny pieces, a few elements make a large collection.
-            piece_bytes: match dataset {
-                Dataset::Mixed => [1, 2, 64 << 10][(seed % 3) as usize],
-                _ => 256,
+            piece_bytes: if dataset == Dataset::Mixed {
+                [1, 2, 8, 64 << 10][rng.usize(..4)]
+            } else {
+                256
+            },
+            node_sizes: NodeSizes {
+                tree_width: 7 + draw_size(&mut rng, 57) as u16,
+                block_bytes: draw_size(&mut rng, 4096) as u16,
             },
             seed,
             cluster: true,
-            is_unsharded,
+            is_unsharded: parameters.is_unsharded,
             journal: true,
             ..Settings::default()
-        };
-        let spreads_companions = is_unsharded && dataset == Dataset::Mixed;
-        let read = |command: String| {
-            let is_unordered = command.starts_with("SMEMBERS") || command.starts_with("HGETALL");
-            (parse(&command, spreads_companions), is_unordered)
+        });
+        let is_spread = parameters.is_unsharded && dataset == Dataset::Mixed;
+        // A companion could be evicted without its key, which would change the checksum.
+        let types = TYPES.iter().filter(|_| dataset != Dataset::Evicting);
+        let mut data = EngineHandle {
+            engine: &mut engine,
+            now: 0,
         };
         Self {
-            engine: Engine::new(settings),
+            watcher: (dataset == Dataset::Mixed && rng.u8(..4) == 0)
+                .then(|| Watcher::connect(&mut data)),
+            engine,
             dataset,
-            spreads_companions,
-            companion_reads: (0..KEYS)
-                .map(|number| dataset.reads(number).into_iter().map(read).collect())
+            hot_key: parameters.hot_key,
+            aborts_scripts: parameters.aborts_scripts,
+            companions: types
+                .zip(0..)
+                .map(|(it, key)| Companions::new(name_of(key), it, is_spread))
                 .collect(),
-            rng: Rng::with_seed(seed),
+            rng,
             wall_origin: wall_origin.as_millis() as Millis,
         }
     }
@@ -128,102 +167,163 @@ impl Store {
         ttl: Time,
         now: Time,
     ) -> Option<()> {
-        let (key, value) = (key(number), format!("{write};"));
+        let key = name_of(number);
+        let value = format!("{write};");
         let ttl = (ttl / 1000).to_string();
-        let args: Vec<&str> = match (expires(number), appends) {
-            (true, _) => vec!["SET", &key, &value, "PX", &ttl],
-            (_, true) if is_list(number) => vec!["RPUSH", &key, &value],
-            (_, false) if is_list(number) => vec!["EVAL", REPLACE_LIST, "1", &key, &value],
-            (false, true) => vec!["APPEND", &key, &value],
-            (false, false) => vec!["SET", &key, &value],
-        };
-        self.run(&args, now)?;
-        let (mut session, now) = (Session::new(1), self.wall(now));
-        session.database = self.spreads_companions.into();
-        let slot_keys = self.engine.count_in_slot(slot_of(number));
-        for command in self.dataset.writes(number, slot_keys, &mut self.rng) {
-            self.engine.execute(
-                &mut session,
-                parse(&command, self.spreads_companions).args(),
-                now,
-                &mut Vec::new(),
-            );
+        match (is_list(number), appends) {
+            (true, true) => self.run(&["RPUSH", key, &value], now),
+            (true, false) => self.run(&["EVAL", REPLACE_LIST, "1", key, &value], now),
+            (false, true) => self.run(&["APPEND", key, &value], now),
+            (false, false) if expires(number) => {
+                return self.run(&["SET", key, &value, "PX", &ttl], now).map(drop);
+            }
+            (false, false) => self.run(&["SET", key, &value], now),
+        }?;
+        if expires(number) {
+            // A replica must apply both changes even if the key has expired by its own clock.
+            self.run(&["PEXPIRE", key, &ttl], now);
         }
+        self.write_bulk_data(number, now);
         Some(())
     }
 
-    fn companion_checksum(&mut self, number: u8, now: Time) -> u64 {
-        let reads = &self.companion_reads[usize::from(number)];
-        if reads.is_empty() {
-            return 0;
+    fn write_bulk_data(&mut self, number: u8, now: Time) {
+        let tag = name_of(number);
+        let count = self.engine.count_in_slot(slot_of(number));
+        let mut commands = Vec::new();
+        if self.dataset == Dataset::Evicting {
+            let length = self.rng.usize(FILLER_BYTES..2 * FILLER_BYTES);
+            commands.push(format!("SETRANGE {{{tag}}}{} {length} x", self.rng.u32(..)));
+        } else if self.is_huge(number) && count < HUGE_SLOT_KEYS {
+            commands
+                .extend((count..count + BULK_KEYS).map(|index| format!("SET {{{tag}}}{index} x")));
+            commands.push(format!("RPUSH {{{tag}}}list{}", " x".repeat(BULK_KEYS)));
         }
-        let (mut session, mut out, now) = (Session::new(1), Vec::new(), self.wall(now));
-        session.readonly = true;
-        session.database = self.spreads_companions.into();
-        let mut checksum = self.engine.count_in_slot(slot_of(number)) as u64;
-        for (request, is_unordered) in reads {
-            out.clear();
-            self.engine
-                .execute(&mut session, request.args(), now, &mut out);
-            let parts = out.split(|byte| *is_unordered && *byte == b'$');
-            checksum = parts
-                .map(fingerprint)
-                .fold(checksum.rotate_left(7), u64::wrapping_add);
+        for command in commands {
+            execute(
+                &mut self.data(now),
+                &mut Session::new(1),
+                &Request::of(command.split(' ')),
+            );
         }
-        checksum
     }
 
-    fn text(&mut self, number: u8, now: Time) -> Option<String> {
-        let reply = match is_list(number) {
-            true => self.run(&["LRANGE", &key(number), "0", "-1"], now)?,
-            false => self.run(&["GET", &key(number)], now)?,
+    fn is_huge(&self, number: u8) -> bool {
+        self.dataset == Dataset::HugeSlot && number == self.hot_key
+    }
+
+    /// Changes the companions of a key that was just written.
+    pub fn write_companions(&mut self, number: u8, now: Time, counters: &mut Counters) {
+        let mut data = EngineHandle {
+            now: self.wall(now),
+            engine: &mut self.engine,
         };
-        Some(
-            reply
-                .lines()
-                .filter(|line| !line.starts_with(['$', '*']))
-                .collect(),
-        )
+        if let Some(companions) = self.companions.get_mut(usize::from(number)) {
+            if self.aborts_scripts && self.rng.u8(..8) == 0 {
+                companions.abort_script(&mut data, &mut self.rng);
+                counters.add("scripts undone");
+            }
+            companions.write(&mut data, &mut self.rng, counters);
+        }
+    }
+
+    /// Deletes the keys of all served slots.
+    pub fn flush_all(&mut self, now: Time) {
+        self.disconnect_blocked(now);
+        self.run(&["FLUSHALL"], now);
+    }
+
+    pub fn disconnect_blocked(&mut self, now: Time) {
+        let mut data = EngineHandle {
+            now: self.wall(now),
+            engine: &mut self.engine,
+        };
+        for companions in &mut self.companions {
+            companions.disconnect_blocked(&mut data, 0);
+        }
+    }
+
+    /// Runs the watcher, if it has this key. The node must serve the key.
+    pub fn check_watcher(&mut self, number: u8, now: Time, counters: &mut Counters) {
+        let mut data = EngineHandle {
+            now: self.wall(now),
+            engine: &mut self.engine,
+        };
+        if let Some(watcher) = &mut self.watcher
+            && number == self.hot_key
+        {
+            watcher.check(&self.companions[usize::from(number)], &mut data, counters);
+        }
+    }
+
+    fn get(&mut self, number: u8, now: Time) -> Option<Vec<u8>> {
+        if is_list(number) {
+            self.run(&["LRANGE", name_of(number), "0", "-1"], now)
+        } else {
+            self.run(&["GET", name_of(number)], now)
+        }
     }
 
     /// The numbers of the writes in a key's value. Empty if the slot is not served here.
     pub fn writes(&mut self, number: u8, now: Time) -> Vec<u64> {
-        let text = self.text(number, now).unwrap_or_default();
-        text.split_terminator(';')
-            .map(|write| write.parse().expect("clients write numbers"))
-            .collect()
+        let mut writes: Vec<_> =
+            write_numbers(&self.get(number, now).unwrap_or_default()).collect();
+        writes.reverse();
+        writes
     }
 
     /// Reads a key. Returns `None` if the slot is not served here.
     pub fn read(&mut self, number: u8, now: Time) -> Option<Value> {
-        let value = Some(self.text(number, now)?).filter(|value| !value.is_empty());
-        Some(value.map_or_else(Value::default, |value| {
-            let latest = value.trim_end_matches(';').rsplit(';').next();
-            Value {
-                write: latest
-                    .and_then(|number| number.parse().ok())
-                    .unwrap_or(u64::MAX),
-                checksum: fingerprint(value.as_bytes()) ^ self.companion_checksum(number, now),
-            }
-        }))
+        let reply = self.get(number, now)?;
+        let Some(write) = write_numbers(&reply).next() else {
+            return Some(Value::default());
+        };
+        let mut checksum = fingerprint(&reply);
+        if self.is_huge(number) {
+            let list = format!("{{{}}}list", name_of(number));
+            checksum ^= fingerprint(&self.run(&["LLEN", &list], now)?);
+        }
+        let mut data = EngineHandle {
+            now: self.wall(now),
+            engine: &mut self.engine,
+        };
+        if let Some(companions) = self.companions.get(usize::from(number)) {
+            checksum ^= companions.checksum(&mut data)
+                ^ companions.query(&mut data, write)
+                ^ data.engine.count_in_slot(slot_of(number)) as u64;
+        }
+        Some(Value { write, checksum })
     }
 
-    fn run(&mut self, args: &[&str], now: Time) -> Option<String> {
+    /// Reads a key, whether or not its slot is served.
+    pub fn peek(&mut self, number: u8, now: Time) -> Value {
+        self.read(number, now).unwrap_or_else(|| {
+            let served = self.engine.served_slots().clone();
+            self.engine.set_served_slots(&Slots::all());
+            let value = self.read(number, now);
+            self.engine.set_served_slots(&served);
+            value.expect("every slot was served")
+        })
+    }
+
+    /// Whether a key is stored. Unlike a read, this does not protect it from eviction.
+    pub fn contains(&self, number: u8) -> bool {
+        let names = self.engine.keys_in_slot(slot_of(number), usize::MAX);
+        names.iter().any(|name| name == name_of(number).as_bytes())
+    }
+
+    fn run(&mut self, args: &[&str], now: Time) -> Option<Vec<u8>> {
         let mut session = Session::new(1);
         session.readonly = true;
-        let (mut out, now) = (Vec::new(), self.wall(now));
-        let request = Request::of(args);
-        let outcome = self
-            .engine
-            .execute(&mut session, request.args(), now, &mut out);
-        let reply = String::from_utf8_lossy(&out).into_owned();
+        let (outcome, reply) = execute(&mut self.data(now), &mut session, &Request::of(args));
         // Lists are refused until the node has learnt the feature level.
-        if reply.starts_with("-TRYAGAIN") && !self.engine.has_level_2() {
+        if reply.starts_with(b"-TRYAGAIN") && !self.engine.has_level_2() {
             return None;
         }
         assert!(
-            !reply.starts_with('-'),
-            "unexpected reply to {args:?}: {reply}"
+            !reply.starts_with(b"-"),
+            "unexpected reply to {args:?}: {}",
+            reply.escape_ascii()
         );
         matches!(outcome, Outcome::Done).then_some(reply)
     }

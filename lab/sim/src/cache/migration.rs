@@ -1,0 +1,76 @@
+//! Checks a slot migration from the request for its commit on, because the commit can then happen
+//! at any time.
+
+use quorate_cache_core::aof::Provenance;
+use quorate_cache_core::cluster::{Acknowledge, Command, Role};
+
+use super::state::World;
+use super::store::{keys_in, slot_of};
+
+impl World {
+    /// Checks that the target and its in-sync replicas have exactly the source's keys.
+    pub(super) fn check_imported(&mut self, source: usize, shard: u32) {
+        let now = self.now();
+        let shards = &self.kind.map.shards;
+        let oracle = &self.kind.oracle;
+        let migration = shards[shard as usize]
+            .migration
+            .as_ref()
+            .expect("the request is current");
+        let target = &shards[migration.to as usize];
+        let store = &mut self.nodes[source]
+            .process
+            .as_mut()
+            .expect("the source runs")
+            .store;
+        let originals: Vec<_> = keys_in(&migration.slots)
+            .map(|key| (key, store.peek(key, now)))
+            .collect();
+        // With `Primary`, a replica may join the in-sync set before it has caught up.
+        let has_waited = self.kind.parameters.settings.acknowledge == Acknowledge::Replica
+            || oracle.target_revisions[&migration.id] == target.revision;
+        for process in self.nodes.iter_mut().flat_map(|it| &mut it.process) {
+            let id = process.node.id();
+            let is_primary = target.primary.as_ref() == Some(id);
+            if !(is_primary || has_waited && target.has_in_sync(id) && process.node.is_complete()) {
+                continue;
+            }
+            for &(key, original) in &originals {
+                let copy = process.store.peek(key, now);
+                assert!(
+                    oracle.is_copy(key, copy, original, now),
+                    "migration: {id} has {copy:?} of key {key}, and the source {original:?}"
+                );
+            }
+            if let Some(log) = process.log.as_ref().filter(|_| is_primary) {
+                assert!(
+                    matches!(log.synced.provenance, Provenance::Shard { offset, .. } if offset >= process.imported_offset),
+                    "migration: {id} has not synced the imported keys"
+                );
+            }
+        }
+        self.counters.add("imports compared with their source");
+    }
+
+    /// Checks that a current primary serves no slot that another shard owns or could get now.
+    pub(super) fn check_served_slots(&self, at: usize) {
+        let process = self.nodes[at].process.as_ref().expect("the node runs");
+        let Role::Primary { shard: own, epoch } = process.node.role() else {
+            return;
+        };
+        let Some(state) = self.kind.map.shard(own).filter(|it| it.epoch == epoch) else {
+            return;
+        };
+        let finishes = |command: &Command| matches!(command, Command::FinishMigration { shard, .. } if *shard == own);
+        let leaving = state
+            .migration
+            .as_ref()
+            .filter(|_| self.kind.oracle.requested.iter().any(finishes));
+        for slot in keys_in(process.store.engine.served_slots()).map(slot_of) {
+            assert!(
+                state.slots.contains(slot) && leaving.is_none_or(|it| !it.slots.contains(slot)),
+                "one primary: n-{at} serves slot {slot}, which another shard may own"
+            );
+        }
+    }
+}
