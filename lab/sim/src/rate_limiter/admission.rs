@@ -67,8 +67,7 @@ impl World {
         if self.has_joined(at) {
             self.after_on(0, at, Event::Acquire { at });
         }
-        let pause = self.rng.u64(..2 * self.kind.parameters.think_time);
-        self.after(pause, Event::Client);
+        self.schedule_client();
     }
 
     pub(super) fn acquire_permit(&mut self, at: usize) {

@@ -40,7 +40,7 @@ pub struct AdmissionMember {
 impl Admission {
     /// Returns `None` for a seed that simulates rate limits.
     pub fn draw(mut rng: Rng) -> Option<Self> {
-        let max = rng.u32(2..40);
+        let max = rng.u32(1..40);
         let spec = ProtectedService {
             name: format!("s{}", rng.u8(..)),
             concurrency: Concurrency {

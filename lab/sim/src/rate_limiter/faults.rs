@@ -72,7 +72,7 @@ impl World {
     /// Raises or lowers the limits per user and per day. Their counters must keep their usage.
     fn edit_limits(&mut self, _: usize) {
         let [_, user, day] = &mut self.kind.parameters.limits;
-        (*user, *day) = (self.rng.u32(2..20), self.rng.u32(10..80));
+        (*user, *day) = (self.rng.u32(1..20), self.rng.u32(1..300));
         self.kind.rules = self.kind.parameters.rules();
         self.counters.add("limits edited");
     }

@@ -6,12 +6,16 @@ use std::sync::Arc;
 use quorate_rate_limiter_core::{Checkpoint, DecisionMode, Sharing};
 
 use super::state::{Event, World};
+use crate::harness::Phase;
 use crate::queue::ms;
 
 impl World {
     pub(super) fn begin_full_restart(&mut self) {
         // Leased hits count as used only until they are returned.
-        if self.kind.parameters.sharing == Sharing::Lease || self.kind.full_restart.ops.is_empty() {
+        if self.kind.parameters.sharing == Sharing::Lease
+            || self.kind.full_restart.ops.is_empty()
+            || self.rng.bool()
+        {
             return;
         }
         self.kind.full_restart.remaining = self.remaining_hits();
@@ -74,11 +78,21 @@ impl World {
 
     pub(super) fn write_checkpoint(&mut self, at: usize) {
         let (time, file) = (self.time(at), self.checkpoint(at));
-        if let Some(process) = &mut self.nodes[at].process {
-            self.kind.oracle.on_checkpoint(process.id());
+        let node = &mut self.nodes[at];
+        if let Some(process) = &mut node.process {
             let chunk = (time, process.counters.snapshot(0..usize::MAX, time));
-            file.write([chunk].into_iter())
-                .expect("the disk has no faults");
+            let is_full =
+                self.kind.parameters.full_disks && self.phase == Phase::Faults && self.rng.bool();
+            node.disk
+                .fs
+                .fail_after(is_full.then(|| self.rng.u64(..100)));
+            if let Err(error) = file.write([chunk].into_iter()) {
+                assert!(is_full, "checkpoint: {error}");
+                self.counters.add("checkpoints failed");
+            } else {
+                self.kind.oracle.on_checkpoint(process.id());
+            }
+            node.disk.free_space();
         }
     }
 }

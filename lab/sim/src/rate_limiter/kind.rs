@@ -1,41 +1,35 @@
 //! Connects the RateLimiter to the simulation harness: its events, its clients, and the check that it recovers after the faults.
 
-use std::collections::BTreeSet;
-
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata;
 use quorate_rate_limiter_core::admission::PeerMessage;
 use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
 use quorate_rate_limiter_core::ring::{
-    DecideResponse, Machine, ProcessId, Ring, is_replicated_key,
+    DecideResponse, Machine, ProcessId, Ring, SLOTS, is_replicated_key,
 };
 use quorate_rate_limiter_core::{Action, Algorithm, Descriptor, Micros};
 
 use super::admission_state::Admission;
 use super::faults::nemesis;
 use super::oracle::{Oracle, UsageInFlight};
-use super::parameters::{DOMAINS, Parameters};
+use super::parameters::{MAX_DRIFT, Parameters};
 use super::process::{Process, Request};
 use super::state::{
     BEGIN, Event, Frame, FullRestart, HANDOVER, LEASE, RESERVATION, RateLimiter, World,
 };
 use crate::harness::{
-    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase,
+    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Phase, draw_raft_limits,
 };
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
 
 /// The largest offset between wall clocks.
 const MAX_CLOCK_OFFSET: Time = 2 * 3_600_000_000;
-/// How much faster or slower than true time a clock may run, in millionths.
-const MAX_DRIFT: u64 = 24_000;
 /// How long recovery may take after the last fault.
 const RECOVERY_TIMEOUT: Time = ms(15_000);
 /// The cluster has recovered once no member has used local fallback for this long.
 const QUIET_PERIOD: Time = ms(1000);
-/// The ownership of this many shard keys is checked at every request.
-const MAX_SHARD_KEYS: usize = 40;
 
 impl Kind for RateLimiter {
     const NAME: &str = "limits";
@@ -43,6 +37,8 @@ impl Kind for RateLimiter {
         "short buckets checked after a change of owner",
         "short window counters checked after a change of owner",
         "limits edited",
+        "slow clusters",
+        "checkpoints failed",
         "admitted on a leased share",
         "admitted without a share",
         "requests shed",
@@ -129,7 +125,8 @@ impl Kind for RateLimiter {
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let parameters = Parameters::draw(shape, rng);
-        let admission = Admission::draw(rng.clone().fork());
+        let admission =
+            Admission::draw(rng.fork()).filter(|it| !it.has_regions || parameters.latency == 0);
         let mut nemesis = nemesis(&parameters);
         if admission.as_ref().is_some_and(|it| it.has_regions) {
             nemesis.faults.push((6, true, World::cut_off_region));
@@ -157,8 +154,8 @@ impl Kind for RateLimiter {
             rules: parameters.rules(),
             admission,
             ring: Ring::default(),
-            shard_keys: BTreeSet::new(),
-            oracle: Oracle::new(parameters.is_exact(), parameters.has_room()),
+            old_rings: Vec::new(),
+            oracle: Oracle::new(parameters.has_room(), parameters.has_room()),
             last_number: 0,
             plan_limits: Vec::new(),
             full_restart: FullRestart::default(),
@@ -176,10 +173,14 @@ impl Kind for RateLimiter {
         config.election_timeout = production.election_timeout;
         config.heartbeat_interval = production.heartbeat_interval;
         config.request_timeout = production.request_timeout;
+        if self.plan_limits.is_empty() {
+            draw_raft_limits(config);
+        }
     }
 
     fn begin(world: &mut World) {
         if !world.is_scripted() {
+            world.slow_down(world.kind.parameters.latency);
             world.after(BEGIN, Event::StartClients);
         }
     }
@@ -349,8 +350,7 @@ impl World {
             return self.admission_client();
         }
         let at = self.rng.usize(..self.nodes.len());
-        // Daily counters would soon fill a small table.
-        let domains = &DOMAINS[usize::from(!self.kind.parameters.has_room())..];
+        let domains = &self.kind.parameters.domains;
         let domain = domains[self.rng.usize(..domains.len())];
         let now = self.now();
         let tenant = self
@@ -369,17 +369,14 @@ impl World {
         };
         let mut ops = Vec::new();
         self.kind.rules.append_ops(0, &descriptor, &mut ops);
+        for op in &mut ops {
+            let slot = op.shard_key % u64::from(SLOTS);
+            op.shard_key -= slot - slot % u64::from(self.kind.parameters.slots);
+        }
         for op in ops.iter().filter(|op| is_replicated_key(op.key)) {
             self.kind.full_restart.ops.insert(op.key, op.clone());
         }
-        if self.kind.shard_keys.len() < MAX_SHARD_KEYS {
-            self.kind
-                .shard_keys
-                .extend(ops.iter().map(|op| op.shard_key));
-        }
-        for shard_key in &self.kind.shard_keys {
-            self.check_single_owner(*shard_key);
-        }
+
         if self.has_joined(at) {
             let request = Request {
                 ops,
@@ -388,7 +385,13 @@ impl World {
             };
             self.after_on(0, at, Event::Request { at, request });
         }
-        let pause = self.rng.u64(..2 * self.kind.parameters.think_time);
+        self.schedule_client();
+    }
+
+    /// Recovery takes seconds, in which fewer requests suffice.
+    pub(super) fn schedule_client(&mut self) {
+        let scale = if self.phase == Phase::Faults { 2 } else { 5 };
+        let pause = self.rng.u64(..scale * self.kind.parameters.think_time);
         self.after(pause, Event::Client);
     }
 

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use quorate_rate_limiter_core::ring::{Ring, is_replicated_key};
+use quorate_rate_limiter_core::ring::{ProcessId, Ring, is_replicated_key};
 use quorate_rate_limiter_core::{CounterOp, Micros, OnPartition, OpResult, Source};
 
 use super::algorithms::is_approximate;
@@ -19,6 +19,9 @@ const HANDOVER_TIME: Time = ms(10);
 pub struct LossChecker {
     /// The time and cost of each allowed request, by counter.
     taken: BTreeMap<u128, Vec<(Time, u32)>>,
+    /// By member and counter: the shard keys of those that it has owned ever since they were known
+    /// to be complete. No fault elsewhere may put them in doubt.
+    complete: BTreeMap<(u64, u128), u64>,
     /// Whether any fault has occurred that can lose usage.
     is_loss_possible: bool,
     /// When the handovers of the last ring change are complete.
@@ -42,6 +45,26 @@ impl LossChecker {
     /// Records that a member has seen a newer ring. A slow Raft group can delay that beyond `SETTLE_TIME`.
     pub fn seen(&mut self, now: Time) {
         self.settled_at = self.settled_at.max(now + HANDOVER_TIME);
+    }
+
+    /// Records that the selected shard keys may have moved to or from a member.
+    pub fn allow_doubt(&mut self, id: &ProcessId, has_moved: impl Fn(u64) -> bool) {
+        self.complete
+            .retain(|(owner, _), shard_key| *owner != id.incarnation || !has_moved(*shard_key));
+    }
+
+    /// Checks that a counter that has stayed with its owner does not fall into doubt.
+    pub fn check_unmoved(&mut self, id: &ProcessId, op: &CounterOp, is_in_doubt: bool) {
+        let key = (id.incarnation, op.key);
+        if is_in_doubt {
+            assert!(
+                !self.complete.contains_key(&key),
+                "doubt: a counter is in doubt although it has stayed with {}",
+                id.name
+            );
+        } else {
+            self.complete.insert(key, op.shard_key);
+        }
     }
 
     /// Checks that a result is in doubt only if a loss is possible.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use quorate_rate_limiter_core::lease::LeaseRequest;
 use quorate_rate_limiter_core::notification::{Message, Notification};
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
-use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring};
+use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring, SLOTS};
 use quorate_rate_limiter_core::{
     CounterOp, Counters, DecisionMode, LEASE_EXPIRY, OnPartition, OpResult, Sharing, Source, Usage,
     decide_local_fallback,
@@ -156,6 +156,7 @@ impl World {
             len <= self.kind.parameters.max_counters,
             "memory: {len} counters"
         );
+        self.check_owner(at, &ring, ops[0].shard_key);
         let details = (ring.version, mode, ops, &decision);
         self.kind
             .oracle
@@ -180,19 +181,6 @@ impl World {
         assert!(
             result.is_ok() && restored.snapshot(0..usize::MAX, time) == checkpoint,
             "checkpoint: n-{at} would restore other counters"
-        );
-    }
-
-    /// Checks that at most one member may decide on a shard key, whether or not requests arrive.
-    pub(super) fn check_single_owner(&self, shard_key: u64) {
-        let decides = |at: &usize| {
-            let process = self.nodes[*at].process.as_ref();
-            process.is_some_and(|it| it.ownership().may_decide(shard_key, self.clock(*at)))
-        };
-        let owners: Vec<_> = (0..self.nodes.len()).filter(decides).collect();
-        assert!(
-            owners.len() < 2,
-            "one owner: members {owners:?} own the same counter"
         );
     }
 
@@ -225,7 +213,7 @@ impl World {
             let ring = Some(&ring).filter(|_| self.kind.parameters.has_room());
             self.kind
                 .oracle
-                .on_gossip_allowed(id, ring, (op, has_heard, members), now);
+                .on_gossip_allowed(id, ring, (op, op_result, members), now);
             self.trace.event(now, &[4, at as u64], || {
                 format!("{} allows a request by gossip", id.name)
             });
@@ -299,6 +287,10 @@ impl World {
             given.clear();
             self.kind.oracle.losses.allow_loss();
         }
+        process.handed_over_version = change.after().version;
+        self.kind.oracle.losses.allow_doubt(&id, |shard_key| {
+            change.after().owner(shard_key) != Some(id.name.as_str())
+        });
         let must_read = process.membership.on_handover_done(&change);
         self.counters
             .add_many("counters handed over", chunks.len() as u32);
@@ -376,6 +368,7 @@ impl World {
         for (name, gossip_messages) in gossip_messages {
             self.send_lossy(at, &name, &Notification::Gossip(gossip_messages));
         }
+        self.check_takeovers(at);
         self.after_on(TICK_INTERVAL, at, Event::Tick { at });
     }
 
@@ -426,6 +419,9 @@ impl World {
                     "lease: a holder reports other hits than it spent"
                 );
                 process.counters.return_lease(number, spent, time);
+                self.kind
+                    .oracle
+                    .on_lease_returned(process.id(), number, spent, now);
             }
             Message::Notification(Notification::LeaseRequest(
                 from,
@@ -474,7 +470,10 @@ impl World {
                 process.leases.on_grant(number, key, leased, time);
             }
             Message::Notification(Notification::Gossip(gossip_messages)) => {
-                for amount in process.gossip.receive(gossip_messages) {
+                let new = self.kind.oracle.on_gossip(process.id(), &gossip_messages);
+                let amounts = process.gossip.receive(gossip_messages);
+                assert!(amounts.len() <= new, "gossip: n-{at} counts a batch twice");
+                for amount in amounts {
                     process.counters.add_usage(&amount, time);
                 }
             }
@@ -488,7 +487,19 @@ impl World {
                 process
                     .losses
                     .on_completion_notice(version, &completion, clock);
-                if process.membership.on_ring_ack(id, version, clock) {
+                self.kind
+                    .oracle
+                    .losses
+                    .allow_doubt(process.id(), |shard_key| {
+                        completion
+                            .slots
+                            .iter()
+                            .any(|(slot, _)| u64::from(*slot) == shard_key % u64::from(SLOTS))
+                    });
+                process.ring_acks.insert(id.incarnation, version);
+                let must_read = process.membership.on_ring_ack(id, version, clock);
+                self.check_takeovers(at);
+                if must_read {
                     self.controller_event(at, ControllerEvent::ReadNow);
                 }
             }

@@ -36,6 +36,7 @@ impl MetadataKind for RateLimiter {
             Output::MemberCount(members) => {
                 process.membership.on_member_count(members);
                 // A read follows.
+                process.read_started = clock;
                 if world
                     .kind
                     .evict_during_read
@@ -49,7 +50,13 @@ impl MetadataKind for RateLimiter {
                 metadata,
                 read_started,
                 ..
-            } => world.sync(at, &metadata.ring, read_started),
+            } => {
+                assert!(
+                    read_started <= process.read_started,
+                    "one owner: n-{at} dates its lease after the start of its read"
+                );
+                world.sync(at, &metadata.ring, read_started);
+            }
             Output::Ring(ring, read_started) => world.on_ring(at, &ring, Some(read_started)),
             Output::ReadFailed => {
                 process.membership.on_read_failed(clock);
@@ -82,11 +89,17 @@ impl World {
             commands: Vec::from_iter(membership.next_command(ring, clock)),
             stable_version: membership.stable_version(clock),
         };
+        let is_handed_over = process.handed_over_version == membership.version();
         if !membership.has_left() {
             return self.controller_event(at, synced);
         }
         if ring.members.keys().all(|name| *name == process.id().name) {
             self.kind.oracle.losses.allow_loss();
+        } else {
+            assert!(
+                is_handed_over && !ring.has(process.id()),
+                "hand-over: n-{at} exits before it has left the ring and sent its counters"
+            );
         }
         self.stop_member(at);
     }
@@ -112,10 +125,18 @@ impl World {
         process
             .membership
             .on_ring(ring.clone(), read_started, &mut process.losses, clock);
+        process.last_read = process.last_read.max(read_started.unwrap_or_default());
+        self.check_lease_end(at);
         if before.version == ring.version {
             return;
         }
-        self.kind.oracle.losses.seen(now);
+        self.check_takeovers(at);
+        let losses = &mut self.kind.oracle.losses;
+        losses.seen(now + self.kind.parameters.latency);
+        let is_next = before.version + 1 == ring.version && ring.has(&id);
+        losses.allow_doubt(&id, |shard_key| {
+            !is_next || ring.owner(shard_key) != Some(id.name.as_str())
+        });
         self.trace.event(now, &[1, at as u64, ring.version], || {
             format!("{} sees {ring:?}", id.name)
         });
@@ -143,9 +164,16 @@ impl World {
         let process = processes.find(|it| command == Command::Leave(it.id().clone()));
         let is_eviction =
             matches!(command, Command::Leave(_)) && process.is_none_or(|it| !it.is_leaving);
+        let before = self.kind.ring.clone();
         if !self.kind.ring.apply(command.clone()) {
             return;
         }
+        self.kind.old_rings.push((before, now));
+        self.check_late_commands();
+        assert!(
+            self.kind.parameters.latency == 0 || !is_eviction || process.is_none(),
+            "liveness: {command:?} evicts a member that is only slow"
+        );
         self.counters.add("ring changes");
         self.counters
             .add_if("running members evicted", is_eviction && process.is_some());

@@ -12,6 +12,7 @@
 //! | `two_phase` | requests whose counters have several owners |
 //! | `faults` | the faults, and which of them can lose usage |
 //! | `oracle` | checks each member's decisions against the usage it knows of |
+//! | `ownership` | checks that a counter has one active owner |
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
 //! | `full_restart` | checks that checkpoints survive a restart of all members |
@@ -28,6 +29,7 @@ mod losses;
 mod member;
 mod membership;
 mod oracle;
+mod ownership;
 mod parameters;
 mod plan;
 mod process;

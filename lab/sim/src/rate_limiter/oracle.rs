@@ -5,12 +5,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use quorate_rate_limiter_core::gossip::MAX_LAG;
+use quorate_rate_limiter_core::gossip::{GossipMessage, MAX_LAG};
 use quorate_rate_limiter_core::ring::{
     ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
 };
 use quorate_rate_limiter_core::{
-    CounterOp, Decision, DecisionMode, LEASE_DURATION, Micros, OnPartition, Sharing, Source, Usage,
+    CounterOp, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY, Micros, OnPartition, OpResult,
+    Source, Usage,
 };
 
 use super::algorithms::{DRIFT_PERCENT, RetryChecker, is_approximate, max_hits};
@@ -51,6 +52,17 @@ impl KnownUsage {
     }
 }
 
+/// A quota lease as its owner must account for it.
+#[derive(Debug)]
+struct Grant {
+    owner: u64,
+    number: u64,
+    at: Time,
+    /// The granted hits, or the spent ones after a return in time.
+    count: u32,
+    is_returned: bool,
+}
+
 /// The usage that a message carries between members, by counter.
 pub type UsageInFlight = Vec<(u128, KnownUsage)>;
 
@@ -62,6 +74,10 @@ pub struct Oracle {
     number: u64,
     /// By member and counter.
     known: BTreeMap<(u64, u128), KnownUsage>,
+    /// By counter.
+    grants: BTreeMap<u128, Vec<Grant>>,
+    /// By recipient and sender: the latest gossip batch that was delivered.
+    gossip_batches: BTreeMap<(u64, u64), u64>,
     /// When each lease was first granted.
     granted_at: BTreeMap<u64, Time>,
     /// The hits of each lease. A duplicated request can be granted again, and the holder takes one of the grants.
@@ -91,7 +107,7 @@ fn windows(op: &CounterOp) -> (Micros, Micros) {
 }
 
 impl Oracle {
-    /// `is_exact`: owners never refuse early, since there are no quota leases and the sliding logs never reach their entry limit.
+    /// `is_exact`: early refusals are checked. The sliding logs must not reach their entry limit.
     /// `has_room`: the counter table fits every key.
     pub fn new(is_exact: bool, has_room: bool) -> Self {
         Self {
@@ -145,12 +161,14 @@ impl Oracle {
             let known = &self.known[&usage_key];
             self.losses.check_doubt(result);
             let is_in_doubt = matches!(result.source, Source::InDoubt(_));
-            // The oracle tracks an owner's usage exactly only without leases and overflow.
-            if !is_in_doubt && self.has_room && op.sharing == Sharing::Owner {
+            self.losses.check_unmoved(id, op, is_in_doubt);
+            // The oracle does not know which counters a full table has dropped.
+            if !is_in_doubt && self.has_room {
                 let count = self.count(known, now, shortest);
                 self.losses.check_complete(op.key, count, shortest, now);
-                // A reservation can be released at any time, so these results predict nothing.
+                // Reserved and leased hits can return at any time, so their results predict nothing.
                 if is_approximate(op)
+                    && !self.grants.contains_key(&op.key)
                     && self.reservations.reserved(id.incarnation, op.key, now) == 0
                     && mode == DecisionMode::Decide
                 {
@@ -169,6 +187,12 @@ impl Oracle {
             counters.add_if("allowed in doubt", is_in_doubt && is_allowed);
             counters.add_if("refused in doubt", is_in_doubt && !result.is_within_limit);
             let limit = op.quota.limit;
+            let consumed = if is_allowed && mode.consumes() {
+                op.cost
+            } else {
+                0
+            };
+            self.check_remaining((id, members), op, result, consumed, now);
             if is_allowed {
                 let count = self.count(known, now, shortest) + op.cost;
                 assert!(
@@ -185,26 +209,113 @@ impl Oracle {
                 let known = self.known.entry(usage_key).or_default();
                 known.taken.insert(number, taken);
                 known.is_replicated = false;
-            } else if !result.is_within_limit && self.is_exact {
-                let late = if known.is_inherited {
-                    MAX_HANDOVER_DELAY
-                } else {
-                    0
-                };
-                let held = self.reservations.reserved(id.incarnation, op.key, now);
-                let count = self.count(known, now, longest + late) + held + op.cost;
-                let reserved = match op.on_partition {
-                    OnPartition::Local if is_in_doubt => limit / members * (members - 1),
-                    OnPartition::Deny if is_in_doubt => limit,
-                    _ => 0,
-                };
-                assert!(
-                    count + reserved > limit,
-                    "atomic: {} refused request {count} of {limit}",
-                    id.name
-                );
             }
         }
+    }
+
+    /// Checks the hits that an owner says are left, from both sides. A miscount thus shows at the
+    /// next request, and not only when the counter reaches its limit.
+    fn check_remaining(
+        &self,
+        (id, members): (&ProcessId, u32),
+        op: &CounterOp,
+        result: &OpResult,
+        consumed: u32,
+        now: Time,
+    ) {
+        let known = &self.known[&(id.incarnation, op.key)];
+        let grants = self.grants.get(&op.key).map_or(&[][..], Vec::as_slice);
+        let (shortest, longest) = windows(op);
+        let limit = op.quota.limit;
+        let available = result.remaining + consumed;
+        let is_open = |it: &&Grant| {
+            it.owner == id.incarnation
+                && !it.is_returned
+                && now < it.at + LEASE_DURATION
+                && known.leases.contains(&it.number)
+                && !known.is_inherited
+        };
+        let unspent: u32 = grants
+            .iter()
+            .filter(is_open)
+            .map(|it| it.count.saturating_sub(self.spent_from(it.number)))
+            .sum();
+        let used = self.count(known, now, shortest) + unspent;
+        assert!(
+            available <= max_hits(op, limit, known.handovers).saturating_sub(used),
+            "bound: {} has {available} left of {:?}, of which {used} are used or lent",
+            id.name,
+            op.quota
+        );
+
+        // Each handover counts a lease again.
+        if !self.is_exact || known.is_inherited && !grants.is_empty() {
+            return;
+        }
+        let late = if known.is_inherited {
+            MAX_HANDOVER_DELAY
+        } else {
+            0
+        };
+        let length = longest * (1 + u64::from(is_approximate(op))) + late;
+        // A paused owner counts an expired lease only when it resumes.
+        let lent = grants
+            .iter()
+            .filter(|it| now < it.at + LEASE_EXPIRY + MAX_HANDOVER_DELAY + length);
+        let count = sum(known.taken.values(), now, length)
+            + lent.map(|it| it.count).sum::<u32>()
+            + self.reservations.reserved(id.incarnation, op.key, now);
+        let withheld = match (result.source, op.on_partition) {
+            (Source::InDoubt(_), OnPartition::Local) => limit / members * (members - 1),
+            (Source::InDoubt(_), OnPartition::Deny) => limit,
+            _ => 0,
+        };
+        assert!(
+            result.is_within_limit || available < op.cost,
+            "atomic: {} refused request {count} of {limit}",
+            id.name
+        );
+        assert!(
+            available + count + withheld >= limit,
+            "early refusal: {} has {available} left of {:?}, of which at most {count} are used",
+            id.name,
+            op.quota
+        );
+    }
+
+    /// A lease's return has reached a member.
+    pub fn on_lease_returned(&mut self, id: &ProcessId, number: u64, spent: u32, now: Time) {
+        for grant in self
+            .grants
+            .values_mut()
+            .flatten()
+            .filter(|it| it.number == number && it.owner == id.incarnation)
+        {
+            grant.is_returned = true;
+            if now < grant.at + LEASE_EXPIRY * (100 - DRIFT_PERCENT) / 100 {
+                grant.count = grant.count.min(spent);
+            }
+        }
+    }
+
+    /// Gossip has reached a member. Returns how many of its amounts are new to that member.
+    pub fn on_gossip(&mut self, id: &ProcessId, message: &GossipMessage) -> usize {
+        let pair = (id.incarnation, message.from.incarnation);
+        if !self.peers_since.contains_key(&pair) {
+            return 0;
+        }
+        let latest = self.gossip_batches.entry(pair).or_default();
+        let new = message
+            .batches
+            .iter()
+            .filter(|(number, _)| *number > *latest);
+        let count = new.map(|(_, amounts)| amounts.len()).sum();
+        *latest = message
+            .batches
+            .last()
+            .map_or(0, |(number, _)| *number)
+            .max(*latest);
+        count
     }
 
     /// A two-phase request has finished.
@@ -222,6 +333,13 @@ impl Oracle {
         let count = self.granted.entry(number).or_default();
         *count = granted.count.max(*count);
         self.granted_at.entry(number).or_insert(now);
+        self.grants.entry(granted.key).or_default().push(Grant {
+            owner: id.incarnation,
+            number,
+            at: now,
+            count: granted.count,
+            is_returned: false,
+        });
         let known = self.known.entry((id.incarnation, granted.key)).or_default();
         known.shard_key = granted.shard_key;
         known.leases.insert(number);
@@ -399,19 +517,31 @@ impl Oracle {
         let is_there = |other: &u64| ring.members.values().any(|it| it == other);
         self.peers_since
             .retain(|(process, other), _| *process != own || is_there(other));
+        self.gossip_batches
+            .retain(|pair, _| self.peers_since.contains_key(pair));
         for other in ring.members.values().filter(|other| **other != own) {
             self.peers_since.entry((own, *other)).or_insert(now);
         }
     }
 
-    /// Checks a request allowed on a gossip counter: against the limit if `has_heard`, and otherwise against 1/N of it.
+    /// Checks a request allowed on a gossip counter: against the limit, or by its `onPartition`.
     pub fn on_gossip_allowed(
         &mut self,
         id: &ProcessId,
         ring: Option<&Arc<Ring>>,
-        (op, has_heard, members): (&CounterOp, bool, u32),
+        (op, result, members): (&CounterOp, &OpResult, u32),
         now: Time,
     ) {
+        let has_heard = result.source != Source::LocalFallback;
+        let lag = match result.source {
+            Source::Gossip(lag) => lag,
+            _ => MAX_LAG,
+        };
+        assert!(
+            lag <= MAX_LAG && (has_heard || op.on_partition != OnPartition::Deny),
+            "onPartition: {} allowed a request without recent gossip",
+            id.name
+        );
         let (own, length) = (id.incarnation, windows(op).0);
         let taken = self.gossip_usage.entry(op.key).or_default();
         taken.retain(|(_, at, _)| at + length > now);
@@ -420,7 +550,7 @@ impl Oracle {
             Some(both[0]?.max(both[1]?))
         };
         // A peer that is not partitioned has reported all usage older than this.
-        let until = now.saturating_sub(MAX_LAG * (100 + DRIFT_PERCENT) / 100);
+        let until = now.saturating_sub(1 + lag * (100 + DRIFT_PERCENT) / 100);
         let is_known = |(by, at, _): &&(u64, Time, u32)| match *by == own {
             true => true,
             false => {
@@ -446,7 +576,7 @@ impl Oracle {
             (count, max)
         };
         assert!(
-            count <= max,
+            count + result.remaining <= max,
             "bound: {} knew of {count} of {max} in a window, and still allowed the request",
             id.name
         );

@@ -6,11 +6,13 @@ use quorate_rate_limiter_core::{
     Algorithm, Effect, OnPartition, Quota, Rule, Rules, Sharing, Unit, Window,
 };
 
-use crate::harness::{DataShape, FaultRates};
+use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
 
+/// How much faster or slower than true time a clock may run, in millionths.
+pub const MAX_DRIFT: u64 = 24_000;
 /// The rule domains. Each request uses one.
-pub const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
+const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
 const ALGORITHMS: [Algorithm; 5] = [
     Algorithm::TokenBucket,
     Algorithm::LeakyBucket,
@@ -26,6 +28,14 @@ pub struct Parameters {
     pub members: usize,
     /// How many of them run the Raft group.
     pub voters: usize,
+    /// The number of slots that the counters are in. A ring change visits each.
+    pub slots: u16,
+    /// The domains that requests use.
+    pub domains: Vec<&'static str>,
+    /// Unless it is 0, all links and disks are this slow, and nothing fails.
+    pub latency: Time,
+    /// Whether the disk fills up during some checkpoints.
+    pub full_disks: bool,
     /// The capacity of each member's counter table.
     pub max_counters: usize,
     /// The number of distinct values of each descriptor key.
@@ -71,23 +81,41 @@ impl Parameters {
         // A small table has fewer counters than there are keys.
         let is_small = rng.u8(..4) == 0;
         let has_churn = rng.u8(..4) < if is_small { 3 } else { 1 };
-        let mut some = || rng.bool();
-        let (partitions, one_way, crashes) = (some(), some(), some());
-        let (restarts, pauses, false_evictions) = (some(), some(), some());
-        let (members, voters) = match rng.u8(..8) {
+        let is_slow = rng.u8(..16) == 0;
+        let mix = if is_slow {
+            FaultMix::NONE
+        } else {
+            FaultMix::draw(rng)
+        };
+        // Daily counters would soon fill a small table.
+        let mut domains = DOMAINS[usize::from(is_small)..].to_vec();
+        rng.shuffle(&mut domains);
+        domains.truncate(draw_size(rng, DOMAINS.len()));
+        let (members, voters) = match rng.u8(..16) {
             0 => (5, 5),
             1 | 2 => (5, 3),
+            3..8 => (rng.usize(2..=4), 1),
             _ => (3, 3),
         };
         let sharing = match rng.bool() {
             true => Sharing::Owner,
             false => Sharing::Lease,
         };
-        let user = rng.u32(2..20);
+        // An owner lends only a small part of what is left.
+        let scale = if sharing == Sharing::Lease {
+            rng.u32(1..6)
+        } else {
+            1
+        };
+        let user = scale * rng.u32(1..20);
         Self {
             members,
             voters,
-            max_counters: if is_small { rng.usize(4..12) } else { 10_000 },
+            slots: 4 * draw_size(rng, 32) as u16,
+            domains,
+            latency: if is_slow { ms(rng.u64(5..30)) } else { 0 },
+            full_disks: mix.enables(rng),
+            max_counters: if is_small { rng.usize(1..12) } else { 10_000 },
             tenants: if shape.is_large && !is_small {
                 300
             } else if is_small || has_churn {
@@ -101,24 +129,27 @@ impl Parameters {
             on_partition: [OnPartition::Local, OnPartition::Deny, OnPartition::Allow]
                 [rng.usize(..3)],
             seconds: rng.u32(1..4),
-            limits: [user * rng.u32(1..4), user, rng.u32(10..80)],
-            faults_for: ms(rng.u64(4000..10_000)),
+            limits: [user * rng.u32(1..4), user, rng.u32(1..300)],
+            faults_for: draw_run_length(rng, ms(3000)),
             fault_interval: ms(rng.u64(100..1500)),
-            think_time: ms(rng.u64(2..12)),
+            think_time: ms(rng.u64(3..24)),
             network: FaultRates::draw(rng, 100, 60, 250),
-            raft_network: FaultRates::draw(rng, 30, 30, 50),
-            partitions,
-            one_way,
-            crashes,
-            restarts: restarts || is_small,
-            pauses,
-            false_evictions,
-            slow_group: rng.bool(),
+            raft_network: if is_slow {
+                FaultRates::default()
+            } else {
+                FaultRates::draw(rng, 30, 30, 50)
+            },
+            partitions: mix.enables(rng),
+            one_way: mix.enables(rng),
+            crashes: mix.enables(rng),
+            restarts: mix.enables(rng) || is_small || is_slow,
+            pauses: mix.enables(rng),
+            false_evictions: mix.enables(rng),
+            slow_group: mix.enables(rng),
             skew: rng.bool(),
             daily_algorithm: ALGORITHMS[rng.usize(..ALGORITHMS.len())],
-            // A draw from `rng` itself would change every seed in `planted.txt`.
             short_algorithm: *ALGORITHMS
-                .get(rng.clone().fork().usize(..16))
+                .get(rng.usize(..10))
                 .unwrap_or(&Algorithm::SlidingLog),
         }
     }
@@ -132,11 +163,6 @@ impl Parameters {
             Some(_) if rng.bool() => 0,
             Some(burst) => 1 + now / burst % (tenants - 1),
         }
-    }
-
-    /// Whether owners never refuse early: there are no quota leases, and the sliding logs never reach their entry limit.
-    pub fn is_exact(&self) -> bool {
-        self.sharing == Sharing::Owner && self.has_room()
     }
 
     /// Whether the table fits every key. If not, gossiped usage can be dropped.

@@ -5,6 +5,7 @@ use std::num::NonZeroU32;
 use anyhow::{Context, Result, ensure};
 use fastrand::Rng;
 use quorate_lab_plan::{FaultAction, Plan, WorkloadName};
+use quorate_rate_limiter_core::ring::SLOTS;
 use quorate_rate_limiter_core::{
     Action, Algorithm, CounterOp, Descriptor, Effect, OnPartition, OpResult, Quota, Rule, Rules,
     Sharing, Unit, Window,
@@ -39,6 +40,9 @@ impl Target for RateLimiter {
             .members = voters;
         (kind.parameters.members, kind.parameters.voters) = (members, voters);
         kind.admission = None;
+        kind.parameters.slots = SLOTS;
+        kind.parameters.latency = 0;
+        kind.parameters.full_disks = false;
         kind.parameters.max_counters = 10_000;
         // The check for early refusals assumes the small limits and short pauses of random seeds.
         kind.oracle = Oracle::new(false, true);
@@ -76,7 +80,7 @@ impl Target for RateLimiter {
             return world.respond(call.id, Response::Fail("the member is not ready".into()));
         }
         let ops = world.kind.ops_of(call.key);
-        world.check_single_owner(ops[0].shard_key);
+
         world.handle_request(
             at,
             Request {

@@ -58,6 +58,14 @@ pub struct Process {
     pub admission: Option<AdmissionMember>,
     /// The ring version of the last replication pass.
     pub replicated_version: u64,
+    /// The ring version of the last handover.
+    pub handed_over_version: u64,
+    /// When its own latest read of the ring started.
+    pub read_started: Duration,
+    /// When the latest successful read started.
+    pub last_read: Duration,
+    /// The latest ring version that each incarnation has acknowledged to it.
+    pub ring_acks: BTreeMap<u64, u64>,
     /// Whether it is shutting down gracefully.
     pub is_leaving: bool,
     /// On a non-voter, the number of its request to a voter.
@@ -96,12 +104,16 @@ impl Process {
                 parameters.voters,
                 clock,
             ))),
-            losses: LossTracker::new(id.clone()),
+            losses: LossTracker::with_slots(id.clone(), parameters.slots),
             counters,
             leases: LeaseCache::new(id.incarnation << 20),
             gossip: Gossip::new(id),
             admission: None,
             replicated_version: 0,
+            handed_over_version: 0,
+            read_started: clock,
+            last_read: Duration::ZERO,
+            ring_acks: BTreeMap::new(),
             is_leaving: false,
             awaited_response: None,
             forwarded: BTreeMap::new(),

@@ -1,6 +1,6 @@
 //! The state of a RateLimiter simulation, and its events.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::admission::Outcome;
 use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
@@ -30,8 +30,8 @@ pub struct RateLimiter {
     pub(super) plan_limits: Vec<(Rule, serde_json::Value)>,
     /// The committed ring.
     pub(super) ring: Ring,
-    /// The shard keys of the first counters.
-    pub(super) shard_keys: BTreeSet<u64>,
+    /// The earlier rings by version, each with the time at which it was replaced.
+    pub(super) old_rings: Vec<(Ring, Time)>,
     pub(super) oracle: Oracle,
     pub(super) full_restart: FullRestart,
     pub(super) last_number: u64,
