@@ -11,10 +11,13 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod, PodSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, Time};
 use k8s_openapi::jiff::Timestamp;
 use quorate_dry_run::FakeApi;
+use quorate_plan::testing::group::{FakeGroup, Id};
 use quorate_plan::{AnyKind, OWNER_UID};
-use serde_json::json;
+use quorate_statefulset_model::is_synced;
+use serde_json::{Value, json};
 
 use super::controller::Controller;
+use super::parameters::Parameters;
 use super::rollout::{FAULTY_SUFFIX, RequestStats};
 use super::user::User;
 use crate::counters::Counters;
@@ -71,6 +74,9 @@ pub(super) struct Cluster {
     pub collect_at: Option<i64>,
     /// When faults are injected and the user edits.
     pub faults: Range<i64>,
+    pub parameters: Parameters,
+    /// The pod that a fault hits in the next tick.
+    pub target: Option<String>,
     pub counters: Counters,
     /// The first violated invariant.
     pub violation: Option<String>,
@@ -93,6 +99,8 @@ impl Cluster {
             orphans: BTreeSet::new(),
             collect_at: None,
             faults: START..START,
+            parameters: Parameters::default(),
+            target: None,
             counters: Counters::default(),
             violation: None,
             print: false,
@@ -113,6 +121,30 @@ impl Cluster {
     /// Whether a fault with this probability per 1,000 happens now.
     pub fn chance(&mut self, per_mille: u32) -> bool {
         self.faults_allowed() && self.rng.u32(..1000) < per_mille
+    }
+
+    /// Sometimes aims a fault at the operator's step, and then often at the pod that carries it
+    /// out. This prolongs the faults, so that short runs also have some late in a rollout.
+    pub fn aim(&mut self, pod: Option<&str>) {
+        if self.parameters.aimed_faults > 0 && self.rng.u8(..4) == 0 {
+            self.parameters.aimed_faults -= 1;
+            self.faults.end = self.faults.end.max(self.now + 1000);
+            let pod = pod.filter(|_| self.rng.bool()).map(str::to_owned);
+            self.target = pod.or_else(|| self.any_pod());
+        }
+    }
+
+    /// Whether a slow group leaves its configuration entry uncommitted for this tick.
+    pub fn delays_commit(&mut self, group: &FakeGroup, alive: &BTreeSet<Id>) -> bool {
+        let ticks = self.parameters.commit_ticks;
+        let pending = group
+            .configuration()
+            .filter(|it| ticks > 1 && it.index > group.commit);
+        let is_delayed = pending.is_some_and(|it| it.is_quorum(|id| alive.contains(&id)))
+            && group.leader.is_some_and(|leader| alive.contains(&leader))
+            && self.rng.u32(..ticks) > 0;
+        self.counters.add_if("commit delayed", is_delayed);
+        is_delayed
     }
 
     /// Adds a line to the trace.
@@ -179,8 +211,29 @@ impl Cluster {
         pod.is_some_and(|pod| has_uid(&pod.metadata, uid))
     }
 
+    pub fn has_claim(&self, name: &str, uid: &str) -> bool {
+        let claim = self.api.claims.get(name);
+        claim.is_some_and(|claim| has_uid(&claim.metadata, uid))
+    }
+
+    /// An annotation of a pod's claim.
+    pub fn mark(&self, pod: &str, key: &str) -> Option<&str> {
+        let claim = self.api.claims.get(&format!("data-{pod}"))?;
+        claim
+            .metadata
+            .annotations
+            .as_ref()?
+            .get(key)
+            .map(String::as_str)
+    }
+
+    /// The victim of a fault.
     pub fn any_pod(&mut self) -> Option<String> {
-        self.rng.choice(self.api.pods.keys()).cloned()
+        let target = self
+            .target
+            .take()
+            .filter(|pod| self.api.pods.contains_key(pod));
+        target.or_else(|| self.rng.choice(self.api.pods.keys()).cloned())
     }
 
     /// The pod's process, if it runs.
@@ -231,16 +284,11 @@ impl Cluster {
     }
 }
 
-/// Picks an item with a probability proportional to its weight.
-pub(super) fn weighted<T: Copy>(rng: &mut Rng, items: &[(u32, T)]) -> T {
-    let mut roll = rng.u32(..items.iter().map(|(weight, _)| weight).sum::<u32>());
-    for (weight, item) in items {
-        if roll < *weight {
-            return *item;
-        }
-        roll -= weight;
-    }
-    unreachable!("the random number is below the total weight")
+/// The condition of this type in a status, or null.
+pub(super) fn condition_of<'s>(status: &'s Value, type_: &str) -> &'s Value {
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    let found = conditions.find(|condition| condition["type"] == type_);
+    found.unwrap_or(&Value::Null)
 }
 
 pub(super) fn has_uid(metadata: &ObjectMeta, uid: &str) -> bool {
@@ -279,4 +327,11 @@ pub(super) fn partition(set: &StatefulSet) -> i32 {
 
 pub(super) fn has_same_template(a: &StatefulSet, b: &StatefulSet) -> bool {
     a.spec.as_ref().map(|spec| &spec.template) == b.spec.as_ref().map(|spec| &spec.template)
+}
+
+/// The revision of a stored StatefulSet's template. A current status saves hashing it.
+pub(super) fn update_revision(api: &FakeApi, set: &StatefulSet) -> String {
+    let status = set.status.as_ref().filter(|_| is_synced(set));
+    let known = status.and_then(|status| status.update_revision.clone());
+    known.unwrap_or_else(|| api.update_revision(set))
 }

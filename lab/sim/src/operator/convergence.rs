@@ -4,7 +4,7 @@ use quorate_dry_run::set_of;
 use quorate_statefulset_model::{is_ready, is_terminating, revision_of};
 use serde_json::Value;
 
-use super::cluster::{Cluster, NAME, partition, pod_image, replicas};
+use super::cluster::{Cluster, NAME, condition_of, partition, pod_image, replicas};
 use super::members::Members;
 
 /// How long the cluster may take to converge after the faults end.
@@ -65,10 +65,7 @@ fn status_divergence(cluster: &Cluster) -> Option<String> {
 
 /// The resource's condition of this type, or null.
 pub(super) fn condition<'c>(cluster: &'c Cluster, type_: &str) -> &'c Value {
-    let conditions = cluster.api.resource["status"]["conditions"].as_array();
-    let mut conditions = conditions.into_iter().flatten();
-    let found = conditions.find(|condition| condition["type"] == type_);
-    found.unwrap_or(&Value::Null)
+    condition_of(&cluster.api.resource["status"], type_)
 }
 
 /// Prints the conditions, the StatefulSets, the pods and the members, after a failed trace.

@@ -5,8 +5,9 @@ use fastrand::Rng;
 use quorate_plan::ROLLOUT;
 use quorate_plan::testing::Example;
 
-use super::cluster::{Cluster, weighted};
+use super::cluster::Cluster;
 use super::members::Members;
+use super::parameters::weighted;
 use super::rollout::{BROKEN, Policy, user_response};
 use super::user::{Edit, Storage, User};
 
@@ -17,9 +18,12 @@ pub(super) fn any_user<M: Members>(example: &'static Example, rng: &mut Rng) -> 
         .pools
         .iter()
         .map(|pool| initial.unwrap_or(pool.members));
-    let members = sizes.map(|sizes| sizes[rng.usize(..sizes.len())]);
+    // One draw for all pools keeps the number of different initial clusters small.
+    let position = rng.usize(..60);
+    let members = sizes.map(|sizes| sizes[position % sizes.len()]);
     let mut user = User::new(example, members.collect());
     user.policy = Policy::any(rng);
+    user.omits_version = rng.bool();
     if rng.u8(..) < 16 {
         user.version = BROKEN.into();
     }
@@ -47,7 +51,8 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
     if cluster.now < cluster.user.next_edit && !acts_early {
         return;
     }
-    cluster.user.next_edit = cluster.now + cluster.rng.i64(800..10_000);
+    cluster.user.next_edit =
+        cluster.now + cluster.rng.i64(800..cluster.parameters.max_edit_interval);
     let status = &cluster.api.resource["status"];
     if let Some((what, text)) = user_response(status, &cluster.user.version) {
         cluster.record(what, &text);
@@ -56,8 +61,8 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
         revert(cluster);
     } else if cluster.faults_allowed() {
         let risky = risky.filter(|_| cluster.rng.bool());
-        let chosen = risky.unwrap_or_else(|| weighted(&mut cluster.rng, M::SCENARIOS.edits));
-        edit::<M>(cluster, chosen);
+        let drawn = weighted(&mut cluster.rng, &cluster.parameters.edits);
+        edit::<M>(cluster, risky.unwrap_or(M::SCENARIOS.edits[drawn].1));
     }
 }
 

@@ -1,13 +1,20 @@
 //! Fault injection in the operator simulation, and the transient faults that apply to every workload.
 
-use super::cluster::{Cluster, Process, weighted};
+use super::cluster::{Cluster, Process};
 use super::members::Members;
+use super::parameters::weighted;
 use super::rollout::RequestStats;
 
 /// Injects at most one of the member model's faults.
 pub(super) fn inject<M: Members>(members: &mut M, cluster: &mut Cluster) {
-    if cluster.chance(members.fault_rate()) {
-        weighted(&mut cluster.rng, M::SCENARIOS.faults)(members, cluster);
+    let is_aimed = cluster.target.is_some();
+    cluster
+        .counters
+        .add_if("fault aimed at an action", is_aimed);
+    if is_aimed || cluster.chance(cluster.parameters.fault_rate) {
+        let drawn = weighted(&mut cluster.rng, &cluster.parameters.faults);
+        (M::SCENARIOS.faults[drawn].1)(members, cluster);
+        cluster.target = None;
     }
 }
 

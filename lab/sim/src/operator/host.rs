@@ -17,15 +17,16 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, NAME, has_uid, is_owned_by, partition, replicas, set_image};
 use super::members::Members;
+use super::observation::Observation;
 use super::world::{Request, Side, World};
+use super::{marks, preconditions};
 
 /// The host of one reconcile.
 pub(super) struct SimHost<'w, M> {
     world: &'w mut World<M>,
     /// The resourceVersions of the observed StatefulSets.
     sets: BTreeMap<String, String>,
-    /// The observed resource's metadata.
-    metadata: Value,
+    seen: Observation,
     /// The operator's process was killed, so no further effect happens.
     pub killed: bool,
 }
@@ -39,7 +40,7 @@ impl<'w, M: Members> SimHost<'w, M> {
         SimHost {
             world,
             sets: BTreeMap::new(),
-            metadata: Value::Null,
+            seen: Observation::default(),
             killed: false,
         }
     }
@@ -48,7 +49,6 @@ impl<'w, M: Members> SimHost<'w, M> {
     fn crash_point(&mut self) -> Result<(), HostError> {
         let cluster = &mut self.world.cluster;
         self.world.members.interfere(cluster);
-        self.killed |= cluster.chance(4);
         if self.killed {
             cluster.counters.add("operator killed between two writes");
             return Err(HostError::Unavailable("the operator was killed".into()));
@@ -63,7 +63,18 @@ impl<'w, M: Members> SimHost<'w, M> {
             self.killed = fault.kills;
             return Err(timed_out());
         }
+        let cluster = &mut self.world.cluster;
+        self.killed |= cluster.chance(cluster.parameters.kill_rate / 2);
         self.crash_point()
+    }
+
+    /// Records the result of a check on a write.
+    fn check(&mut self, write: &str, result: anyhow::Result<()>) {
+        if self.world.checks_writes {
+            self.world
+                .cluster
+                .check(result.map_err(|why| format!("{write}: {why:#}")));
+        }
     }
 
     /// Executes a write between two fault points.
@@ -82,17 +93,20 @@ impl<'w, M: Members> SimHost<'w, M> {
 
     fn snapshot(&mut self) -> Snapshot {
         let cluster = &mut self.world.cluster;
-        let stale = self.world.stale.take().filter(|_| cluster.faults_allowed());
+        let now = cluster.now;
+        let stale = self.world.stale.take().filter(|(_, old)| {
+            cluster.faults_allowed() && old.resource["metadata"]["uid"] == cluster.resource_uid()
+        });
         cluster
             .counters
             .add_if("stale observation", stale.is_some());
         let (at, mut seen) = stale.unwrap_or_else(|| (cluster.now, objects(cluster)));
-        if M::SCENARIOS.replays && cluster.chance(94) {
+        if M::SCENARIOS.replays && cluster.chance(cluster.parameters.replay_rate) {
             self.world.stale = Some((at, seen.clone()));
         }
         seen.observed.members = self.poll_members(&seen.observed);
         seen.observed.metrics = self.metrics(&seen);
-        self.metadata = seen.resource["metadata"].clone();
+        self.seen = Observation::of(&seen, now, at < now && at <= self.world.expected_write);
         for (name, set) in &seen.observed.stateful_sets {
             let version = set.metadata.resource_version.clone();
             self.sets.insert(name.clone(), version.unwrap_or_default());
@@ -114,7 +128,7 @@ impl<'w, M: Members> SimHost<'w, M> {
             };
             let old = self.world.status_responses.get(name);
             let old = old.filter(|old| match old.pod_uid == pod_uid {
-                true => M::SCENARIOS.replays && cluster.chance(47),
+                true => M::SCENARIOS.replays && cluster.chance(cluster.parameters.replay_rate / 2),
                 false => cluster.chance(500),
             });
             let response = old.cloned().unwrap_or_else(|| {
@@ -164,34 +178,44 @@ impl<'w, M: Members> SimHost<'w, M> {
     fn apply_set(&mut self, set: StatefulSet) -> Result<StatefulSet, HostError> {
         let cluster = &mut self.world.cluster;
         let name = set.metadata.name.clone().unwrap_or_default();
-        let (seen, live) = (self.sets.get(&name), cluster.api.sets.get(&name));
+        let seen = self.sets.get(&name).cloned();
+        let live = cluster.api.sets.get(&name);
         if live.is_some_and(|live| live.metadata.owner_references != set.metadata.owner_references)
         {
             return Err(HostError::NotOwned(name));
         }
-        let is_current = seen == live.and_then(|live| live.metadata.resource_version.as_ref());
+        let is_current =
+            seen.as_ref() == live.and_then(|live| live.metadata.resource_version.as_ref());
         let changes_spec = is_current && live.is_none_or(|live| live.spec != set.spec);
         if live.is_none() {
             // They were garbage collected with the previous StatefulSet.
             cluster.api.revisions.remove(&name);
+        } else if changes_spec {
+            self.world.expected_write = cluster.now;
+            let result =
+                preconditions::check_apply(cluster, &self.seen, &cluster.api.sets[&name], &set);
+            self.check(&format!("{name} is applied"), result);
         }
+        let cluster = &mut self.world.cluster;
         self.world.members.check_apply(cluster, &set, changes_spec);
         if changes_spec {
             let (replicas, partition, image) = (replicas(&set), partition(&set), set_image(&set));
             let detail = format!("{name}, replicas {replicas}, partition {partition}, {image}");
             cluster.record("Apply", &detail);
+            cluster.aim(None);
             cluster.dirty = true;
         }
-        cluster
-            .api
-            .apply(set, seen.map(String::as_str), cluster.timestamp())
+        cluster.api.apply(set, seen.as_deref(), cluster.timestamp())
     }
 
     /// Executes an action. `None` is a conflict: the object with that UID is gone.
     fn execute(&mut self, action: &Action) -> Option<Result<(), HostError>> {
         let cluster = &mut self.world.cluster;
         let owner = OwnerReference {
-            uid: self.metadata["uid"].as_str().unwrap_or_default().to_owned(),
+            uid: self.seen.resource["metadata"]["uid"]
+                .as_str()
+                .unwrap_or_default()
+                .to_owned(),
             name: NAME.to_owned(),
             ..OwnerReference::default()
         };
@@ -235,12 +259,17 @@ impl<'w, M: Members> SimHost<'w, M> {
             Action::DeleteObject { name, .. } => cluster.check(Err(format!("{name} is deleted"))),
             Action::DeleteClaim { name, uid } => cluster.delete_claim(name, uid)?,
             Action::DeletePod { name, uid } if !cluster.has_pod(name, uid) => return None,
-            Action::DeletePod { name, .. } => self.world.members.terminate(cluster, name),
+            Action::DeletePod { name, .. } => {
+                self.world.expected_write = cluster.now;
+                self.world.members.terminate(cluster, name);
+                cluster.aim(None);
+            }
             Action::AdminRequest {
                 pod,
                 pod_uid,
                 request,
             } => {
+                cluster.aim(Some(pod.as_str()));
                 return Some(self.send(Request {
                     pod: pod.clone(),
                     pod_uid: pod_uid.clone(),
@@ -314,7 +343,7 @@ impl<M: Members> Host for SimHost<'_, M> {
     async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
         let cluster = &mut self.world.cluster;
         let is_applied = cluster.api.is_applied(&object);
-        if !is_applied && !self.metadata["deletionTimestamp"].is_null() {
+        if !is_applied && !self.seen.resource["metadata"]["deletionTimestamp"].is_null() {
             let (kind, name) = (object.kind(), object.name());
             cluster.check(Err(format!(
                 "{kind} {name} is written while the resource is being deleted"
@@ -341,6 +370,13 @@ impl<M: Members> Host for SimHost<'_, M> {
             let cluster = &mut host.world.cluster;
             cluster.trace(&format!("{action:?}"));
             host.world.members.check_action(cluster, action);
+            let result = preconditions::check_action(
+                cluster,
+                host.world.members.group(),
+                &host.seen,
+                action,
+            );
+            host.check(action.name(), result);
             let conflict = || Err(HostError::Conflict(action.name().into()));
             host.execute(action).unwrap_or_else(conflict)?;
             host.world.cluster.counters.add(action.name());
@@ -366,13 +402,17 @@ impl<M: Members> Host for SimHost<'_, M> {
         self.write(|host| {
             let cluster = &mut host.world.cluster;
             let version = &cluster.api.resource["metadata"]["resourceVersion"];
-            if *version != host.metadata["resourceVersion"] {
+            if *version != host.seen.resource["metadata"]["resourceVersion"] {
                 cluster.counters.add("status write in conflict");
                 return Err(HostError::Conflict("the resource".into()));
             }
             cluster.counters.add("WriteStatus");
             host.world.members.record_status(cluster, &status);
-            Ok(cluster.api.set_status(status))
+            host.world.expected_write = cluster.now;
+            let result =
+                marks::check_status(cluster, host.world.members.group(), &host.seen, &status);
+            host.check("the status is written", result);
+            Ok(host.world.cluster.api.set_status(status))
         })
     }
 }

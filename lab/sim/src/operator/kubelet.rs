@@ -1,10 +1,10 @@
 //! The kubelets of the operator simulation: they start and stop member processes, and report their pods' status.
 
 use k8s_openapi::api::core::v1::{ContainerState, ContainerStateWaiting, ContainerStatus};
-use quorate_dry_run::{pod_status, version};
+use quorate_dry_run::pod_status;
 use quorate_statefulset_model::{is_ready, is_terminating};
 
-use super::cluster::{Cluster, Process};
+use super::cluster::{Cluster, Process, pod_image};
 use super::members::Members;
 use super::rollout::BROKEN;
 
@@ -49,8 +49,8 @@ fn admit(cluster: &mut Cluster) {
             Process {
                 pod_uid: pod.metadata.uid.clone().unwrap_or_default(),
                 disk: disk.uid.clone().unwrap_or_default(),
-                version: version(pod),
-                starts: now + rng.i64(0..1200),
+                version: pod_image(pod).trim_start_matches("member:").to_owned(),
+                starts: now + rng.i64(0..cluster.parameters.max_start_delay),
                 ..Process::default()
             }
         });

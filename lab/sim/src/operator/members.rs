@@ -1,8 +1,10 @@
 //! The trait by which the operator simulation drives a model of the workload's pods. The model supplies their behaviour, their
 //! faults and the safety checks.
 
+use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_engine::Snapshot;
+use quorate_plan::testing::group::FakeGroup;
 use quorate_plan::{Action, AnalysisRun};
 use quorate_wire::{MemberRequest, MemberStatus};
 use serde_json::Value;
@@ -15,10 +17,6 @@ pub(super) type Fault<M> = fn(&mut M, &mut Cluster);
 /// The scenarios that a member model's checks are written for. Lists of pairs are weighted.
 pub(super) struct Scenarios<M: 'static> {
     pub faults: &'static [(u32, Fault<M>)],
-    /// The longest period of faults.
-    pub max_fault_time: i64,
-    /// Whether half of the runs begin without faults, so that they get as far as a formed group.
-    pub delays_faults: bool,
     /// Whether observations and status responses are replayed, and requests are delivered twice.
     pub replays: bool,
     pub edits: &'static [(u32, Edit)],
@@ -29,13 +27,16 @@ pub(super) struct Scenarios<M: 'static> {
 }
 
 /// A model of the members: what they do, and what the operator must not do to them. Violations go to [`Cluster::check`].
-pub(super) trait Members: Send + Sized + 'static {
+pub(super) trait Members: Clone + Send + 'static {
     const SCENARIOS: Scenarios<Self>;
 
     fn new(cluster: &mut Cluster) -> Self;
 
-    /// The probability of a fault per tick, per 1,000.
-    fn fault_rate(&self) -> u32;
+    /// Draws the model's own parameters for a seed.
+    fn draw(&mut self, rng: &mut Rng);
+
+    /// The true state of the Raft group. It has no configuration if the members form none.
+    fn group(&self) -> &FakeGroup;
 
     /// Starts a pod's process. Returns whether it keeps running.
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool;

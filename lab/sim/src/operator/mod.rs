@@ -13,11 +13,16 @@ mod faults;
 mod group;
 mod host;
 mod kubelet;
+mod marks;
 mod members;
+mod observation;
+mod parameters;
 mod pool;
+mod preconditions;
 mod rollout;
 mod run;
 mod simulation;
+mod start;
 #[cfg(test)]
 mod tests;
 mod user;

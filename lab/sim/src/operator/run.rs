@@ -29,6 +29,7 @@ impl<M: Members> World<M> {
                 return Ok(elapsed);
             };
             if elapsed > LOST_GROUP_WATCH_TIME && members.is_lost(cluster) {
+                cluster.counters.add("unrecoverable");
                 return Ok(0);
             }
             if elapsed > CONVERGENCE_TIMEOUT {
@@ -42,7 +43,12 @@ impl<M: Members> World<M> {
     pub fn tick(&mut self) -> Result<(), String> {
         self.cluster.now += 200;
         self.collect_garbage();
+        let serial = self.cluster.api.serial;
         edits::step(&mut self.members, &mut self.cluster);
+        if self.cluster.api.serial != serial {
+            // The user has changed the resource.
+            self.next_reconcile = self.cluster.now;
+        }
         faults::inject(&mut self.members, &mut self.cluster);
         kubelet::step(&mut self.members, &mut self.cluster);
         let now = self.cluster.now;
@@ -52,9 +58,11 @@ impl<M: Members> World<M> {
         let cluster = &mut self.cluster;
         let lag = cluster.faults_allowed().then_some(&mut cluster.rng);
         if cluster.controller.is_due(cluster.dirty, now, lag) {
+            if cluster.dirty || cluster.parameters.max_backoff == 0 {
+                // A watch event requeues the resource.
+                self.next_reconcile = self.next_reconcile.min(now + 400);
+            }
             self.members.sync(cluster);
-            // A watch event requeues the resource.
-            self.next_reconcile = self.next_reconcile.min(now + 400);
         }
         self.members.track(cluster);
         if now >= self.next_reconcile && cluster.violation.is_none() {
@@ -93,6 +101,7 @@ impl<M: Members> World<M> {
             name: NAME.into(),
         };
         let kind = self.cluster.kind;
+        self.cluster.counters.add("reconcile");
         let mut host = SimHost::new(self);
         let outcome = block_on(reconcile(&mut host, kind, &key, &mut expectations));
         if host.killed {
@@ -121,6 +130,7 @@ impl<M: Members> World<M> {
             }
             Err(_) => 400,
         };
-        self.next_reconcile = cluster.now + pause + cluster.rng.i64(0..200);
+        let backoff = (3 * (cluster.now - self.last_write)).min(cluster.parameters.max_backoff);
+        self.next_reconcile = cluster.now + pause.max(backoff) + cluster.rng.i64(0..200);
     }
 }

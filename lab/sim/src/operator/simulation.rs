@@ -2,7 +2,7 @@
 //! coverage that a long run must reach, and the planted (deliberately injected) bugs that it must detect.
 
 #[cfg(feature = "planted-bugs")]
-use quorate_plan::planted::{Bug as Planted, plant};
+use quorate_plan::planted::Bug as Planted;
 use quorate_plan::testing::all;
 use quorate_plan::{Action, AnyKind, Refusal};
 
@@ -10,6 +10,8 @@ use super::convergence::print_state;
 use super::group::{Group, KIND};
 use super::members::Members;
 use super::pool::Pool;
+#[cfg(feature = "planted-bugs")]
+use super::start::plant;
 use super::world::World;
 use crate::counters::Counters;
 use crate::runs::{Outcome, Simulation};
@@ -48,6 +50,8 @@ const COVERAGE: &[&str] = &[
     "rollout retried",
     "deleted",
     "converged",
+    "commit delayed",
+    "fault aimed at an action",
 ];
 
 const GROUP_COVERAGE: &[&str] = &[
@@ -77,7 +81,7 @@ const GROUP_COVERAGE: &[&str] = &[
     "deleted and recreated",
 ];
 
-const POOL_COVERAGE: &[&str] = &["all pods crashed", "late analysis"];
+const POOL_COVERAGE: &[&str] = &["all pods crashed", "late analysis", "slow drain"];
 
 /// The planner's table tests cover certificates, and a burning error budget with no other wait.
 const UNIT_TESTED: [Refusal; 3] = [
@@ -111,8 +115,8 @@ fn simulate<M: Members>(
     seed: u64,
     print: bool,
 ) -> Result<Outcome<Counters>, Failure> {
-    let mut world = World::<M>::from_seed(kind, seed);
-    world.cluster.print = print;
+    let mut world =
+        World::<M>::from_seed(kind, seed, print).map_err(|what| Failure { seed, what })?;
     world.cluster.counters.add(&kind.names().kind);
     let result = world.run();
     if print && result.is_err() {

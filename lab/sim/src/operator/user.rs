@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 
 use super::rollout::{FAULTY_SUFFIX, Policy, is_bad};
 
+const FIRST_VERSION: &str = "1.0.1";
+
 /// What a user can do to the resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Edit {
@@ -36,6 +38,8 @@ pub(super) struct User {
     /// The number of members per pool.
     pub members: Vec<i32>,
     pub version: String,
+    /// Upgrades set only the image, so the operator cannot compare the members' versions.
+    pub omits_version: bool,
     /// The version to revert to.
     pub good: String,
     releases: u32,
@@ -57,8 +61,9 @@ impl User {
         User {
             example,
             members,
-            version: "1.0.1".into(),
-            good: "1.0.1".into(),
+            version: FIRST_VERSION.into(),
+            omits_version: false,
+            good: FIRST_VERSION.into(),
             releases: 1,
             paused: false,
             policy: Policy::None,
@@ -73,7 +78,9 @@ impl User {
     pub fn spec(&self) -> Value {
         let mut spec = self.example.sized(&self.members);
         spec["image"] = json!(format!("member:{}", self.version));
-        spec["version"] = json!(self.version);
+        if !self.omits_version || self.version == FIRST_VERSION {
+            spec["version"] = json!(self.version);
+        }
         spec["paused"] = json!(self.paused);
         if let Some(Storage { gibibytes, deletes }) = self.storage {
             let policy = |delete: bool| if delete { "Delete" } else { "Retain" };

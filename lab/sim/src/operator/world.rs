@@ -3,14 +3,11 @@
 
 use std::collections::BTreeMap;
 
-use fastrand::Rng;
 use quorate_engine::{Expectations, Snapshot};
-use quorate_plan::{AnyKind, StatusResponse};
+use quorate_plan::StatusResponse;
 use quorate_wire::MemberRequest;
 
 use super::cluster::{Cluster, START};
-use super::controller::Controller;
-use super::edits::any_user;
 use super::members::Members;
 
 /// An admin request on its way to a member.
@@ -52,6 +49,10 @@ pub(super) struct World<M> {
     /// The number of the operator's attempted writes, and the time of the last.
     pub writes: u32,
     pub last_write: i64,
+    /// The time of the last write that the operator must observe before it acts again.
+    pub expected_write: i64,
+    /// False in tests that edit the operator's objects, which makes their revisions meaningless.
+    pub checks_writes: bool,
     /// The write to fail.
     pub write_fault: Option<WriteFault>,
 }
@@ -68,21 +69,10 @@ impl<M: Members> World<M> {
             duplicates: Vec::new(),
             writes: 0,
             last_write: START,
+            expected_write: 0,
+            checks_writes: true,
             write_fault: None,
         }
-    }
-
-    /// A run whose spec and faults are drawn from a seed.
-    pub fn from_seed(kind: &'static dyn AnyKind, seed: u64) -> Self {
-        let mut rng = Rng::with_seed(seed);
-        let mut cluster = Cluster::new(kind, any_user::<M>(kind.example(), &mut rng), rng);
-        let rng = &mut cluster.rng;
-        cluster.api.rules.max_unavailable_gate = rng.bool();
-        cluster.controller = Controller::any(rng);
-        let is_delayed = M::SCENARIOS.delays_faults && rng.bool();
-        let begin = START + if is_delayed { rng.i64(2000..15_000) } else { 0 };
-        cluster.faults = begin..begin + rng.i64(6000..M::SCENARIOS.max_fault_time);
-        Self::new(cluster)
     }
 
     /// A request arrives at a member.

@@ -16,10 +16,10 @@ use quorate_wire::{MemberState, Suffrage};
 use super::nodes::{Disk, KIND, Nodes, SET};
 use crate::operator::cluster::{
     Cluster, has_same_template, has_uid, is_owned_by, partition, pod_image, replicas, set_image,
+    update_revision,
 };
-
-/// The operator ignores status responses that are older, in milliseconds.
-const MAX_RESPONSE_AGE: i64 = 5000;
+use crate::operator::marks::may_be_member;
+use crate::operator::observation::MAX_RESPONSE_AGE;
 
 /// A member, claim or status that shows a group with another founder (the member that bootstrapped it). Without any, nothing is
 /// left of that group, and the operator cannot know of it.
@@ -104,7 +104,7 @@ impl<'a> ClusterState<'a> {
 
     /// Members that the operator allowed the StatefulSet's controller to restart, and that it has not restarted yet.
     fn granted(&self, set: &StatefulSet) -> BTreeSet<Id> {
-        let update = self.api.update_revision(set);
+        let update = update_revision(self.api, set);
         let outdated = |pod: &Pod| revision_of(pod) != update && !is_terminating(pod);
         self.ids(partition(set)..replicas(set), outdated)
     }
@@ -294,17 +294,17 @@ impl Checker {
         disk: &Disk,
         what: &str,
     ) -> Result<(), String> {
+        if disk.content == MemberState::Running && may_be_member(state.group, disk.id) {
+            return Err(format!(
+                "{what}, though it holds the intact data of a member"
+            ));
+        }
         let group_member = state
             .member(disk.id)
             .filter(|group_member| group_member.part != Suffrage::Learner);
         let (Some(_), Some(configuration)) = (group_member, state.configuration()) else {
             return Ok(());
         };
-        if disk.content == MemberState::Running {
-            return Err(format!(
-                "{what}, though it holds the data of a healthy voter"
-            ));
-        }
         let base = self.assumed_healthy(state);
         if !configuration.is_quorum(|id| base.contains(&id) && id != disk.id) {
             return Err(format!(
@@ -339,7 +339,7 @@ impl Checker {
             return Ok(());
         };
         for id in state.ids(replicas(new)..replicas(old), |_| true) {
-            if state.member(id).is_some() {
+            if may_be_member(state.group, id) {
                 return Err(format!(
                     "the pod of {} is removed by a scale-in, though it is in the configuration",
                     format_id(id)
@@ -347,7 +347,7 @@ impl Checker {
             }
         }
         let granted = if has_same_template(old, new) {
-            let update = state.api.update_revision(old);
+            let update = update_revision(state.api, old);
             state.ids(partition(new)..partition(old).min(replicas(new)), |pod| {
                 revision_of(pod) != update
             })
@@ -457,12 +457,6 @@ impl Checker {
         else {
             return Ok(());
         };
-        if !state.group.is_caught_up(id) {
-            return Err(format!(
-                "{} is promoted, though it does not hold the log",
-                group_member.name
-            ));
-        }
         let mut base = self.assumed_healthy(state);
         base.insert(id);
         let mut grown = configuration.clone();

@@ -1,5 +1,5 @@
 //! The faults that the operator simulation injects into a Raft group. Permanent ones are limited to what the group can survive,
-//! unless the run is marked `beyond_survival`.
+//! except for the loss of the founder's disk.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -16,14 +16,12 @@ use super::nodes::{Nodes, SET};
 use super::state::Group;
 use crate::operator::cluster::{Cluster, has_same_template, partition, set_image};
 use crate::operator::faults::{block_restart, crash, evict, kill, silence, transient};
+use crate::operator::marks::may_be_member;
 use crate::operator::members::{Fault, Members};
 use crate::operator::rollout::BROKEN;
 
 /// A restart delay that outlasts the run.
 const NEVER: i64 = 3_600_000;
-
-/// Faults per 1,000 ticks. Each seed picks one rate. At the low one, rollouts make progress between repairs.
-pub(super) const FAULT_RATES: [u32; 3] = [40, 160, 160];
 
 pub(super) const FAULTS: &[(u32, Fault<Group>)] = &[
     (4, crash),
@@ -71,11 +69,15 @@ pub(super) fn disturb_rollout(group: &mut Group, cluster: &mut Cluster, new: &St
     };
     let starts = !has_same_template(old, new);
     let advances = partition(new) < partition(old);
-    if starts && cluster.chance(300) {
+    if starts && cluster.chance(200) {
         let time = cluster.rng.i64(2000..6000);
         cluster.controller.stall(cluster.now + time);
         cluster.record("controller stalled", &format!("for {time} ms"));
-    } else if (starts || advances) && partition(new) > 0 && cluster.chance(400) {
+    } else if group.disturbs_rollouts
+        && (starts || advances)
+        && partition(new) > 0
+        && cluster.chance(400)
+    {
         let pod = pod_name(&SET, partition(new) - 1);
         if let Some(claim) = expendable_disk(&group.nodes, cluster, &pod) {
             damage_disk(group, cluster, &pod, &claim);
@@ -141,20 +143,25 @@ fn silence_where(
 /// bootstrap only the disk of the founder (the member chosen to bootstrap the group) matters, because it may just have become the
 /// group.
 fn survives_without(nodes: &Nodes, cluster: &Cluster, id: Id) -> bool {
-    let Some(configuration) = nodes.group.configuration() else {
+    if nodes.group.configuration().is_none() {
         return survives_without_founder(cluster, id);
-    };
-    if configuration.member(id).is_none() {
-        return true;
     }
+    !may_be_member(&nodes.group, id) || has_quorum_of_disks(nodes, Some(id))
+}
+
+/// Whether the intact disks can elect a leader by what each knows, and then commit by the newest
+/// configuration.
+pub(super) fn has_quorum_of_disks(nodes: &Nodes, without: Option<Id>) -> bool {
+    let group = &nodes.group;
     let disks = nodes.disks.values();
-    let healthy: BTreeSet<Id> = disks
-        .filter(|disk| disk.content == MemberState::Running && disk.id != id)
+    let intact: BTreeSet<Id> = disks
+        .filter(|disk| disk.content == MemberState::Running && Some(disk.id) != without)
         .map(|disk| disk.id)
         .collect();
-    // They must elect a leader by what each knows, and then commit by the newest configuration.
-    let commits = configuration.is_quorum(|member| healthy.contains(&member));
-    commits && !nodes.group.electable(&healthy).is_empty()
+    let commits = group
+        .configuration()
+        .is_some_and(|it| it.is_quorum(|id| intact.contains(&id)));
+    commits && !group.electable(&intact).is_empty()
 }
 
 /// False if this is a founder that may have got the bootstrap request. Without status, only its claim shows that.
@@ -197,7 +204,7 @@ fn expendable_disk(nodes: &Nodes, cluster: &Cluster, pod: &str) -> Option<String
 }
 
 /// A pod whose disk the group can do without, with the disk's claim.
-fn victim(group: &mut Group, cluster: &mut Cluster) -> Option<(String, String)> {
+fn victim(group: &Group, cluster: &mut Cluster) -> Option<(String, String)> {
     let pod = cluster.any_pod()?;
     let claim = cluster.processes.get(&pod)?.disk.clone();
     if !survives_without(&group.nodes, cluster, group.nodes.disks.get(&claim)?.id) {
@@ -208,7 +215,6 @@ fn victim(group: &mut Group, cluster: &mut Cluster) -> Option<(String, String)> 
             return None;
         }
         cluster.counters.add("bootstrap member's disk lost");
-        group.beyond_survival = true;
     }
     Some((pod, claim))
 }
@@ -222,7 +228,6 @@ fn lose_new_group(group: &mut Group, cluster: &mut Cluster) {
     {
         let (pod, claim, id) = (founder.name.clone(), process.disk.clone(), founder.id);
         cluster.counters.add("bootstrap member's disk lost");
-        group.beyond_survival = true;
         group.nodes.group.forget(id);
         lose_node(group, cluster, &pod, &claim);
     }
@@ -300,8 +305,6 @@ fn silence_group(nodes: &Nodes, cluster: &mut Cluster, what: &'static str, time:
 }
 
 fn remove_status(group: &mut Group, cluster: &mut Cluster) {
-    // Only status shows that a founder whose disk is gone was never bootstrapped.
-    group.beyond_survival |= marked_founders(cluster).any(|it| is_gone(&group.nodes, it));
     cluster.record("status lost", "the resource");
     // The rollback target is lost with the status.
     cluster.user.relies_on_rollback = false;
@@ -323,7 +326,7 @@ fn scale_externally(group: &mut Group, cluster: &mut Cluster) {
     let replicas = cluster.rng.i32(0..8);
     cluster.record("StatefulSet scaled externally", &format!("to {replicas}"));
     // Without pods, the controller makes the newest revision current. If that is broken, no good one is left.
-    group.beyond_survival |= replicas == 0 && is_broken(&set);
+    group.lost_good_revision |= replicas == 0 && is_broken(&set);
     set.spec.get_or_insert_default().replicas = Some(replicas);
     let version = set.metadata.resource_version.clone();
     let applied = cluster

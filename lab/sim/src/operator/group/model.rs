@@ -1,26 +1,26 @@
 //! Plugs the Raft group model (its members, faults and safety checks) into the operator simulation.
 
+use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use quorate_engine::Snapshot;
-use quorate_plan::Action;
-use quorate_plan::testing::group::FakeGroup;
+use quorate_plan::testing::group::{FakeGroup, format_id};
+use quorate_plan::{Action, GROUP_MARK, INCARNATION};
 use quorate_statefulset_model::{is_synced, ordinal, pod_name};
 use quorate_wire::{MemberRequest, MemberState, MemberStatus, Suffrage};
 
 use super::checker::ClusterState;
-use super::faults::{self, FAULT_RATES, FAULTS};
+use super::faults::{self, FAULTS};
 use super::nodes::SET;
 use super::state::Group;
-use crate::operator::cluster::Cluster;
+use crate::operator::cluster::{Cluster, is_owned_by};
 use crate::operator::members::{Members, Scenarios};
+use crate::operator::rollout::BROKEN;
 use crate::operator::user::Edit;
 
 impl Members for Group {
     const SCENARIOS: Scenarios<Self> = Scenarios {
         faults: FAULTS,
-        max_fault_time: 32_000,
-        delays_faults: true,
         replays: true,
         edits: &[
             (6, Edit::Scale),
@@ -36,17 +36,18 @@ impl Members for Group {
         recreates: true,
     };
 
-    fn new(cluster: &mut Cluster) -> Self {
-        let mut group = Group {
-            fault_rate: FAULT_RATES[cluster.rng.usize(..FAULT_RATES.len())],
-            ..Group::default()
-        };
+    fn new(_: &mut Cluster) -> Self {
+        let mut group = Group::default();
         group.nodes.group = FakeGroup::in_namespace("default");
         group
     }
 
-    fn fault_rate(&self) -> u32 {
-        self.fault_rate
+    fn draw(&mut self, rng: &mut Rng) {
+        self.disturbs_rollouts = rng.u8(..3) == 0;
+    }
+
+    fn group(&self) -> &FakeGroup {
+        &self.nodes.group
     }
 
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
@@ -137,14 +138,13 @@ impl Members for Group {
         // The first revision becomes current. If it is broken and status named no stable one, no good one is left.
         let mut claims = cluster.api.claims.values();
         let is_recreated = cluster.api.sets.is_empty() && claims.any(|it| cluster.is_own_claim(it));
-        self.beyond_survival |= is_recreated && faults::is_broken(set);
+        self.lost_good_revision |= is_recreated && faults::is_broken(set);
         faults::disturb_rollout(self, cluster, set);
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
-        cluster.check(self.checker.check_not_paused(action.name()));
         match action {
-            Action::DeleteClaim { name, .. } => {
+            Action::DeleteClaim { name, uid } if cluster.has_claim(name, uid) => {
                 self.check(cluster, |checker, state| checker.check_wipe(state, name));
             }
             Action::DeletePod { name, uid } if cluster.has_pod(name, uid) => {
@@ -161,11 +161,15 @@ impl Members for Group {
         faults::interfere(self, cluster);
     }
 
-    /// A deletion while the pods have no StatefulSet, a scale-in that removes an unreached learner, or a scale-out that brings
-    /// back a member which never learned of its removal.
+    /// A deletion while the pods have no StatefulSet, a pause while its controller is stalled, a
+    /// scale-in that removes an unreached learner, or a scale-out that brings back a member which
+    /// never learned of its removal.
     fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
         if cluster.has_orphaned_pods() {
             return Some(Edit::Delete);
+        }
+        if cluster.controller.is_stalled(cluster.now) && !cluster.user.paused {
+            return Some(Edit::Pause);
         }
         let (group, wanted) = (&self.nodes.group, cluster.user.members[0]);
         let configuration = group.configuration()?;
@@ -189,6 +193,7 @@ impl Members for Group {
     fn on_recreate(&mut self) {
         self.nodes.group = self.nodes.group.recreated();
         self.status_lost = false;
+        self.lost_good_revision = false;
     }
 
     fn divergence(&self, cluster: &Cluster) -> Option<String> {
@@ -207,12 +212,22 @@ impl Members for Group {
             if voter.is_none_or(|voter| !group.is_caught_up(voter.id)) {
                 return Some(format!("{pod} is not a caught-up voter"));
             }
+            let id = voter.map(|voter| format_id(voter.id));
+            if cluster.mark(&pod, INCARNATION) != id.as_deref()
+                || cluster.mark(&pod, GROUP_MARK).is_none()
+            {
+                return Some(format!("the claim of {pod} does not record its member"));
+            }
         }
-        volume_divergence(cluster)
+        volume_divergence(cluster).or_else(|| retention_divergence(cluster))
     }
 
     fn is_lost(&self, cluster: &Cluster) -> bool {
-        self.beyond_survival || faults::founder_is_gone(&self.nodes, cluster)
+        let is_formed = self.nodes.group.configuration().is_some();
+        let runs_broken = cluster.processes.values().any(|it| it.version == BROKEN);
+        (is_formed && !faults::has_quorum_of_disks(&self.nodes, None))
+            || faults::founder_is_gone(&self.nodes, cluster)
+            || (self.lost_good_revision && runs_broken)
     }
 
     fn describe(&self) -> String {
@@ -238,4 +253,18 @@ fn volume_divergence(cluster: &Cluster) -> Option<String> {
     let mut claims = claims.chain([template]);
     let have_grown = claims.all(|claim| claim.and_then(has_size) == Some(true));
     (!have_grown).then(|| "not every volume has grown".into())
+}
+
+fn retention_divergence(cluster: &Cluster) -> Option<String> {
+    let (when_deleted, when_scaled) = cluster.user.storage?.deletes;
+    let (name, _) = cluster.api.claims.iter().find(|(name, claim)| {
+        let is_used = cluster
+            .api
+            .pods
+            .contains_key(name.trim_start_matches("data-"));
+        let is_owned = is_owned_by(&claim.metadata, cluster.resource_uid());
+        let is_live = cluster.is_own_claim(claim) && claim.metadata.deletion_timestamp.is_none();
+        is_live && (is_owned != when_deleted || when_scaled && !is_used)
+    })?;
+    Some(format!("{name} does not follow the retention policy"))
 }

@@ -37,7 +37,7 @@ pub(super) struct Disk {
 }
 
 /// A network partition between a pod and its peers.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 struct Isolation {
     /// When the member notices it.
     noticed: i64,
@@ -46,7 +46,7 @@ struct Isolation {
     frozen_view: Option<GroupStatus>,
 }
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(super) struct Nodes {
     pub group: FakeGroup,
     /// By the claim's UID.
@@ -147,10 +147,11 @@ impl Nodes {
             .keys()
             .filter_map(|pod| self.disk_of(cluster, pod));
         let slow = slow.map(|disk| disk.id).collect();
-        let stepped = self
-            .group
-            .step(&self.alive(cluster), &slow, &mut cluster.rng);
-        cluster.check(stepped);
+        let alive = self.alive(cluster);
+        if !cluster.delays_commit(&self.group, &alive) {
+            let stepped = self.group.step(&alive, &slow, &mut cluster.rng);
+            cluster.check(stepped);
+        }
         self.apply_membership(cluster);
         for (what, count) in [
             ("election", &mut self.group.elections),

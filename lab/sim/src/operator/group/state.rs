@@ -1,18 +1,19 @@
-//! The state of the operator simulation's Raft group model: its members, its safety checker and its fault rate.
+//! The state of the operator simulation's Raft group model: its members and its safety checker.
 
 use super::checker::{Checker, ClusterState};
 use super::nodes::Nodes;
 use crate::operator::cluster::Cluster;
 
-#[derive(Debug, Default)]
+#[derive(Clone, Debug, Default)]
 pub(in crate::operator) struct Group {
     pub(super) nodes: Nodes,
     pub(super) checker: Checker,
-    pub(super) fault_rate: u32,
+    /// Whether faults are aimed at each step of a rollout.
+    pub(super) disturbs_rollouts: bool,
     /// Whether the status was ever lost. A group that also lost its only disk then leaves no trace.
     pub(super) status_lost: bool,
-    /// The faults exceeded what a group survives.
-    pub(super) beyond_survival: bool,
+    /// An external change has made a broken revision the StatefulSet's current one.
+    pub(super) lost_good_revision: bool,
 }
 
 impl Group {

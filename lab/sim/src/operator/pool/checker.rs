@@ -13,7 +13,7 @@ use quorate_wire::Suffrage;
 use serde_json::Value;
 
 use crate::operator::cluster::{
-    Cluster, NAME, has_same_template, has_uid, partition, replicas, set_image,
+    Cluster, NAME, has_same_template, has_uid, partition, replicas, set_image, update_revision,
 };
 
 /// Whether a member is ready and not recently drained.
@@ -148,7 +148,7 @@ impl Checker {
         if !grouped && !self.leader_drains && serve(&leaving) > 1 {
             return Err(format!("{leaving:?} are scaled in at once"));
         }
-        let update = api.update_revision(live);
+        let update = update_revision(api, live);
         let published = !has_same_template(live, wanted);
         let is_outdated = |pod: &String| {
             let pod = api.pods.get(pod);

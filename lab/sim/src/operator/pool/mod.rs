@@ -3,26 +3,31 @@
 
 mod argo;
 mod checker;
+mod drain;
 
+use fastrand::Rng;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use quorate_engine::Snapshot;
 use quorate_plan::testing::FakeMembers;
+use quorate_plan::testing::group::FakeGroup;
 use quorate_plan::{Action, AnalysisRun, ErrorBudget};
 use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
 use serde_json::Value;
 
-use super::cluster::{Cluster, NAME, Process};
+use super::cluster::{Cluster, NAME, Process, replicas};
 use super::faults::{block_restart, crash, crash_all, evict, silence};
 use super::members::{Members, Scenarios};
 use super::user::Edit;
 use argo::AnalysisRuns;
 use checker::{Checker, is_ready};
+use drain::Drain;
 
 #[derive(Clone, Debug)]
 pub(super) struct Pool {
     pub members: FakeMembers,
     checker: Checker,
     argo: AnalysisRuns,
+    drain: Drain,
 }
 
 impl Pool {
@@ -42,8 +47,6 @@ impl Members for Pool {
             (3, block_restart),
             (2, crash_all),
         ],
-        max_fault_time: 60_000,
-        delays_faults: false,
         replays: false,
         edits: &[
             (9, Edit::Scale),
@@ -62,13 +65,17 @@ impl Members for Pool {
         Pool {
             members: FakeMembers::new(kind, kind.example().voters, "default", NAME, uid),
             checker: Checker::default(),
-            // Tests, which have no period of faults, run without Argo Rollouts.
-            argo: AnalysisRuns::new(!cluster.faults.is_empty() && cluster.rng.u8(..3) == 0),
+            argo: AnalysisRuns::new(false),
+            drain: Drain::default(),
         }
     }
 
-    fn fault_rate(&self) -> u32 {
-        100
+    fn draw(&mut self, rng: &mut Rng) {
+        self.argo = AnalysisRuns::new(rng.u8(..3) == 0);
+    }
+
+    fn group(&self) -> &FakeGroup {
+        &self.members.group
     }
 
     fn start(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
@@ -90,8 +97,11 @@ impl Members for Pool {
     }
 
     fn step(&mut self, cluster: &mut Cluster) {
-        let stepped = self.members.step(&mut cluster.rng);
-        cluster.check(stepped);
+        if !cluster.delays_commit(&self.members.group, &self.members.alive()) {
+            let stepped = self.members.step(&mut cluster.rng);
+            cluster.check(stepped);
+        }
+        self.drain.step(&mut self.members, cluster.now);
         self.argo
             .scrape(cluster, |pod| is_ready(cluster, &self.members, pod));
     }
@@ -136,9 +146,7 @@ impl Members for Pool {
             return Ok(());
         }
         let Some(request) = GroupRequest::parse(&request.path, &request.body) else {
-            let is_known = self
-                .members
-                .handle_kind_request(&request.path, &request.body);
+            let is_known = self.drain.handle(&mut self.members, cluster, pod, request);
             return is_known.then_some(()).ok_or("no such request".into());
         };
         let done = self.members.handle_request(pod, &request);
@@ -175,6 +183,13 @@ impl Members for Pool {
 
     fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, _: bool) {
         cluster.check(self.checker.check_apply(&cluster.api, &self.members, set));
+        let name = set.metadata.name.as_deref().unwrap_or_default();
+        let before = cluster.api.sets.get(name).map_or(0, replicas);
+        if i64::from(replicas(set)) < self.drain.needed.min(before.into()) {
+            cluster.check(Err(format!(
+                "{name} is scaled in while the leaving members hold data"
+            )));
+        }
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {

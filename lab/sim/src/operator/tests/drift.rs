@@ -155,6 +155,7 @@ fn drift_in_any_stateful_set_field_is_reverted() {
                 let mut drifting = world.clone();
                 drifting.edit_set(name, edited(&json, at));
                 drifting.members.disable_checks();
+                drifting.checks_writes = false;
                 drifting.last_write = drifting.cluster.now;
                 let settled = drifting.settle();
                 settled.unwrap_or_else(|broken| panic!("{name}, {at}: {broken}"));
