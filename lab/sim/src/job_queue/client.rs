@@ -4,8 +4,11 @@ use fastrand::Rng;
 use quorate_job_queue_core::api::{Caller, NodeVerb, Request, Verb};
 use quorate_job_queue_core::controller::{Call, Reply};
 use quorate_job_queue_core::error::{Error, Result};
+use quorate_job_queue_core::job::JobState;
+use quorate_job_queue_core::spec::WorkflowSpec;
 use serde_json::{Value, from_value, json};
 
+use super::committed::submission_id;
 use super::oracle::CRON;
 use super::state::{Event, GANG_TENANT, Load, ReplyTo, SINGLE_TENANT, Submission, World};
 use crate::harness::Phase;
@@ -13,7 +16,16 @@ use crate::queue::ms;
 
 /// The command names the submission, so that the oracle can find duplicates.
 fn random_job(index: usize, name: &str, rng: &mut Rng) -> Value {
-    let (replicas, cpu) = [(1, 1), (1, 1), (1, 2), (1, 3), (2, 2), (3, 1), (4, 1)][rng.usize(..7)];
+    let (replicas, cpu) = [
+        (1, 1),
+        (1, 1),
+        (1, 2),
+        (1, 3),
+        (1, 3),
+        (2, 2),
+        (3, 1),
+        (4, 1),
+    ][rng.usize(..8)];
     json!({
         "name": name,
         "command": [index.to_string()],
@@ -21,34 +33,36 @@ fn random_job(index: usize, name: &str, rng: &mut Rng) -> Value {
         "priorityClass": rng.choice(["low", "normal", "high"]),
         "replicas": replicas,
         "resources": { "cpu": cpu, "gpu": rng.choice([0.0, 0.0, 0.3, 0.6, 1.0]) },
-        "retries": rng.u32(..3),
-        "backoffSeconds": 0,
+        "retries": rng.choice([0, 0, 1, 2]),
+        "backoffSeconds": rng.choice([0, 0, 0, 1]),
         "timeoutSeconds": rng.choice([None, None, Some(1), Some(3)]),
-        "deadlineSeconds": (rng.u8(..10) == 0).then_some(3),
+        "deadlineSeconds": (rng.u8(..10) == 0).then(|| rng.u64(1..=3)),
     })
 }
 
-fn random_submission(
-    index: usize,
-    [of_workflow, of_task]: [Option<usize>; 2],
-    rng: &mut Rng,
-) -> serde_json::Result<Request> {
-    let key = Some(index.to_string());
-    if rng.u8(..5) > 0 {
-        return Ok(Request::SubmitJob(
-            from_value(random_job(index, "first", rng))?,
-            key,
-        ));
-    }
-    let mut tasks = ["first", "each", "join"].map(|name| random_job(index, name, rng));
+fn random_condition(rng: &mut Rng) -> &'static str {
+    ["succeeded", "failed", "always"][rng.usize(..3)]
+}
+
+/// A task that lists items, a fan-out, perhaps its follower, and a join.
+fn random_tasks(index: usize, level: u32, rng: &mut Rng) -> Vec<Value> {
+    let mut tasks = Vec::from(["first", "each", "join"].map(|name| random_job(index, name, rng)));
     tasks[1]["itemsFrom"] = json!("first");
-    tasks[1]["parallelism"] = json!(of_task);
-    tasks[2]["dependsOn"] = json!(["first", "each"]);
-    tasks[2]["when"] = json!(rng.choice(["succeeded", "failed", "always"]));
-    Ok(Request::SubmitWorkflow(
-        from_value(json!({ "tasks": tasks, "parallelism": of_workflow }))?,
-        key,
-    ))
+    tasks[1]["toleratedFailures"] = json!(u8::from(level >= 2 && rng.u8(..3) == 0));
+    tasks[1]["failFast"] = json!(level >= 3 && rng.bool());
+    let mut last = "each";
+    if level >= 3 && rng.bool() {
+        last = "next";
+        tasks.push(random_job(index, last, rng));
+        tasks[3]["follows"] = json!("each");
+    }
+    tasks[2]["dependsOn"] = if rng.bool() {
+        json!([last])
+    } else {
+        json!(["first", last])
+    };
+    tasks[2]["when"] = json!(random_condition(rng));
+    tasks
 }
 
 impl World {
@@ -64,23 +78,42 @@ impl World {
             self.probe(SINGLE_TENANT, 1, cpu);
             self.probe(GANG_TENANT, replicas, 1);
         }
+        let has_room = self.backlog() < self.kind.max_backlog;
         if self.kind.load == Load::Oversubscribed {
-            self.submit_plain("b", 1, 1);
-        } else if self.rng.u8(..3) > 0 {
+            if has_room {
+                self.submit_plain("b", 1, 1);
+            }
+        } else if has_room && self.rng.u8(..3) > 0 {
             self.submit_random();
-        } else {
+        } else if self.rng.bool() {
             self.change_random_job();
         }
+    }
+
+    fn backlog(&self) -> usize {
+        let jobs = self.kind.oracle.jobs.values();
+        let open = self
+            .kind
+            .submissions
+            .iter()
+            .filter(|it| !it.is_acknowledged);
+        open.count()
+            + jobs
+                .filter(|job| matches!(job.state, JobState::Pending | JobState::Running))
+                .count()
     }
 
     /// Undoes the rollouts, suspensions, cordons and quarantines that would keep jobs from finishing.
     fn release_holds(&mut self) {
         self.send_rollout(Default::default());
-        let jobs = self.kind.oracle.jobs.values();
-        let unfinished = jobs.filter(|job| !job.state.is_finished());
+        let oracle = &self.kind.oracle;
+        let suspended = oracle
+            .jobs
+            .keys()
+            .filter(|id| oracle.job_rows[*id]["isSuspended"] == true);
         let mut requests =
-            Vec::from_iter(unfinished.map(|job| Request::ChangeJob(job.id, Verb::Resume)));
-        if !requests.is_empty() {
+            Vec::from_iter(suspended.map(|id| Request::ChangeJob(*id, Verb::Resume)));
+        if oracle.unfinished().is_some() {
             requests.push(Request::ChangeNode(
                 self.random_worker(),
                 NodeVerb::Uncordon,
@@ -133,20 +166,44 @@ impl World {
     }
 
     fn submit_random(&mut self) {
-        let (index, reaches_level_2) =
-            (self.kind.submissions.len(), self.kind.upgrade_at.is_some());
-        let limits = [(); 2]
-            .map(|()| (reaches_level_2 && self.rng.u8(..3) == 0).then(|| self.rng.usize(1..4)));
-        let request = random_submission(index, limits, &mut self.rng).expect("the spec is valid");
-        if matches!(request, Request::SubmitWorkflow(..)) {
-            self.kind
-                .oracle
-                .limits
-                .parallelism
-                .insert(index.to_string(), limits);
-        }
+        let index = self.kind.submissions.len();
+        let key = index.to_string();
+        let level = self.kind.level;
         let tenant = ["a", "b"][self.shape.pick(2, &mut self.rng)];
-        self.add_submission(tenant, request);
+        let after = self.random_predecessors(tenant);
+        let rng = &mut self.rng;
+        if rng.u8(..5) > 0 {
+            let mut job = random_job(index, "first", rng);
+            job["after"] = after;
+            let spec = from_value(job).expect("the spec is valid");
+            return self.add_submission(tenant, Request::SubmitJob(spec, Some(key)));
+        }
+        let limits = [(); 2].map(|()| (level >= 2 && rng.u8(..3) == 0).then(|| rng.usize(1..3)));
+        let mut tasks = random_tasks(index, level, rng);
+        tasks[1]["parallelism"] = json!(limits[1]);
+        let spec = json!({ "tasks": tasks, "parallelism": limits[0], "after": after });
+        let spec: WorkflowSpec = from_value(spec).expect("the spec is valid");
+        let oracle = &mut self.kind.oracle;
+        oracle.limits.parallelism.insert(key.clone(), limits);
+        oracle
+            .dependencies
+            .after
+            .insert(key.clone(), spec.after.clone());
+        self.add_submission(tenant, Request::SubmitWorkflow(spec, Some(key)));
+    }
+
+    /// An `after` with some of the tenant's latest jobs and workflows.
+    fn random_predecessors(&mut self, tenant: &str) -> Value {
+        let mut after = Vec::new();
+        let jobs = self.kind.oracle.jobs.values().rev();
+        for job in jobs.filter(|job| job.tenant == tenant).take(2) {
+            if self.kind.level >= 3 && self.kind.load == Load::Mixed && self.rng.u8(..3) == 0 {
+                after.push(
+                    json!({ "id": submission_id(job), "when": random_condition(&mut self.rng) }),
+                );
+            }
+        }
+        after.into()
     }
 
     fn add_submission(&mut self, tenant: &str, request: Request) {
@@ -159,7 +216,9 @@ impl World {
 
     fn change_random_job(&mut self) {
         // A rerun would give a probing tenant, or the cron job, a second job.
-        if let Some(job) = self.rng.choice(self.kind.oracle.jobs.values())
+        if let Some(job) = self
+            .rng
+            .choice(self.kind.oracle.jobs.values().rev().take(8))
             && !self.kind.probes.contains_key(&*job.tenant)
             && job.spec.name != CRON
         {
@@ -167,6 +226,9 @@ impl World {
                 [Verb::Cancel, Verb::Suspend, Verb::Resume, Verb::Rerun][self.rng.usize(..4)];
             let request = match (&job.task, self.rng.u8(..4)) {
                 (_, 0) => Request::ExplainJob(job.id),
+                (Some(task), 3) if verb == Verb::Rerun => {
+                    Request::RerunWorkflowFrom(task.workflow, job.spec.name.clone())
+                }
                 (Some(task), 1 | 2) => Request::ChangeWorkflow(task.workflow, verb),
                 _ => Request::ChangeJob(job.id, verb),
             };
@@ -212,6 +274,9 @@ impl World {
             Err(Error::NotLeader | Error::OutcomeUnknown) => {}
             Err(error) if error.to_string().contains("feature level 2") => {
                 self.counters.add("submissions refused at level 1")
+            }
+            Err(error) if error.to_string().contains("feature level 3") => {
+                self.counters.add("submissions refused at level 2")
             }
             other => panic!("submission {index} got {other:?}"),
         }

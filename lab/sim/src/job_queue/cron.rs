@@ -1,20 +1,39 @@
 //! A cron job whose runs call a webhook. Across failovers, no scheduled time is used twice, runs do
-//! not overlap, the schedule continues, and every finished run is reported.
+//! not overlap, the schedule continues, and every finished run is reported. A repeated backfill
+//! runs once for each of its times, in order.
 
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::Call;
 use quorate_job_queue_core::delivery::{Delivery, DeliveryResult};
-use quorate_job_queue_core::job::Job;
+use quorate_job_queue_core::job::{Job, JobState};
 use serde_json::{Value, from_value, json};
 
+use super::committed::number;
 use super::oracle::CRON;
 use super::state::{CronClient, ReplyTo, World};
 use crate::harness::Phase;
 
+/// The times of the backfill, in Unix seconds.
+const BACKFILL: [u64; 2] = [86_400, 86_401];
+
+fn scheduled_time(job: &Job) -> u64 {
+    job.spec.env["QUORATE_PARAM_TIME"]
+        .parse()
+        .expect("the time is in seconds")
+}
+
 impl World {
     /// Fault: a tenant creates the cron job.
     pub(super) fn start_cron(&mut self, _: usize) {
-        self.kind.cron.get_or_insert_default();
+        let offset_seconds = if self.kind.level >= 3 && self.rng.bool() {
+            3600
+        } else {
+            0
+        };
+        self.kind.cron.get_or_insert(CronClient {
+            offset_seconds,
+            ..CronClient::default()
+        });
     }
 
     fn cron_runs(&self) -> impl Iterator<Item = &Job> {
@@ -22,9 +41,14 @@ impl World {
         jobs.filter(|job| job.spec.name == CRON)
     }
 
+    fn scheduled_runs(&self) -> impl Iterator<Item = &Job> {
+        self.cron_runs()
+            .filter(|job| !BACKFILL.contains(&scheduled_time(job)))
+    }
+
     /// Applies the cron job again and again, and deletes it once it has run after the faults.
     pub(super) fn step_cron(&mut self) {
-        let runs = self.cron_runs().count();
+        let runs = self.scheduled_runs().count();
         let Some(cron) = &mut self.kind.cron else {
             return;
         };
@@ -33,10 +57,18 @@ impl World {
         }
         let request = if runs > cron.runs_during_faults {
             Request::DeleteCron(CRON.into())
+        } else if self.phase == Phase::Faults && self.rng.u8(..4) == 0 {
+            let period = json!({ "from": "1970-01-02T00:00:00Z", "to": "1970-01-02T00:00:01Z" });
+            Request::BackfillCron(
+                CRON.into(),
+                from_value(period).expect("the period is valid"),
+                Some(CRON.into()),
+            )
         } else {
             let spec = json!({
                 "schedule": "* * * * * *",
                 "timeParameters": { "time": "%s" },
+                "timeOffset": (cron.offset_seconds > 0).then(|| format!("-{}s", cron.offset_seconds)),
                 "job": { "command": [CRON], "queue": "x", "resources": { "cpu": 1 }, "webhooks": [{ "name": CRON }] },
             });
             Request::PutCron(CRON.into(), from_value(spec).expect("the spec is valid"))
@@ -74,15 +106,37 @@ impl World {
         }
     }
 
-    pub(super) fn check_cron_runs(&self) {
+    pub(super) fn check_cron_runs(&mut self) {
+        let Some(cron) = &self.kind.cron else { return };
+        let active = self
+            .cron_runs()
+            .filter(|job| matches!(job.state, JobState::Pending | JobState::Running));
         let order = |old: &&Job, new: &&Job| {
-            let [before, after] = [old, new].map(|job| &job.spec.env["QUORATE_PARAM_TIME"]);
-            old.state.is_finished() && before < after
+            old.state.is_finished() && scheduled_time(old) < scheduled_time(new)
         };
         assert!(
-            self.kind.cron.is_none() || self.cron_runs().is_sorted_by(order),
+            active.count() <= 1 && self.scheduled_runs().is_sorted_by(order),
             "cron: two runs overlap, or have the same scheduled time"
         );
+        for job in self.scheduled_runs() {
+            let second = number(&self.kind.oracle.job_rows[&job.id], "submittedAt") / 1000;
+            assert_eq!(
+                scheduled_time(job) + cron.offset_seconds,
+                second,
+                "cron: job {} is not for the latest time that is due",
+                job.id
+            );
+        }
+        let times = Vec::from_iter(
+            self.cron_runs()
+                .map(scheduled_time)
+                .filter(|time| BACKFILL.contains(time)),
+        );
+        assert!(
+            times.is_empty() || times == BACKFILL,
+            "cron: a backfill runs for {times:?}"
+        );
+        self.counters.add_if("backfills checked", !times.is_empty());
     }
 
     /// The liveness condition.
@@ -92,7 +146,7 @@ impl World {
             reported,
             ..
         } = self.kind.cron.as_ref()?;
-        if self.cron_runs().count() == *runs_during_faults {
+        if self.scheduled_runs().count() == *runs_during_faults {
             return Some("the cron job does not run".into());
         }
         let job = self.cron_runs().find(|job| !reported.contains(&job.id))?;

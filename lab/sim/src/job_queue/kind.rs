@@ -12,15 +12,16 @@ use quorate_multi_raft_core::metadata::Driver;
 use quorate_multi_raft_core::read_state;
 use serde_json::{Value, json};
 
-use super::oracle::{CRON, Oracle};
+use super::oracle::{CRON, LeaderClock, Oracle};
 use super::spec_changes::attempts;
 use super::state::{
     Event, GANG_TENANT, JobQueue, Load, Message, Process, ReplyTo, SINGLE_TENANT, START, STOP,
     TAKEOVER, World,
 };
 use crate::harness::{
-    Config, DataShape, ELECTION, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee, Kind,
-    MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER,
+    Config, DataShape, ELECTION, FaultMix, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee,
+    Kind, MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length,
+    draw_size,
 };
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -44,7 +45,7 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
     "gracePeriodSeconds": rng.u64(0..2),
     "minRunSeconds": rng.u64(0..2),
     "starvationSeconds": rng.u64(1..if load == Load::Mixed { 20 } else { 3 }),
-    "maxLostAttempts": rng.choice([2, 3, 10]),
+    "maxLostAttempts": rng.choice([1, 2, 3, 10]),
     "scaleInDelaySeconds": 1,
         "webhooks": [{ "name": CRON }],
     // Shorter than the spec allows, so that faults often outlast it.
@@ -77,6 +78,14 @@ impl Kind for JobQueue {
         "parallelism limits reached",
         "rows checked at level 1",
         "submissions refused at level 1",
+        "submissions refused at level 2",
+        "successors checked",
+        "followers started",
+        "fan-outs failed fast",
+        "backfills checked",
+        "partial batches dropped",
+        "lease expiries checked",
+        "slow clusters",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
     const GUARANTEES: &[Guarantee] = &[
@@ -114,37 +123,53 @@ impl Kind for JobQueue {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let (schedulers, workers) = ([1, 3, 3, 3, 5][rng.usize(..5)], rng.usize(2..=4));
-        let load = [
-            Load::Mixed,
-            Load::Mixed,
-            Load::Guaranteed,
-            Load::Guaranteed,
-            Load::Oversubscribed,
-        ][rng.usize(..5)];
+        let (schedulers, workers) = ([1, 1, 3, 3, 3, 3, 3, 5][rng.usize(..8)], rng.usize(2..=4));
+        let load = match rng.u8(..16) {
+            0 => Load::Oversubscribed,
+            1 | 2 => Load::Guaranteed,
+            _ => Load::Mixed,
+        };
         let policy = random_policy(workers, load, rng);
-        let upgrade_at = [None, Some(ms(rng.u64(..8000))), Some(0), Some(0)][rng.usize(..4)];
+        // A guaranteed job is late only after seconds, and only behind a backlog.
+        let (duration, max_backlog) = match load {
+            Load::Mixed => (draw_run_length(rng, ms(3000)), draw_size(rng, 12)),
+            _ => (ms(rng.u64(5000..8000)), 16),
+        };
+        let level: u32 = [1, 2, 2, 3, 3, 3, 3, 3][rng.usize(..8)];
+        let upgrade_at = if level > 1 && rng.u8(..3) == 0 {
+            rng.u64(..duration)
+        } else {
+            0
+        };
+        // The checks of guaranteed quotas assume that a batch commits quickly.
+        let max_part_bytes =
+            (load == Load::Mixed && rng.u8(..4) == 0).then(|| 256 * draw_size(rng, 8));
+        let mix = FaultMix::draw(rng);
         let nemesis = Nemesis {
             faults: vec![
-                (3, rng.bool(), World::crash),
-                (2, rng.bool(), World::power_loss),
-                (1, rng.bool(), World::outage),
-                (3, rng.bool(), World::partition),
-                (2, rng.bool(), World::cut_one_way),
-                (2, rng.bool(), World::delay_one_way),
-                (2, rng.bool(), World::pause),
-                (1, rng.bool(), World::stall_disk),
-                (1, rng.bool(), World::stall_group_leader),
-                (2, rng.bool(), World::transfer_leadership),
-                (2, rng.bool(), World::drain_worker),
-                (2, rng.bool(), World::break_worker),
-                (3, rng.bool(), World::change_worker),
-                (3, rng.bool(), World::edit_policy),
+                (3, mix.enables(rng), World::crash),
+                (2, mix.enables(rng), World::power_loss),
+                (1, mix.enables(rng), World::outage),
+                (3, mix.enables(rng), World::partition),
+                (2, mix.enables(rng), World::cut_one_way),
+                (2, mix.enables(rng), World::delay_one_way),
+                (2, mix.enables(rng), World::pause),
+                (1, mix.enables(rng), World::stall_disk),
+                (1, mix.enables(rng), World::stall_group_leader),
+                (2, mix.enables(rng), World::transfer_leadership),
+                (2, mix.enables(rng), World::drain_worker),
+                (2, mix.enables(rng), World::break_worker),
+                (3, mix.enables(rng), World::change_worker),
+                (3, mix.enables(rng), World::edit_policy),
                 // The checks of guaranteed quotas assume that a job may use any worker.
-                (4, load == Load::Mixed, World::roll_worker),
-                (3, rng.bool() && upgrade_at.is_some(), World::start_cron),
+                (
+                    4,
+                    load == Load::Mixed && mix.enables(rng),
+                    World::roll_worker,
+                ),
+                (3, level > 1 && mix.enables(rng), World::start_cron),
             ],
-            duration: ms(8000),
+            duration,
             interval: ms(rng.u64(200..900)),
             max_downtime: ms(3000),
             max_partition: ms(5000),
@@ -158,13 +183,13 @@ impl Kind for JobQueue {
             max_wall_offset: ms(2000),
             nemesis,
             group: Some(GroupConfig {
-                feature_level: 1 + u32::from(upgrade_at.is_some()),
-                upgrade_at: upgrade_at.unwrap_or(0),
+                feature_level: level,
+                upgrade_at,
                 ..GroupConfig::new(schedulers, JobMachine)
             }),
             recovery_timeout: ms(120_000),
             description: format!(
-                "{schedulers} schedulers, {load:?}, level 2 at {upgrade_at:?}, {policy}"
+                "{schedulers} schedulers, {load:?}, level {level} at {upgrade_at}, parts of {max_part_bytes:?}, {policy}"
             ),
         };
         let policy = Arc::new(serde_json::from_value(policy).expect("the policy is valid"));
@@ -179,7 +204,13 @@ impl Kind for JobQueue {
                 submissions: Vec::new(),
                 oracle: Oracle::default(),
                 load,
+                max_backlog,
+                max_part_bytes,
+                draws_raft_limits: max_part_bytes.is_none(),
+                level,
                 upgrade_at,
+                clocks: BTreeMap::new(),
+                epochs: BTreeMap::new(),
                 probes: BTreeMap::new(),
                 waits: BTreeMap::new(),
             },
@@ -190,6 +221,18 @@ impl Kind for JobQueue {
     fn begin(world: &mut World) {
         if !world.is_scripted() {
             world.after(ms(200), Event::ClientStep);
+            if world.kind.load == Load::Mixed
+                && world.kind.max_part_bytes.is_none()
+                && world.rng.u8(..5) == 0
+            {
+                world.slow_down(ms(15));
+            }
+        }
+    }
+
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
+        if self.draws_raft_limits {
+            draw_raft_limits(config);
         }
     }
 
@@ -204,13 +247,22 @@ impl Kind for JobQueue {
             .kind
             .loaded_policies
             .insert(at, (policy.clone(), Default::default()));
-        let controller = JobController::new(
+        let clock = LeaderClock {
+            read_at: world.now(),
+            reading_ms: wall_clock,
+            rate: node.clock.rate,
+        };
+        world.kind.clocks.insert(at, clock);
+        let mut controller = JobController::new(
             node.name.to_string(),
             policy,
             wall_clock,
             now,
             world.rng.u64(..),
         );
+        if let Some(bytes) = world.kind.max_part_bytes {
+            controller = controller.with_max_part_bytes(bytes);
+        }
         Process::Scheduler(Box::new(Driver::new(controller)))
     }
 
@@ -226,7 +278,10 @@ impl Kind for JobQueue {
         match message {
             Message::Request(id, request) => world.controller_event(
                 at,
-                controller::Event::Call(ReplyTo::Agent(from, id), Call::Agent(request)),
+                controller::Event::Call(
+                    ReplyTo::Agent(from, id, world.kind.oracle.version.epoch),
+                    Call::Agent(request),
+                ),
             ),
             Message::Response((generation, sequence), response)
                 if world.is_running(at, generation) =>
@@ -245,6 +300,7 @@ impl Kind for JobQueue {
                 world.controller_event(at, controller::Event::Call(reply_to, *call))
             }
             Event::CallTimeout(at, sequence) => world.on_sync_response(at, sequence, None),
+            Event::Progress(at, id) => world.write_progress(at, id, "partial".into()),
             Event::Exit(at, id, code) => world.exit_process(at, id, code),
             Event::DrainTimeout(at) => world.restart_worker(at),
             Event::FailStart(at, id) => world.fail_start(at, id),
@@ -283,11 +339,13 @@ impl Kind for JobQueue {
     fn on_group_event(world: &mut World, at: usize, event: GroupEvent<'_>) {
         match event {
             GroupEvent::Committed(applied) => {
-                let is_level_1 = world.kind.upgrade_at.is_none_or(|at| world.now() < at);
+                let now = world.now();
+                let level = world.kind.level - u32::from(now < world.kind.upgrade_at);
                 world.kind.oracle.on_commit(
                     applied,
                     &world.kind.policy,
-                    is_level_1,
+                    level,
+                    now,
                     &mut world.counters,
                 );
                 world.check_cron_runs();
@@ -339,11 +397,12 @@ impl MetadataKind for JobQueue {
 
     fn on_output(world: &mut World, at: usize, output: Output<ReplyTo>) {
         match output {
-            Output::Reply(ReplyTo::Agent(to, id), Ok(Reply::Agent(response))) => {
+            Output::Reply(ReplyTo::Agent(to, id, epoch), Ok(Reply::Agent(response))) => {
+                world.check_grant(at, to, epoch, &response);
                 world.check_taken_out(at, to, id);
                 _ = world.send(at, to, Message::Response(id, Some(response)))
             }
-            Output::Reply(ReplyTo::Agent(to, id), _) => {
+            Output::Reply(ReplyTo::Agent(to, id, _), _) => {
                 _ = world.send(at, to, Message::Response(id, None))
             }
             Output::Reply(ReplyTo::Submission(index), result) => {
@@ -360,7 +419,19 @@ impl MetadataKind for JobQueue {
                     world.kind.oracle.check_loaded(*version, rows);
                     world.kind.loaded_policies.entry(at).or_default().1 = attempts(rows);
                 }
+                let epoch = loaded.as_ref().map_or(0, |(version, _)| version.epoch);
                 world.controller_event(at, controller::Event::Loaded(loaded));
+                if world.nodes[at]
+                    .process
+                    .as_ref()
+                    .and_then(Process::leader)
+                    .is_some()
+                {
+                    world.kind.epochs.insert(at, epoch);
+                    if epoch == world.kind.oracle.version.epoch {
+                        world.kind.oracle.clock = world.kind.clocks[&at];
+                    }
+                }
             }
             Output::Committed => {
                 if !world.is_scripted() {

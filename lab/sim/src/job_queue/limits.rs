@@ -6,12 +6,11 @@ use quorate_job_queue_core::job::{Job, JobState, Lease};
 use quorate_wire::job_queue::Policy;
 use serde_json::Value;
 
+use super::committed::Jobs;
 use crate::counters::Counters;
 
 /// A leader enforces deadlines at least this often.
 const MAINTENANCE_MS: u64 = 700;
-
-type Jobs = BTreeMap<u64, Box<Job>>;
 
 #[derive(Default)]
 struct Losses {
@@ -117,14 +116,15 @@ impl Limits {
         let Some([of_workflow, of_task]) = self.parallelism.get(&job.spec.command[0]) else {
             return;
         };
-        let running = jobs
-            .values()
-            .filter(|it| it.state == JobState::Running && it.spec.command == job.spec.command);
+        let running = jobs.values().filter(|it| {
+            matches!(it.state, JobState::Pending | JobState::Running)
+                && it.spec.command == job.spec.command
+        });
         let items = running.clone().filter(|it| it.spec.name == "each").count();
         for (count, limit) in [(running.count(), of_workflow), (items, of_task)] {
             assert!(
                 limit.is_none_or(|limit| count <= limit),
-                "parallelism: job {} is one of {count} that run, with a limit of {limit:?}",
+                "parallelism: job {} is one of {count} that are active, with a limit of {limit:?}",
                 job.id
             );
             counters.add_if("parallelism limits reached", *limit == Some(count));

@@ -5,20 +5,28 @@
 //! | `state` | the state of a run, and its events |
 //! | `kind` | the parameters of a seed, and the connection to the harness |
 //! | `worker` | an agent's driver, and the checks on what really runs |
+//! | `leases` | the checks on what a leader grants, and on how an agent obeys |
 //! | `client` | tenants that submit, retry, cancel, suspend and rerun |
 //! | `spec_changes` | edits of the policy, and rollouts of workers |
 //! | `cron` | a cron job, and the webhook calls of its runs |
 //! | `oracle` | the checks on every committed batch |
 //! | `limits` | its checks on cordons, drains, lost attempts and parallelism |
-//! | `level_1` | its check that older members can load the rows |
+//! | `committed` | its view of the rows |
+//! | `lifecycle` | its checks on starts, stops and retries |
+//! | `dependencies` | its checks on workflows and `after` |
+//! | `levels` | its check that older members can load the rows |
 //! | `guarantees` | the checks that jobs within a quota start in time |
 //! | `removals` | the removal of a tenant and a pool, and the pruning of history |
 
 mod client;
+mod committed;
 mod cron;
+mod dependencies;
 mod guarantees;
 mod kind;
-mod level_1;
+mod leases;
+mod levels;
+mod lifecycle;
 mod limits;
 mod oracle;
 mod plan;

@@ -7,24 +7,66 @@ use prost::Message;
 use quorate_job_queue_core::job::{Job, JobState};
 use quorate_job_queue_core::proto::write::Operation;
 use quorate_job_queue_core::proto::{Batch, Command, Launch, ProcessId, Version, command};
-use quorate_job_queue_core::spec::Condition;
 use quorate_job_queue_core::state::Rows;
 use quorate_wire::job_queue::{Policy, Share};
 use serde_json::Value;
 
-use super::level_1;
+use super::committed::{JobChange, Jobs, is_ending, jobs_of, live_ranks, submission_id};
+use super::dependencies::{Dependencies, check_workflow};
 use super::limits::Limits;
+use super::{levels, lifecycle};
 use crate::counters::Counters;
 use crate::harness::Applied;
+use crate::queue::{Time, ms};
 
 /// The name of the cron job, of its runs and of their webhook.
 pub(super) const CRON: &str = "cron";
 
+/// The time that a leader must leave killed processes to disappear, after their lease.
+const KILL_MARGIN: Time = ms(400);
+
+/// A controller's wall clock. It is read once, and then follows the monotonic clock.
+#[derive(Clone, Copy, Default)]
+pub(super) struct LeaderClock {
+    pub read_at: Time,
+    pub reading_ms: u64,
+    /// In millionths of true time.
+    pub rate: u64,
+}
+
+impl LeaderClock {
+    /// The reading at this time, rounded up.
+    fn at(self, now: Time) -> u64 {
+        self.reading_ms + (now - self.read_at) * self.rate / 1_000_000_000 + 1
+    }
+}
+
+/// What a batch has written.
+#[derive(Default)]
+struct Written {
+    /// The changed jobs, each with its previous record and row.
+    jobs: Vec<(u64, Box<Job>, Value)>,
+    workflows: BTreeSet<u64>,
+    /// The jobs and workflows of the audit records with these actions.
+    reruns: BTreeSet<u64>,
+    cancellations: BTreeSet<u64>,
+}
+
 #[derive(Default)]
 pub(super) struct Oracle {
-    version: Version,
+    pub version: Version,
+    /// The clock of the leader of this version's epoch.
+    pub clock: LeaderClock,
+    /// The first parts of a batch.
+    parts: Vec<u8>,
     pub limits: Limits,
-    pub jobs: BTreeMap<u64, Box<Job>>,
+    pub dependencies: Dependencies,
+    pub jobs: Jobs,
+    pub job_rows: BTreeMap<u64, Value>,
+    workflows: BTreeMap<u64, Value>,
+    pub workers: BTreeMap<String, Value>,
+    /// Until when each process may run by its agent's lease, unless its exit was reported.
+    pub lease_ends: BTreeMap<ProcessId, Time>,
     /// The jobs that were deleted since the limit on finished jobs was lowered, if it was.
     pub pruned: Option<BTreeMap<u64, Box<Job>>>,
     /// The ID of each submission's job or workflow.
@@ -37,92 +79,212 @@ pub(super) struct Oracle {
     /// The usage records, oldest first.
     pub usage: Vec<Value>,
     billed: BTreeSet<(u64, u64)>,
-    log_lines: BTreeSet<Vec<u8>>,
+    /// What each process has written, and no batch has stored yet.
+    pub unstored_logs: BTreeMap<ProcessId, Vec<u8>>,
 }
 
 impl Oracle {
+    /// `level` is the highest feature level that the group may have now.
     pub fn on_commit(
         &mut self,
         applied: &Applied,
         policy: &Policy,
-        is_level_1: bool,
+        level: u32,
+        now: Time,
         counters: &mut Counters,
     ) {
-        let version = Version::decode(applied.response.clone()).expect("the response is a version");
-        let previous = std::mem::replace(&mut self.version, version);
-        let Some(command::Kind::Part(part)) = Command::decode(applied.command.clone())
-            .expect("the command decodes")
-            .kind
-        else {
+        let Some(batch) = self.assemble(applied, counters) else {
             return;
         };
-        if version == previous {
-            return counters.add("batches fenced");
-        }
-        assert_eq!(
-            part.based_on,
-            Some(previous),
-            "fencing: a batch was applied to another state than its own"
-        );
-        let mut changed = Vec::new();
-        for write in Batch::decode(part.data)
-            .expect("these batches have one part")
-            .writes
-        {
-            if write.key.starts_with("row/") {
-                let row: Option<Value> = match &write.operation {
-                    Some(Operation::Put(json)) => {
-                        Some(serde_json::from_slice(json).expect("the row decodes"))
-                    }
-                    _ => None,
-                };
-                if let Some(row) = row.as_ref().filter(|_| is_level_1) {
-                    level_1::check_row(&write.key, row);
-                    counters.add("rows checked at level 1");
+        let mut written = Written::default();
+        for write in batch.writes {
+            let value = match &write.operation {
+                Some(Operation::Put(value)) => Some(&value[..]),
+                _ => None,
+            };
+            let key = write.key.as_str();
+            match (key.split('/').next(), value) {
+                (Some("row"), _) => self.on_row(key, value, level, policy, &mut written, counters),
+                (Some("usage"), Some(json)) => self.on_usage(&parse(json), counters),
+                (Some("audit"), Some(json)) => written.on_audit(&parse(json)),
+                (Some("log"), Some(_)) if key.ends_with("/index") => {
+                    assert!(level > 1, "upgrade: {key} is written at level 1")
                 }
-                self.limits
-                    .on_row(&write.key, row.as_ref(), policy, counters);
-            }
-            let job_id = write
-                .key
-                .strip_prefix("row/job/")
-                .and_then(|id| u64::from_str_radix(id, 16).ok());
-            match (job_id, write.operation) {
-                (Some(id), Some(Operation::Put(json))) => changed.push((
-                    id,
-                    self.jobs
-                        .insert(id, serde_json::from_slice(&json).expect("the job decodes")),
-                )),
-                (Some(id), _) if self.pruned.is_some() => self
-                    .pruned
-                    .get_or_insert_default()
-                    .extend(self.jobs.remove_entry(&id)),
-                // Only a rerun deletes jobs here: the finished items of a fan-out.
-                (Some(id), _) => assert!(
-                    self.jobs
-                        .remove(&id)
-                        .is_none_or(|job| job.spec.name == "each"),
-                    "durability: job {id} was deleted"
-                ),
-                (None, Some(Operation::Put(json))) if write.key.starts_with("usage/") => self
-                    .on_usage(
-                        &serde_json::from_slice(&json).expect("the record decodes"),
-                        counters,
-                    ),
-                (None, Some(Operation::Put(_))) if write.key.ends_with("/index") => {
-                    assert!(!is_level_1, "upgrade: {} is written at level 1", write.key)
-                }
-                (None, Some(Operation::Put(line))) if write.key.starts_with("log/") => assert!(
-                    self.log_lines.insert(line.to_vec()),
-                    "logs: {line:?} is stored twice"
-                ),
+                (Some("log"), Some(chunk)) => self.on_log(chunk),
                 _ => {}
             }
         }
-        for (id, old) in changed {
-            self.check_job(id, old.map_or(0, |old| old.attempt), counters);
+        self.check_batch(written, policy, now, counters);
+    }
+
+    /// Follows the version, and returns a batch with its last part.
+    fn assemble(&mut self, applied: &Applied, counters: &mut Counters) -> Option<Batch> {
+        let version = Version::decode(applied.response.clone()).expect("the response is a version");
+        let previous = std::mem::replace(&mut self.version, version);
+        let decoded = Command::decode(applied.command.clone()).expect("the command decodes");
+        let Some(command::Kind::Part(part)) = decoded.kind else {
+            assert!(
+                version.epoch > previous.epoch,
+                "fencing: a takeover begins no new epoch"
+            );
+            counters.add_if("partial batches dropped", !self.parts.is_empty());
+            self.parts.clear();
+            return None;
+        };
+        let is_current = part.based_on == Some(previous);
+        let sequence = previous.sequence + u64::from(is_current);
+        assert_eq!(
+            version,
+            Version {
+                sequence,
+                ..previous
+            },
+            "fencing: a batch for {:?} meets {previous:?}",
+            part.based_on
+        );
+        if !is_current {
+            counters.add("batches fenced");
+            return None;
         }
-        self.check_allocations(policy);
+        self.parts.extend_from_slice(&part.data);
+        let data = part.last.then(|| std::mem::take(&mut self.parts))?;
+        Some(Batch::decode(&data[..]).expect("the batch decodes"))
+    }
+
+    /// Follows a row that is written, or deleted (`None`).
+    fn on_row(
+        &mut self,
+        key: &str,
+        json: Option<&[u8]>,
+        level: u32,
+        policy: &Policy,
+        written: &mut Written,
+        counters: &mut Counters,
+    ) {
+        let (table, name) = key["row/".len()..].split_once('/').unwrap_or_default();
+        // Parsing is most of the oracle's cost.
+        if level > 1 && !["job", "workflow", "worker", "cordon", "cron"].contains(&table) {
+            return;
+        }
+        let row = json.map(parse);
+        match (&row, level) {
+            (Some(row), 1) => {
+                levels::check_level_1(key, row);
+                counters.add("rows checked at level 1");
+            }
+            (Some(row), 2) => levels::check_level_2(key, row),
+            _ => {}
+        }
+        self.limits.on_row(key, row.as_ref(), policy, counters);
+        let id = || u64::from_str_radix(name, 16).expect("the key ends in an ID");
+        match (table, json.zip(row)) {
+            ("job", Some((json, row))) => {
+                let job = serde_json::from_slice(json).expect("the job decodes");
+                let old = self.jobs.insert(id(), job).unwrap_or_default();
+                let old_row = self.job_rows.insert(id(), row).unwrap_or_default();
+                written.jobs.push((id(), old, old_row));
+            }
+            ("job", None) => match (self.jobs.remove(&id()), &mut self.pruned) {
+                (Some(job), Some(pruned)) => _ = pruned.insert(id(), job),
+                // Otherwise only a rerun deletes jobs: the items of a fan-out.
+                (Some(job), None) => assert!(
+                    job.task.as_ref().is_some_and(
+                        |it| it.item.is_some() && written.reruns.contains(&it.workflow)
+                    ),
+                    "durability: job {} was deleted",
+                    job.id
+                ),
+                (None, _) => {}
+            },
+            ("workflow", Some((_, row))) => {
+                self.workflows.insert(id(), row);
+                written.workflows.insert(id());
+            }
+            ("worker", Some((_, row))) => _ = self.workers.insert(name.into(), row),
+            ("worker", None) => _ = self.workers.remove(name),
+            _ => {}
+        }
+    }
+
+    /// A chunk must continue the log of a process. Each line names its process.
+    fn on_log(&mut self, chunk: &[u8]) {
+        let Some(log) = self
+            .unstored_logs
+            .values_mut()
+            .find(|log| log.starts_with(chunk))
+        else {
+            panic!(
+                "logs: {:?} is stored twice, or after a gap",
+                String::from_utf8_lossy(chunk)
+            );
+        };
+        log.drain(..chunk.len());
+        self.unstored_logs.retain(|_, log| !log.is_empty());
+    }
+
+    fn check_batch(
+        &mut self,
+        mut written: Written,
+        policy: &Policy,
+        now: Time,
+        counters: &mut Counters,
+    ) {
+        let mut has_started = false;
+        for (id, old, old_row) in &written.jobs {
+            let change = JobChange {
+                old,
+                old_row,
+                new: &self.jobs[id],
+                row: &self.job_rows[id],
+                reruns: &written.reruns,
+                clock: self.clock.at(now),
+            };
+            lifecycle::check(&change, &self.jobs, policy);
+            self.dependencies.check_job(&change, &self.jobs, counters);
+            self.check_ended_ranks(&change, now, counters);
+            written
+                .workflows
+                .extend(change.new.task.as_ref().map(|task| task.workflow));
+            has_started |= change.new.attempt > old.attempt;
+            self.check_job(*id, old.attempt, counters);
+        }
+        for id in &written.workflows {
+            check_workflow(
+                &self.workflows[id],
+                &jobs_of(&self.jobs, *id),
+                &self.job_rows,
+                counters,
+            );
+        }
+        for job in written
+            .cancellations
+            .iter()
+            .filter_map(|id| self.jobs.get(id))
+        {
+            assert!(
+                is_ending(job) || written.reruns.contains(&submission_id(job)),
+                "lifecycle: job {} outlasts its cancellation",
+                job.id
+            );
+        }
+        if has_started {
+            self.check_allocations(policy);
+        }
+    }
+
+    /// Without a report of its exit, a rank ends only after its agent's lease.
+    fn check_ended_ranks(&self, change: &JobChange<'_>, now: Time, counters: &mut Counters) {
+        for (id, _) in live_ranks(change.old) {
+            if let Some(end) = self.lease_ends.get(&id)
+                && live_ranks(change.new).all(|(live, _)| live != id)
+            {
+                assert!(
+                    end + KILL_MARGIN <= now,
+                    "leases: {id:?} is given up, but may run until {end}"
+                );
+                counters.add("lease expiries checked");
+            }
+        }
     }
 
     fn on_usage(&mut self, record: &Value, counters: &mut Counters) {
@@ -164,6 +326,14 @@ impl Oracle {
         ] {
             counters.add_if(counter, record["outcome"] == outcome);
         }
+        assert!(
+            record["outcome"] != "Failed"
+                || self
+                    .exit_codes
+                    .iter()
+                    .any(|(id, code)| (id.job, u64::from(id.attempt)) == key && *code == 1),
+            "results: attempt {key:?} counts as failed, but no process failed by itself"
+        );
         let ranks = self
             .jobs
             .get(&key.0)
@@ -180,7 +350,7 @@ impl Oracle {
                 "results: {id:?} counts as succeeded"
             );
             assert!(
-                self.log_lines.contains(format!("{id:?}\n").as_bytes()),
+                !self.unstored_logs.contains_key(&id),
                 "logs: the log of {id:?} is missing"
             );
         }
@@ -188,20 +358,17 @@ impl Oracle {
 
     fn check_job(&mut self, id: u64, earlier_attempt: u32, counters: &mut Counters) {
         let job = &self.jobs[&id];
-        let unit = job.task.as_ref().map_or(id, |task| task.workflow);
+        let unit = submission_id(job);
         let first = self.submissions.entry(job.spec.command[0].clone());
         assert!(
             job.spec.name == CRON || *first.or_insert(unit) == unit,
             "idempotency: a submission was stored twice"
         );
         assert!(
-            job.attempt >= earlier_attempt,
-            "fencing: the attempt of job {id} went back"
-        );
-        assert!(
             job.state != JobState::Succeeded
                 || job.attempt == 0
-                || checkpoint(job) == Some(job.attempt.to_string()),
+                || self.job_rows[&id]["checkpoint"].as_str()
+                    == Some(job.attempt.to_string().as_str()),
             "checkpoints: the last one of job {id} is lost"
         );
         let finished_attempts = job.attempt as usize - usize::from(job.lease.is_some());
@@ -222,35 +389,19 @@ impl Oracle {
             .insert((id, job.attempt.into()), lease.started_at);
         self.limits.on_lease(job, lease, &self.jobs, counters);
         counters.add_if("gangs started", lease.ranks.len() > 1);
-        let Some(task) = job.task.as_ref().filter(|task| !task.depends_on.is_empty()) else {
-            return;
-        };
-        let is_dependency = |other: &&Job| {
-            other.task.as_ref().is_some_and(|its| its.workflow == unit)
-                && task.depends_on.contains(&other.spec.name)
-        };
-        let states: Vec<_> = self
-            .jobs
-            .values()
-            .map(Box::as_ref)
-            .filter(is_dependency)
-            .map(|job| job.state)
-            .collect();
-        let have_succeeded = states.iter().all(|state| *state == JobState::Succeeded);
-        let holds =
-            task.when == Condition::Always || have_succeeded == (task.when == Condition::Succeeded);
-        assert!(
-            holds && states.iter().all(|state| state.is_finished()),
-            "dependencies: job {id} ({:?}) starts after {states:?}",
-            task.when
-        );
-        counters.add("dependent tasks started");
+        for rank in &lease.ranks {
+            let worker = self.workers.get(&rank.node);
+            assert!(
+                worker.is_some_and(|it| it["isDraining"] == false),
+                "placement: job {id} starts on {worker:?}"
+            );
+        }
     }
 
-    fn check_allocations(&self, policy: &Policy) {
+    fn check_allocations<'a>(&'a self, policy: &Policy) {
         let mut used = BTreeMap::new();
-        let mut charge = |key: (&'static str, &str, &str), amount: u64, limit: u64| {
-            let sum = used.entry(format!("{key:?}")).or_insert(0);
+        let mut charge = |key: (&'static str, &'a str, &'a str), amount: u64, limit: u64| {
+            let sum = used.entry(key).or_insert(0);
             *sum += amount;
             assert!(
                 *sum <= limit,
@@ -318,8 +469,8 @@ impl Oracle {
         assert_eq!(launch.env["QUORATE_ATTEMPT"], id.attempt.to_string());
         if id.rank == 0 {
             assert_eq!(
-                launch.env.get("QUORATE_CHECKPOINT"),
-                checkpoint(&self.jobs[&id.job]).as_ref(),
+                launch.env.get("QUORATE_CHECKPOINT").map(String::as_str),
+                self.job_rows[&id.job]["checkpoint"].as_str(),
                 "checkpoints: {id:?} does not resume from the stored one"
             );
         }
@@ -339,9 +490,19 @@ impl Oracle {
     }
 }
 
-/// The checkpoint token in a job's row.
-fn checkpoint(job: &Job) -> Option<String> {
-    serde_json::json!(job)["checkpoint"]
-        .as_str()
-        .map(Into::into)
+impl Written {
+    fn on_audit(&mut self, record: &Value) {
+        let id = record["object"]
+            .as_str()
+            .and_then(|it| it.split_once('/')?.1.parse::<u64>().ok());
+        match record["action"].as_str() {
+            Some("rerun") => self.reruns.extend(id),
+            Some("cancel") => self.cancellations.extend(id),
+            _ => {}
+        }
+    }
+}
+
+fn parse(json: &[u8]) -> Value {
+    serde_json::from_slice(json).expect("the value is JSON")
 }

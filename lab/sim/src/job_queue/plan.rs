@@ -8,6 +8,7 @@ use fastrand::Rng;
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::{self, Reply};
 use quorate_job_queue_core::error::Error;
+use quorate_job_queue_core::machine::FORMAT;
 use quorate_lab_plan::{Plan, WorkloadName};
 use serde_json::{Value, from_value, json};
 
@@ -44,12 +45,15 @@ impl Target for JobQueue {
         let (mut kind, mut config) = Self::new(DataShape::PLAIN, rng);
         kind.policy = Arc::new(from_value(policy).context("target.spec")?);
         kind.latest_policy = kind.policy.clone();
-        (kind.schedulers, kind.load, kind.upgrade_at) = (schedulers, Load::Mixed, Some(0));
+        (kind.schedulers, kind.load, kind.upgrade_at) = (schedulers, Load::Mixed, 0);
+        kind.level = FORMAT;
+        kind.max_part_bytes = None;
+        kind.draws_raft_limits = false;
         let group = config
             .group
             .as_mut()
             .expect("the schedulers have a Raft group");
-        (group.members, group.feature_level, group.upgrade_at) = (schedulers, 2, 0);
+        (group.members, group.feature_level, group.upgrade_at) = (schedulers, FORMAT, 0);
         Ok(Setup {
             kind,
             config,

@@ -9,6 +9,7 @@ use quorate_job_queue_core::job::Job;
 use quorate_wire::job_queue::Policy;
 use serde_json::json;
 
+use super::committed::submission_id;
 use super::state::{Process, RemovalStep as Step, World};
 
 const TENANT: &str = "b";
@@ -18,7 +19,7 @@ const MAX_FINISHED_JOBS: usize = 2;
 impl World {
     pub(super) fn begin_removal(&mut self) -> Option<String> {
         // The cron job's checks need all its runs.
-        if self.is_scripted() || self.kind.cron.is_some() || self.rng.u8(..3) > 0 {
+        if self.is_scripted() || self.kind.cron.is_some() || self.rng.u8(..8) > 0 {
             return None;
         }
         (0..6).for_each(|_| self.submit_plain(TENANT, 1, 2));
@@ -55,7 +56,7 @@ impl World {
             }
             Step::Restore => {
                 self.counters
-                    .add_if("removed tenants archived", self.kind.upgrade_at.is_some());
+                    .add_if("removed tenants archived", self.kind.level >= 2);
                 self.kind.oracle.pruned = Some(Default::default());
                 policy.max_finished_jobs = MAX_FINISHED_JOBS;
                 self.publish_policy(policy);
@@ -99,7 +100,7 @@ impl World {
             }
             Step::Restore => {
                 // At level 1, a tenant of the same name inherits the jobs.
-                let wrong_owner = if self.kind.upgrade_at.is_some() {
+                let wrong_owner = if self.kind.level >= 2 {
                     TENANT
                 } else {
                     ARCHIVE
@@ -115,7 +116,7 @@ impl World {
     fn history(&self, tenant: &str) -> BTreeSet<u64> {
         let jobs = self.kind.oracle.jobs.values();
         jobs.filter(|job| job.tenant == tenant)
-            .map(|job| history_id(job))
+            .map(|job| submission_id(job))
             .collect()
     }
 
@@ -130,7 +131,7 @@ impl World {
         for (id, job) in oracle.pruned.iter().flatten() {
             let kept = self.history(&job.tenant);
             assert!(
-                kept.len() == MAX_FINISHED_JOBS && !kept.contains(&history_id(job)),
+                kept.len() == MAX_FINISHED_JOBS && !kept.contains(&submission_id(job)),
                 "history: job {id} is pruned, which leaves {kept:?}"
             );
             let mut single_jobs = kept.iter().filter_map(|id| oracle.jobs.get(id));
@@ -141,8 +142,4 @@ impl World {
         }
         self.counters.add("histories pruned");
     }
-}
-
-fn history_id(job: &Job) -> u64 {
-    job.task.as_ref().map_or(job.id, |task| task.workflow)
 }

@@ -12,7 +12,7 @@ use quorate_job_queue_core::state::State;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_wire::job_queue::Policy;
 
-use super::oracle::Oracle;
+use super::oracle::{LeaderClock, Oracle};
 use crate::queue::Time;
 
 /// Tenants that have one job at a time, always within their quota.
@@ -38,8 +38,17 @@ pub struct JobQueue {
     pub(super) submissions: Vec<Submission>,
     pub(super) oracle: Oracle,
     pub(super) load: Load,
-    /// When feature level 2 is enabled, if ever.
-    pub(super) upgrade_at: Option<Time>,
+    /// The tenants submit nothing while this many jobs are unfinished.
+    pub(super) max_backlog: usize,
+    /// `None` leaves the production value.
+    pub(super) max_part_bytes: Option<usize>,
+    pub(super) draws_raft_limits: bool,
+    /// The final feature level. Until `upgrade_at`, the group is one level lower.
+    pub(super) level: u32,
+    pub(super) upgrade_at: Time,
+    /// By scheduler: its controller's clock, and the epoch of its latest takeover.
+    pub(super) clocks: BTreeMap<usize, LeaderClock>,
+    pub(super) epochs: BTreeMap<usize, u64>,
     /// The latest submission of each tenant that has one job at a time.
     pub(super) probes: BTreeMap<&'static str, usize>,
     /// By scheduler, then by job and the time at which it became the oldest of its queue.
@@ -63,6 +72,8 @@ pub(super) type Attempts = BTreeSet<(u64, u32)>;
 #[derive(Default)]
 pub(super) struct CronClient {
     pub runs_during_faults: usize,
+    /// The negated `timeOffset`.
+    pub offset_seconds: u64,
     /// The jobs that the webhook has accepted.
     pub reported: BTreeSet<u64>,
     /// The results that the leader has not been sent yet.
@@ -109,7 +120,8 @@ pub(super) type CallId = (u64, u64);
 
 #[derive(Debug)]
 pub(crate) enum ReplyTo {
-    Agent(usize, CallId),
+    /// With the latest committed epoch when the call arrived.
+    Agent(usize, CallId, u64),
     Submission(usize),
     Plan(u64),
     Ignored,
@@ -127,6 +139,7 @@ pub(crate) enum Event {
     Submit(usize),
     Call(usize, ReplyTo, Box<Call>),
     CallTimeout(usize, u64),
+    Progress(usize, ProcessId),
     Exit(usize, ProcessId, i32),
     DrainTimeout(usize),
     FailStart(usize, ProcessId),
@@ -158,6 +171,15 @@ pub(crate) struct Worker {
     pub(super) scheduler: usize,
     pub(super) open_call: Option<u64>,
     pub(super) lease_until: Duration,
-    /// The millicores of each running process.
-    pub(super) processes: BTreeMap<ProcessId, u64>,
+    /// The sequence number of the latest call, and when it was sent.
+    pub(super) latest_call: (u64, Duration),
+    pub(super) processes: BTreeMap<ProcessId, JobProcess>,
+}
+
+/// A running process of a job.
+pub(super) struct JobProcess {
+    pub cpu_millis: u64,
+    /// When the leader's responses require its SIGKILL, on the worker's clock.
+    pub kill_by: Duration,
+    pub is_killed: bool,
 }

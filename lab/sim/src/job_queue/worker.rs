@@ -7,9 +7,9 @@ use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
 use super::state::{
-    CallId, Event, Health, Message, Process, RemovalStep, START, STOP, Worker, World,
+    CallId, Event, Health, JobProcess, Message, Process, RemovalStep, START, STOP, Worker, World,
 };
-use crate::harness::{Phase, metered};
+use crate::harness::{Phase, draw_size, metered};
 use crate::queue::ms;
 
 const CALL_TIMEOUT_MS: u64 = 800;
@@ -23,7 +23,7 @@ impl World {
             session: self.rng.u128(..).to_le_bytes().to_vec().into(),
             capacity: self.kind.policy.worker_pools[0].capacity.to_string(),
             address: "127.0.0.1".into(),
-            feature_level: if self.kind.upgrade_at.is_some() { 2 } else { 0 },
+            feature_level: if self.kind.level >= 2 { 2 } else { 0 },
             ..SyncRequest::default()
         });
         Worker {
@@ -33,6 +33,7 @@ impl World {
             scheduler: 0,
             open_call: None,
             lease_until: Duration::ZERO,
+            latest_call: (0, Duration::ZERO),
             processes: BTreeMap::new(),
         }
     }
@@ -66,7 +67,7 @@ impl World {
             worker
                 .processes
                 .iter()
-                .map(move |(id, cpu)| (at, *id, *cpu))
+                .map(move |(id, process)| (at, *id, process.cpu_millis))
         })
     }
 
@@ -89,7 +90,17 @@ impl World {
         let Some(worker) = self.worker(at) else {
             return;
         };
+        let response = match &input {
+            Input::Response(sequence, Some(response)) => Some((*sequence, response.clone())),
+            _ => None,
+        };
         metered(|| worker.agent.step(input, now, &mut effects));
+        for effect in &effects {
+            if let Effect::LeaseUntil(until) = effect {
+                let (sequence, response) = response.as_ref().expect("a lease needs a response");
+                worker.on_lease(*sequence, response, *until, now);
+            }
+        }
         if worker.agent.has_left() {
             self.counters.add("workers drained");
             return self.restart_worker(at);
@@ -100,10 +111,25 @@ impl World {
         effects
             .into_iter()
             .for_each(|effect| self.execute(at, effect));
+        let node = &self.nodes[at];
+        if let Some(Process::Worker(worker)) = &node.process {
+            assert_eq!(
+                worker.unkilled_process(now),
+                None,
+                "leases: n-{at} does not kill a process in time"
+            );
+            let end = node.clock.time_of(worker.lease_until);
+            let alive = worker.processes.iter().filter(|(_, it)| !it.is_killed);
+            self.kind
+                .oracle
+                .lease_ends
+                .extend(alive.map(|(id, _)| (*id, end)));
+        }
     }
 
     fn execute(&mut self, at: usize, effect: Effect) {
         let (schedulers, generation) = (self.kind.schedulers, self.nodes[at].generation);
+        let now = self.clock(at);
         let Some(worker) = self.worker(at) else {
             return;
         };
@@ -111,10 +137,17 @@ impl World {
             Effect::Sync(request) => {
                 let (to, sequence) = (worker.scheduler % schedulers, request.sequence);
                 worker.open_call = Some(sequence);
+                worker.latest_call = (sequence, now);
                 worker.problem_since = worker
                     .problem_since
                     .or(Some(sequence))
                     .filter(|_| !request.problem.is_empty());
+                for report in request.reports.iter().filter(|it| it.exit.is_some()) {
+                    self.kind
+                        .oracle
+                        .lease_ends
+                        .remove(&report.id.expect("a report names its process"));
+                }
                 self.send(at, to, Message::Request((generation, sequence), request));
                 self.after_on(ms(CALL_TIMEOUT_MS), at, Event::CallTimeout(at, sequence));
             }
@@ -123,7 +156,12 @@ impl World {
                 self.after_on(0, at, Event::FailStart(at, id))
             }
             Effect::Start(id, launch) => {
-                worker.processes.insert(id, launch.cpu_millis);
+                let process = JobProcess {
+                    cpu_millis: launch.cpu_millis,
+                    kill_by: Duration::MAX,
+                    is_killed: false,
+                };
+                worker.processes.insert(id, process);
                 self.on_process_start(at, id, &launch);
             }
             // Some processes outlast their grace period.
@@ -132,7 +170,13 @@ impl World {
                 let delay = ms(self.rng.u64(..1500));
                 self.after_on(delay, at, Event::Exit(at, id, 143));
             }
-            Effect::Kill(id) => self.after_on(0, at, Event::Exit(at, id, 137)),
+            Effect::Kill(id) => {
+                worker
+                    .processes
+                    .entry(id)
+                    .and_modify(|it| it.is_killed = true);
+                self.after_on(0, at, Event::Exit(at, id, 137));
+            }
         }
     }
 
@@ -165,18 +209,42 @@ impl World {
         }
         let longest =
             if self.phase == Phase::Faults || self.kind.removal == Some(RemovalStep::Submit) {
-                [50, 600, 600, 6000][self.rng.usize(..4)]
+                [50, 600, 2000, 6000][self.rng.usize(..4)]
             } else {
                 50
             };
         let (duration, code) = (
             ms(self.rng.u64(..longest)),
-            i32::from(self.rng.u8(..8) == 0),
+            i32::from(self.rng.u8(..6) == 0),
         );
+        if self.rng.u8(..3) == 0 {
+            // Shortly before the exit, so that the report is often still in flight then.
+            let lead = self.rng.u64(..=duration) >> self.rng.u32(..8);
+            self.after_on(duration - lead, at, Event::Progress(at, id));
+        }
         self.after_on(duration, at, Event::Exit(at, id, code));
     }
 
+    /// A process saves a checkpoint, and writes a line to its log.
+    pub(super) fn write_progress(&mut self, at: usize, id: ProcessId, token: String) {
+        if self
+            .worker(at)
+            .is_some_and(|it| it.processes.contains_key(&id))
+        {
+            let line = format!("{id:?} {token}\n").into_bytes();
+            self.kind
+                .oracle
+                .unstored_logs
+                .entry(id)
+                .or_default()
+                .extend(&line);
+            self.step_agent(at, Input::Log(id, line));
+            self.step_agent(at, Input::Checkpoint(id, token));
+        }
+    }
+
     pub(super) fn exit_process(&mut self, at: usize, id: ProcessId, code: i32) {
+        self.write_progress(at, id, id.attempt.to_string());
         if self
             .worker(at)
             .is_some_and(|worker| worker.processes.remove(&id).is_some())
@@ -185,12 +253,10 @@ impl World {
             self.in_progress(STOP, [at, self.group_leader().unwrap_or(at)]);
             // The output lists the items of a fan-out.
             let items = if self.shape.is_large {
-                self.rng.u32(1..40)
+                draw_size(&mut self.rng, 40)
             } else {
-                2
+                self.rng.usize(1..=3)
             };
-            self.step_agent(at, Input::Checkpoint(id, id.attempt.to_string()));
-            self.step_agent(at, Input::Log(id, format!("{id:?}\n").into()));
             self.step_agent(
                 at,
                 Input::Exited(

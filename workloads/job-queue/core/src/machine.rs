@@ -19,7 +19,7 @@ pub const FORMAT: u32 = 3;
 /// The level of all commands. The leader decides by the group's level which rows they carry.
 pub(crate) const COMMAND_LEVEL: u32 = 1;
 const VERSION_KEY: &[u8] = b"version";
-const MAX_PART_BYTES: usize = 1 << 20;
+pub(crate) const MAX_PART_BYTES: usize = 1 << 20;
 
 /// The row with the last ID and the last revision.
 #[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
@@ -50,10 +50,14 @@ pub(crate) fn take_over() -> Bytes {
 }
 
 /// The commands of a batch. Each raises the version's sequence by one.
-pub(crate) fn parts(batch: &Batch, based_on: Version) -> impl Iterator<Item = Bytes> + use<> {
+pub(crate) fn parts(
+    batch: &Batch,
+    based_on: Version,
+    max_bytes: usize,
+) -> impl Iterator<Item = Bytes> + use<> {
     let mut rest = Bytes::from(batch.encode_to_vec());
-    (0..rest.len().div_ceil(MAX_PART_BYTES) as u32).map(move |index| {
-        let data = rest.split_to(rest.len().min(MAX_PART_BYTES));
+    (0..rest.len().div_ceil(max_bytes) as u32).map(move |index| {
+        let data = rest.split_to(rest.len().min(max_bytes));
         let based_on = Some(Version {
             sequence: based_on.sequence + u64::from(index),
             ..based_on

@@ -41,10 +41,11 @@ pub(super) struct Leader<R> {
     commit: Option<Commit<R>>,
     pub group_commit: GroupCommit,
     maintain_at: Duration,
+    max_part_bytes: usize,
 }
 
 impl<R> Leader<R> {
-    pub fn new(state: State, version: Version, now: Duration) -> Self {
+    pub fn new(state: State, version: Version, max_part_bytes: usize, now: Duration) -> Self {
         Self {
             sessions: Sessions::new(&state, now),
             state,
@@ -54,6 +55,7 @@ impl<R> Leader<R> {
             commit: None,
             group_commit: GroupCommit::default(),
             maintain_at: now,
+            max_part_bytes,
         }
     }
 
@@ -136,7 +138,8 @@ impl<R> Leader<R> {
         if planted!(RepliesBeforeCommit) {
             reply(self.replies.drain(..), out);
         }
-        let parts: VecDeque<_> = parts(&self.state.take_batch(), self.version).collect();
+        let parts: VecDeque<_> =
+            parts(&self.state.take_batch(), self.version, self.max_part_bytes).collect();
         if !parts.is_empty() || !self.replies.is_empty() {
             self.commit = Some(Commit {
                 parts,

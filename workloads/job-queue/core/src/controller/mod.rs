@@ -17,7 +17,7 @@ use quorate_multi_raft_core::metadata::{Controller, Effect, Input, Outcome};
 use quorate_wire::job_queue::Policy;
 
 use crate::error::Error;
-use crate::machine::{COMMAND_LEVEL, JobMachine, take_over};
+use crate::machine::{COMMAND_LEVEL, JobMachine, MAX_PART_BYTES, take_over};
 use crate::proto::Version;
 use crate::scheduler::Millis;
 use crate::state::State;
@@ -51,6 +51,7 @@ pub struct JobController<R> {
     /// The group's feature level.
     level: u32,
     token_key: [u8; 32],
+    max_part_bytes: usize,
     is_raft_leader: bool,
     is_disk_full: bool,
     role: Role<R>,
@@ -73,6 +74,7 @@ impl<R> JobController<R> {
             clocks: (wall_clock, now),
             level: COMMAND_LEVEL,
             token_key: [0; 32],
+            max_part_bytes: MAX_PART_BYTES,
             is_raft_leader: false,
             is_disk_full: false,
             role: Role::Follower,
@@ -84,6 +86,15 @@ impl<R> JobController<R> {
     #[must_use]
     pub fn with_token_key(self, token_key: [u8; 32]) -> Self {
         Self { token_key, ..self }
+    }
+
+    /// Sets the size at which a batch is split into several Raft entries, for simulations.
+    #[must_use]
+    pub fn with_max_part_bytes(self, max_part_bytes: usize) -> Self {
+        Self {
+            max_part_bytes,
+            ..self
+        }
     }
 
     /// A leader's state, with its version if all of it is committed.
@@ -159,7 +170,12 @@ impl<R> JobController<R> {
             {
                 let state = State::new(rows, self.policy.clone(), self.wall_clock(now));
                 (self.role, self.tick_at) = (
-                    Role::Leader(Box::new(Leader::new(state, version, now))),
+                    Role::Leader(Box::new(Leader::new(
+                        state,
+                        version,
+                        self.max_part_bytes,
+                        now,
+                    ))),
                     now,
                 );
             }

@@ -1,8 +1,8 @@
-//! The rows and fields that a member at feature level 1 can load. It refuses any other.
+//! The rows and fields that a member at an earlier feature level can load. It refuses any other.
 
 use serde_json::Value;
 
-/// The type of a row, a JSON pointer into it, and the fields of the objects there.
+/// Level 1: the type of a row, a JSON pointer into it, and the fields of the objects there.
 const FIELDS: &[(&str, &str, &str)] = &[
     ("counters", "", "lastId revision"),
     ("tenant", "", "usageRecords auditRecords queues"),
@@ -40,8 +40,28 @@ const FIELDS: &[(&str, &str, &str)] = &[
     ),
 ];
 
+/// The fields that level 3 adds to jobs, workflows and cron jobs.
+const LEVEL_3_FIELDS: [&str; 6] = [
+    "/spec/after",
+    "/task/follows",
+    "/task/failFast",
+    "/after",
+    "/spec/timeOffset",
+    "/lastBackfill",
+];
+
+/// Panics if a member at level 2 would refuse the row.
+pub(super) fn check_level_2(key: &str, row: &Value) {
+    for pointer in LEVEL_3_FIELDS {
+        let field = pointer[1..]
+            .split('/')
+            .try_fold(row, |object, name| object.get(name));
+        assert!(field.is_none(), "upgrade: {key} has {pointer} at level 2");
+    }
+}
+
 /// Panics if a member at level 1 would refuse the row.
-pub(super) fn check_row(key: &str, row: &Value) {
+pub(super) fn check_level_1(key: &str, row: &Value) {
     let known = FIELDS
         .iter()
         .filter(|(name, ..)| key.split('/').nth(1) == Some(name));
