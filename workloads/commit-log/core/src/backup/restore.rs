@@ -8,7 +8,7 @@ use std::path::Path;
 use quorate_kafka::{Batch, Marker, NewRecord, ProducerStamp, build_batch};
 use quorate_store::Disk;
 
-use super::{BackupIndex, LogBackup};
+use super::index::{BackupIndex, LogBackup};
 use crate::cluster::{ClusterMetadata, PartitionId, PartitionState};
 use crate::group_coordinator::is_membership_key;
 use crate::lifecycle::IDENTITY_FILE;

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
+use quorate_commit_log_core::Millis;
+use quorate_commit_log_core::backup::ClusterClient;
 use quorate_commit_log_core::cluster::ClusterMetadata;
 use quorate_kafka::Request;
 use tokio::runtime::Handle;
@@ -16,18 +18,16 @@ const TIMEOUT: Duration = Duration::from_secs(30);
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Sends requests through the local broker.
-pub struct ClusterClient(pub BrokerHandle);
+pub struct BrokerClient(pub BrokerHandle);
 
-impl ClusterClient {
-    /// The local broker's metadata, which may be stale.
-    pub fn metadata(&self) -> Result<Arc<ClusterMetadata>> {
+impl ClusterClient for BrokerClient {
+    fn metadata(&self) -> Result<Arc<ClusterMetadata>> {
         Handle::current()
             .block_on(self.0.run(|broker| Arc::clone(broker.cluster_metadata())))
             .context("the broker is stopping")
     }
 
-    /// Metadata with every change that was committed before the call.
-    pub fn latest_metadata(&self) -> Result<Arc<ClusterMetadata>> {
+    fn latest_metadata(&self) -> Result<Arc<ClusterMetadata>> {
         let (sender, receiver) = oneshot::channel();
         let then = Box::new(move |metadata| drop(sender.send(metadata)));
         Handle::current().block_on(async {
@@ -39,8 +39,7 @@ impl ClusterClient {
         })
     }
 
-    /// Sends a request once, in its latest version.
-    pub fn request<R: Request>(&self, to: i32, request: &R) -> Result<R::Response> {
+    fn request<R: Request>(&self, to: i32, request: &R) -> Result<R::Response> {
         let response =
             Handle::current().block_on(self.0.internal_request(to, *R::VERSIONS.end(), request));
         response.with_context(|| {
@@ -48,8 +47,7 @@ impl ClusterClient {
         })
     }
 
-    /// Repeats a step until it succeeds, times out or the broker stops.
-    pub fn retry<T>(&self, mut step: impl FnMut() -> Result<T>) -> Result<T> {
+    fn retry<T>(&self, mut step: impl FnMut() -> Result<T>) -> Result<T> {
         let started = Instant::now();
         loop {
             match step() {
@@ -60,5 +58,13 @@ impl ClusterClient {
                 result => return result,
             }
         }
+    }
+
+    fn now(&self) -> Millis {
+        now()
+    }
+
+    fn sleep(&self, duration: Duration) {
+        std::thread::sleep(duration);
     }
 }

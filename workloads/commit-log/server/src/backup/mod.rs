@@ -2,8 +2,6 @@
 //! the last backup lacks. [`quorate_commit_log_core::backup`] states the invariants.
 
 mod client;
-mod copy;
-mod cut;
 
 use std::time::Duration;
 
@@ -19,15 +17,16 @@ use quorate_store::Disk;
 use quorate_wire::BackupPart;
 
 use crate::data::{BrokerHandle, now};
-use client::ClusterClient;
-use cut::Cut;
+use client::BrokerClient;
+
+const CHUNK_BYTES: usize = 8 << 20;
 
 /// `POST /admin/backup`.
 pub fn routes(backups: &Backups, broker: BrokerHandle) -> Router {
-    backups.routes(move || Ok(ClusterClient(broker.clone())))
+    backups.routes(move || Ok(BrokerClient(broker.clone())))
 }
 
-impl PartWriter for ClusterClient {
+impl PartWriter for BrokerClient {
     fn write_part(
         self,
         store: &BackupStore,
@@ -39,44 +38,12 @@ impl PartWriter for ClusterClient {
     }
 }
 
-fn export(client: &ClusterClient, base: Option<Index>, put: ChunkSink<'_>) -> Result<Index> {
+fn export(client: &BrokerClient, base: Option<Index>, put: ChunkSink<'_>) -> Result<Index> {
     // After a rollback the base may have a newer format. The backup is then a full one.
-    let mut base = base
+    let base = base
         .and_then(|it| BackupIndex::decode(it.data.into()).ok())
         .unwrap_or_default();
-    let Cut {
-        metadata,
-        mut logs,
-        mut pause,
-    } = client.retry(|| Cut::take(client))?;
-    let mut index = BackupIndex {
-        metadata,
-        ..Default::default()
-    };
-    logs.sort_by_key(|it| !it.log.is_compacted);
-    for cut in logs {
-        if !cut.log.is_compacted {
-            pause.end();
-        }
-        let earlier = base
-            .logs
-            .get_mut(&cut.topic)
-            .and_then(|logs| logs.remove(&cut.index));
-        let copy = copy::copy(client, &mut pause, &cut, earlier.unwrap_or_default(), put);
-        match copy.with_context(|| format!("partition {} of {}", cut.index, cut.name))? {
-            Some(copy) => drop(
-                index
-                    .logs
-                    .entry(cut.topic)
-                    .or_default()
-                    .insert(cut.index, copy),
-            ),
-            None => {
-                index.metadata.topics.remove(&cut.name);
-                index.logs.remove(&cut.topic);
-            }
-        }
-    }
+    let index = backup::export(client, base, CHUNK_BYTES, put, &mut fastrand::Rng::new())?;
     let chunks = index
         .logs
         .values()

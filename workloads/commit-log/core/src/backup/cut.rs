@@ -1,29 +1,29 @@
 //! Takes the cut of a backup: the high watermarks of all partitions, while no transaction ends.
 
 use std::collections::BTreeMap;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use quorate_commit_log_core::backup::{TRANSACTION_STATE, cut_stage};
-use quorate_commit_log_core::cluster::ClusterMetadata;
-use quorate_commit_log_core::internal_apis::*;
-use quorate_commit_log_core::{ErrorCode, Millis};
+use quorate_kafka::ErrorCode;
 
 use super::client::ClusterClient;
-use crate::data::now;
+use crate::cluster::ClusterMetadata;
+use crate::internal_apis::*;
+use crate::internal_topics::TRANSACTION_STATE;
+use crate::{Millis, SCHEMAS_TOPIC, offsets_topic};
 
 /// The longest that an attempt delays a transaction's markers.
 const MARKER_PAUSE: Millis = 2000;
 const DRAIN_POLL_INTERVAL: Duration = Duration::from_millis(2);
 /// How long compaction stays paused after this broker dies. It covers one upload with its retries.
 const COMPACTION_PAUSE: Millis = 300_000;
-const RENEWAL_INTERVAL: Duration = Duration::from_secs(30);
+const RENEWAL_INTERVAL: Millis = 30_000;
 
 /// What a backup is to contain.
-pub struct Cut<'a> {
+pub struct Cut<'a, C: ClusterClient> {
     pub metadata: ClusterMetadata,
     pub logs: Vec<LogCut>,
-    pub pause: Pause<'a>,
+    pub pause: Pause<'a, C>,
 }
 
 /// A partition at the cut.
@@ -34,9 +34,9 @@ pub struct LogCut {
     pub log: LogDescription,
 }
 
-impl<'a> Cut<'a> {
+impl<'a, C: ClusterClient> Cut<'a, C> {
     /// Makes one attempt. Compaction is still paused afterwards.
-    pub fn take(client: &'a ClusterClient) -> Result<Self> {
+    pub fn take(client: &'a C, pause_id: i64) -> Result<Self> {
         let metadata = client.metadata()?;
         let brokers = metadata
             .brokers
@@ -45,9 +45,9 @@ impl<'a> Cut<'a> {
             .filter(|it| metadata.is_live(*it));
         let pause = Pause {
             client,
-            id: fastrand::i64(1..),
+            id: pause_id,
             brokers: brokers.collect(),
-            renewed: Instant::now(),
+            renewed: client.now(),
         };
         // An attempt that cannot succeed must not delay transactions.
         read_high_watermarks(client, &metadata)?;
@@ -64,13 +64,13 @@ impl<'a> Cut<'a> {
                     .map(|it| it.epoch),
             )
             .collect();
-        let (deadline, mut begins) = (now() + MARKER_PAUSE, true);
+        let (deadline, mut begins) = (client.now() + MARKER_PAUSE, true);
         while pause.send(std::mem::take(&mut begins), MARKER_PAUSE)? != coordinators {
             ensure!(
-                now() < deadline,
+                client.now() < deadline,
                 "a decided transaction cannot write its markers"
             );
-            std::thread::sleep(DRAIN_POLL_INTERVAL);
+            client.sleep(DRAIN_POLL_INTERVAL);
         }
         let logs = read_high_watermarks(client, &metadata)?;
         ensure!(
@@ -99,7 +99,20 @@ fn epochs(metadata: &ClusterMetadata) -> impl Iterator<Item = (u128, i32)> {
         .flat_map(|topic| topic.partitions.iter().map(|it| (topic.id, it.epoch)))
 }
 
-fn read_high_watermarks(client: &ClusterClient, metadata: &ClusterMetadata) -> Result<Vec<LogCut>> {
+/// The order in which high watermarks are read, from 0 to 2. A group's offsets refer to earlier
+/// records, and those to earlier schemas.
+fn cut_stage(topic: &str) -> u8 {
+    match topic {
+        offsets_topic::NAME => 0,
+        SCHEMAS_TOPIC => 2,
+        _ => 1,
+    }
+}
+
+fn read_high_watermarks(
+    client: &impl ClusterClient,
+    metadata: &ClusterMetadata,
+) -> Result<Vec<LogCut>> {
     let mut requests = BTreeMap::<_, (Vec<_>, DescribeLogsRequest)>::new();
     for (name, topic) in &metadata.topics {
         for (index, state) in (0..).zip(&topic.partitions) {
@@ -142,19 +155,19 @@ fn read_high_watermarks(client: &ClusterClient, metadata: &ClusterMetadata) -> R
 }
 
 /// A pause on the brokers that were live at the cut. It ends when it is dropped.
-pub struct Pause<'a> {
-    client: &'a ClusterClient,
+pub struct Pause<'a, C: ClusterClient> {
+    client: &'a C,
     pub id: i64,
     brokers: Vec<i32>,
-    renewed: Instant,
+    renewed: Millis,
 }
 
-impl Pause<'_> {
+impl<C: ClusterClient> Pause<'_, C> {
     /// Keeps compaction paused.
     pub fn renew(&mut self) {
-        if self.renewed.elapsed() > RENEWAL_INTERVAL {
+        if self.client.now() - self.renewed > RENEWAL_INTERVAL {
             self.set_compaction_pause(COMPACTION_PAUSE);
-            self.renewed = Instant::now();
+            self.renewed = self.client.now();
         }
     }
 
@@ -192,7 +205,7 @@ impl Pause<'_> {
     }
 }
 
-impl Drop for Pause<'_> {
+impl<C: ClusterClient> Drop for Pause<'_, C> {
     fn drop(&mut self) {
         self.end();
     }

@@ -1,18 +1,19 @@
 //! Copies a partition up to the cut, a chunk at a time, from whichever broker leads it.
 
 use anyhow::{Context, Result, ensure};
-use quorate_commit_log_core::Offset;
-use quorate_commit_log_core::backup::{Chunk, LogBackup};
-use quorate_commit_log_core::cluster::{LogEnd, PartitionState};
-use quorate_commit_log_core::internal_apis::{DescribeLogsRequest, LogDescription, LogQuery};
 use quorate_kafka::apis::{FetchPartition, FetchRequest, FetchTopic};
 use quorate_kafka::{Batch, ErrorCode};
-use quorate_member_runtime::backup::ChunkSink;
 
 use super::client::ClusterClient;
 use super::cut::{LogCut, Pause};
+use super::index::{Chunk, LogBackup};
+use crate::Offset;
+use crate::cluster::{LogEnd, PartitionState};
+use crate::internal_apis::{DescribeLogsRequest, LogDescription, LogQuery};
 
-const CHUNK_BYTES: usize = 8 << 20;
+/// Stores a chunk and returns its name.
+pub type ChunkSink<'a> = &'a dyn Fn(&[u8]) -> Result<String>;
+
 /// Small, because replication shares the connection.
 const FETCH_BYTES: i32 = 1 << 20;
 
@@ -23,11 +24,12 @@ enum Step {
 }
 
 /// Extends an earlier backup's copy. `None` if the topic has been deleted since the cut.
-pub fn copy(
-    client: &ClusterClient,
-    pause: &mut Pause<'_>,
+pub fn copy<C: ClusterClient>(
+    client: &C,
+    pause: &mut Pause<'_, C>,
     cut: &LogCut,
     mut copy: LogBackup,
+    chunk_bytes: usize,
     put: ChunkSink<'_>,
 ) -> Result<Option<LogBackup>> {
     copy.reuse_for(&cut.log);
@@ -50,7 +52,7 @@ pub fn copy(
                 cut,
                 state,
             }
-            .read_chunk(&mut copy)
+            .read_chunk(&mut copy, chunk_bytes)
         };
         match client.retry(step)? {
             Step::Read(batches, chunk) => copy.chunks.push(Chunk {
@@ -64,15 +66,15 @@ pub fn copy(
 }
 
 /// A partition's leader in one epoch.
-struct Leader<'a> {
-    client: &'a ClusterClient,
+struct Leader<'a, C> {
+    client: &'a C,
     pause: i64,
     cut: &'a LogCut,
     state: &'a PartitionState,
 }
 
-impl Leader<'_> {
-    fn read_chunk(&self, copy: &mut LogBackup) -> Result<Step> {
+impl<C: ClusterClient> Leader<'_, C> {
+    fn read_chunk(&self, copy: &mut LogBackup, chunk_bytes: usize) -> Result<Step> {
         let (before, end) = (self.describe(copy)?, self.cut.log.committed.end);
         copy.reconcile(&before);
         if copy.end() >= end {
@@ -87,7 +89,7 @@ impl Leader<'_> {
                 end: copy.end(),
             },
         );
-        while log_end.end < end && batches.len() < CHUNK_BYTES {
+        while log_end.end < end && batches.len() < chunk_bytes {
             log_end = self.fetch(log_end.end, &mut batches)?;
         }
         let after = self.describe(copy)?;
