@@ -1,13 +1,16 @@
 //! An administrator who scales a CommitLog, changes its topics and forces elections during faults.
 
+use quorate_commit_log_core::Identity;
 use quorate_commit_log_core::cluster::{
     AddPartitions, AlterTopic, Command, ControllerRequest, Elect, Envelope, Message,
     PartitionState, TargetSize,
 };
+use quorate_commit_log_core::internal_apis::CompactRequest;
 use quorate_kafka::apis::ConfigEntry;
 
 use super::bulk;
 use super::client::state::TOPIC;
+use super::codec::encode;
 use super::state::World;
 use crate::harness::Phase;
 
@@ -76,6 +79,21 @@ impl World {
         }));
     }
 
+    /// Compacts a broker's replicas of a topic. The internal topics never grow enough by themselves.
+    pub(super) fn request_compaction(&mut self, at: usize) {
+        let Some(topic) = self.rng.choice(self.kind.metadata.topics.values()) else {
+            return;
+        };
+        let frame = encode(0, 0, &CompactRequest { topic: topic.id });
+        let identity = Identity {
+            is_broker: true,
+            ..Default::default()
+        };
+        self.with_broker(at, |broker, now| {
+            broker.relay(at as i32, identity, frame, Box::new(|_| ()), now)
+        });
+    }
+
     /// Forces an election if the bulk client's partition has no leader.
     pub(super) fn elect_unclean(&mut self) {
         if self.kind.bulk.allows_unclean_election
@@ -84,7 +102,6 @@ impl World {
             && topic.partitions[0].leader == PartitionState::NO_LEADER
         {
             self.counters.add("unclean elections requested");
-            self.kind.bulk.may_have_lost_records = true;
             self.administer(Command::ElectUnclean(Elect {
                 topic: topic.id,
                 index: 0,

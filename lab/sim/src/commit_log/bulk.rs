@@ -7,7 +7,6 @@ use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_batch};
 
 use super::client::keys::value_of;
 use super::codec::{encode, read};
-use super::files::{durable_end, log_dir};
 use super::state::{Event, RECORD_DELETION, World};
 use crate::harness::Phase;
 use crate::queue::ms;
@@ -25,12 +24,9 @@ impl World {
         if self.phase >= Phase::Draining {
             return;
         }
-        let pause = self.rng.u64(..ms(30));
+        let pause = self.rng.u64(..ms(50));
         self.after(pause, Event::Bulk);
         self.elect_unclean();
-        if !self.kind.bulk.may_have_lost_records {
-            self.check_deleted_records();
-        }
         if self.now() < self.kind.bulk.busy_until {
             return;
         }
@@ -74,10 +70,12 @@ impl World {
         if self.rng.u8(..deletes_one_in) == 0 {
             let follower = *self.rng.choice(&partition.replicas)? as usize;
             let range = process.broker.committed_range(TOPIC, 0)?;
-            let partitions = vec![DeleteRecordsPartition {
-                index: 0,
-                offset: self.rng.i64(range.start..=range.end),
-            }];
+            let offset = self.rng.i64(range.start..=range.end);
+            let id = self.kind.metadata.partition_id(TOPIC, 0).ok()?;
+            if let Some(log) = self.kind.logs.get_mut(&id) {
+                log.deletable_below = log.deletable_below.max(offset);
+            }
+            let partitions = vec![DeleteRecordsPartition { index: 0, offset }];
             self.in_progress(RECORD_DELETION, [at, follower]);
             let topics = vec![DeleteRecordsTopic { name, partitions }];
             return Some(encode(
@@ -116,21 +114,20 @@ impl World {
     /// Checks a response at the moment at which the broker sends it.
     pub(super) fn on_bulk_response(&mut self, at: usize, frame: Bytes) {
         self.kind.bulk.busy_until = 0;
-        let Some(topic) = self.kind.metadata.topics.get(TOPIC) else {
+        let Ok(id) = self.kind.metadata.partition_id(TOPIC, 0) else {
             return;
         };
         match frame.first_chunk().map(|id| i32::from_be_bytes(*id)) {
             Some(PRODUCE) => {
                 let response = &read::<ProduceRequest>(frame, 9).topics[0].partitions[0];
-                // The check reads the disk, so it runs for a sample of the batches.
                 if response.error == ErrorCode::NONE
-                    && !self.kind.parameters.may_lose_acknowledged_data()
-                    && self.rng.u8(..8) == 0
+                    && !self.kind.parameters.is_unflushed
+                    && let Some(log) = self.log(at, id)
                 {
-                    let end = durable_end(&self.nodes[at].disk.fs, &log_dir(topic.id, 0));
+                    let end = log.flushed();
                     assert!(
-                        end > Some(response.base_offset),
-                        "acks=1: broker {at} has {end:?} on disk and sends {response:?}"
+                        end > response.base_offset,
+                        "acks=1: broker {at} has {end} on disk and sends {response:?}"
                     );
                     self.counters.add("batches acknowledged with acks=1");
                 }
@@ -138,9 +135,10 @@ impl World {
             Some(DELETE_RECORDS) => {
                 let response = &read::<DeleteRecordsRequest>(frame, 1).topics[0].partitions[0];
                 if response.error == ErrorCode::NONE
-                    && response.low_watermark > self.kind.bulk.deleted.0
+                    && let Some(log) = self.kind.logs.get_mut(&id)
                 {
-                    self.kind.bulk.deleted = (response.low_watermark, topic.partitions[0].epoch);
+                    log.deleted_below = log.deleted_below.max(response.low_watermark);
+                    self.check_durability(id, None);
                     self.counters.add("record deletions acknowledged");
                     self.trace.event(self.now(), &[13, at as u64], || {
                         format!("n-{at} acknowledges {response:?}")
@@ -151,28 +149,7 @@ impl World {
         }
     }
 
-    fn check_deleted_records(&self) {
-        let (start, epoch) = self.kind.bulk.deleted;
-        for broker in self
-            .nodes
-            .iter()
-            .flat_map(|node| &node.process)
-            .map(|it| &it.broker)
-        {
-            let partition = broker.cluster_metadata().partition(TOPIC, 0);
-            if partition.is_some_and(|it| it.leader == broker.id() && it.epoch >= epoch)
-                && let Some(range) = broker.committed_range(TOPIC, 0)
-            {
-                assert!(
-                    range.start >= start,
-                    "DeleteRecords: broker {} leads with {range:?}, but the records below {start} were deleted",
-                    broker.id()
-                );
-            }
-        }
-    }
-
-    /// Checks that a replica has kept no record of a diverged log.
+    /// Checks that the replicas agree, even after an unclean election.
     pub(super) fn check_bulk_replica(&mut self, at: usize) {
         let Some(process) = &mut self.nodes[at].process else {
             return;

@@ -24,7 +24,7 @@ impl World {
         for at in 0..self.nodes.len() {
             self.stop(at, true);
             let downtime = match at == last {
-                true => self.rng.u64(ms(800)..ms(1500)),
+                true => self.rng.u64(ms(500)..ms(1000)),
                 false => self.rng.u64(ms(1)..ms(100)),
             };
             self.start_after(downtime, at);
@@ -35,7 +35,7 @@ impl World {
     /// only log that needs no verification.
     pub(super) fn crash_before_outage(&mut self, at: usize) {
         self.kill(at);
-        let downtime = self.rng.u64(ms(600)..ms(1400));
+        let downtime = self.kind.parameters.session_timeout + self.rng.u64(ms(50)..ms(400));
         self.kind.faults.repaired_at = self.now() + downtime + 1;
         self.after(downtime, Event::PartialOutage { spared: at });
     }

@@ -1,10 +1,10 @@
 //! The faults specific to the CommitLog simulation: lost and damaged disks, and controlled shutdowns. Each is injected only in a
 //! state in which the cluster must survive it.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
-use quorate_commit_log_core::Broker;
 use quorate_commit_log_core::cluster::{Command, Reassign};
+use quorate_commit_log_core::{Broker, PartitionId};
 use quorate_store::FileSystem;
 
 use super::files::{active_segments, content, log_dir};
@@ -12,7 +12,7 @@ use super::state::{Damaged, Event, World};
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
-const SETTLE_TIME: Time = ms(1500);
+const SETTLE_TIME: Time = ms(800);
 /// Long enough for the scrubber to start another pass over every log.
 const SCRUB_DURATION: Time = ms(250);
 
@@ -22,8 +22,9 @@ impl World {
         if faults.replaced.is_some() || self.now() < faults.repaired_at {
             return;
         }
-        let is_settled =
-            self.now() > faults.last_exit_at + SETTLE_TIME && self.is_fully_replicated();
+        let is_settled = (faults.last_exit_at == 0
+            || self.now() > faults.last_exit_at + SETTLE_TIME)
+            && self.is_fully_replicated();
         if parameters.new_disks && is_settled {
             // A bit flip combined with a power loss looks like a torn tail: see the core's `log` module.
             return match self.rng.bool() {
@@ -76,7 +77,7 @@ impl World {
         match self.rng.bool() {
             true => self.nodes[at].disk.fs.set_available(0),
             false => {
-                self.kind.faults.has_lost_reserve = true;
+                self.kind.faults.lost_reserves.insert(at);
                 self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500)));
             }
         }
@@ -116,6 +117,9 @@ impl World {
         let process = self.nodes[at].process.as_mut();
         let is_closed = process.is_some_and(|it| it.broker.close().is_ok());
         self.counters.add_if("clean shutdowns", is_closed);
+        if is_closed {
+            self.kind.faults.known_power_losses.insert(at, u64::MAX);
+        }
         self.stop(at, is_closed);
         self.restart_later(at);
     }
@@ -131,6 +135,7 @@ impl World {
             self.after(delay, Event::PowerLoss { at });
         } else if topics.all(|topic| topic.min_isr > 1) {
             self.counters.add("power losses without fsync");
+            self.mark_damaged(0, None);
             self.power_loss(0);
         }
     }
@@ -187,12 +192,28 @@ impl World {
         })
     }
 
+    /// Records damage to the log with this file, or to all logs of a node.
+    fn mark_damaged(&mut self, at: usize, file: Option<&Path>) {
+        for topic in self.kind.metadata.topics.values() {
+            for index in 0..topic.partitions.len() as i32 {
+                let id = PartitionId {
+                    topic: topic.id,
+                    index,
+                };
+                if file.is_none_or(|file| file.starts_with(log_dir(id))) {
+                    self.kind.faults.damaged.insert((at, id));
+                }
+            }
+        }
+    }
+
     /// Replaces a disk, with the logs and the Raft data on it.
     fn replace_disk(&mut self, at: usize) {
         let member = self.kind.metadata.brokers.get(&(at as i32));
         self.kind.faults.replaced = member.map(|member| (at as i32, member.incarnation));
         self.counters.add("disks replaced");
         self.kill(at);
+        self.mark_damaged(at, None);
         self.nodes[at].disk = Default::default();
         self.start_after(ms(1), at);
     }
@@ -218,7 +239,12 @@ impl World {
         for topic in self.kind.metadata.topics.values() {
             let partitions = topic.partitions.iter().enumerate();
             let partitions = partitions.filter(|(_, partition)| partition.leader == at as i32);
-            led.extend(partitions.map(|(index, _)| log_dir(topic.id, index)));
+            led.extend(partitions.map(|(index, _)| {
+                log_dir(PartitionId {
+                    topic: topic.id,
+                    index: index as i32,
+                })
+            }));
         }
         let is_led = |(file, _): &(PathBuf, u64)| led.iter().any(|dir| file.starts_with(dir));
         let mut files = active_segments(&self.nodes[at].disk.fs);
@@ -234,6 +260,7 @@ impl World {
         let Some((file, _)) = &self.pick_segment(at) else {
             return;
         };
+        self.mark_damaged(at, Some(file.as_path()));
         let (byte, bit) = (self.rng.u64(62..70), self.rng.u8(..8));
         match self.rng.u8(..4) {
             0 => self.kill(at),
@@ -279,6 +306,7 @@ impl World {
         if self.rng.u8(..4) > 0 {
             self.outage(at);
         }
+        self.mark_damaged(at, Some(file.as_path()));
         let lost = self.rng.u64(1..8);
         if self.rng.bool() {
             disk.flip(file, length - lost, self.rng.u8(..8));
@@ -303,7 +331,10 @@ impl World {
                     .filter(|one| partition_state.is_leader_candidate(**one))
                     .collect();
                 let [&at] = counted[..] else { continue };
-                let folder = log_dir(topic.id, index);
+                let folder = log_dir(PartitionId {
+                    topic: topic.id,
+                    index: index as i32,
+                });
                 let mut files = active_segments(&self.nodes[at as usize].disk.fs).into_iter();
                 let end = files.find(|(file, _)| file.starts_with(&folder));
                 ends.extend(end.map(|end| (at as usize, end, partition_state.replicas.len())));
@@ -313,6 +344,7 @@ impl World {
             return false;
         };
         self.power_loss(at);
+        self.mark_damaged(at, Some(file.as_path()));
         let (now, disk, byte) = (self.now(), &self.nodes[at].disk.fs, length - 1);
         disk.flip(&file, byte, 0);
         self.counters.add(match replicas {
@@ -328,7 +360,7 @@ impl World {
             file,
             byte,
         };
-        let delay = ms(self.rng.u64(200..1500));
+        let delay = ms(self.rng.u64(200..800));
         self.kind.faults.repaired_at = now + delay;
         self.after(delay, Event::Restore(damaged));
         true

@@ -2,11 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
+use quorate_commit_log_core::PartitionId;
 use quorate_kafka::Batch;
 use quorate_store::{FileSystem, MemFs};
 
 /// The directory of a partition's log.
-pub fn log_dir(topic: u128, index: usize) -> PathBuf {
+pub fn log_dir(PartitionId { topic, index }: PartitionId) -> PathBuf {
     format!("topics/{topic:032x}/{index}").into()
 }
 

@@ -7,8 +7,10 @@ use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::*;
 
 use super::bulk;
+use super::classic_consumer::ClassicConsumer;
 use super::client::state::TOPIC;
 use super::codec::{encode, read};
+use super::parameters::GroupProtocol;
 use super::state::{CONSUMERS, Event, REBALANCE, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
@@ -30,12 +32,19 @@ fn offset_for(topic: u128) -> i64 {
 
 impl World {
     pub(super) fn step_group_clients(&mut self) {
-        let pause = self.rng.u64(..ms(40));
+        let pause = self.rng.u64(..ms(16));
         self.after(pause, Event::GroupClients);
-        self.step_classic_group();
-        let client = self.rng.usize(..=CONSUMERS);
+        let client = if self.rng.u8(..8) == 0 {
+            CONSUMERS
+        } else {
+            self.rng.usize(..CONSUMERS)
+        };
         let request = match client {
             CONSUMERS => self.next_admin_request(),
+            _ if self.kind.parameters.group == Some(GroupProtocol::Classic) => {
+                return self.step_classic_group();
+            }
+            _ if self.kind.consumers[client].classic.is_some() => self.next_classic_request(client),
             _ => self.next_heartbeat(client),
         };
         if let Some((at, frame)) = request {
@@ -46,13 +55,7 @@ impl World {
     /// A group's coordinator, if it can store records. Otherwise a group continues without them, and may rebalance later.
     pub(super) fn coordinator(&self, group: &str) -> Option<usize> {
         let index = coordinator_partition(group);
-        let at = usize::try_from(
-            self.kind
-                .metadata
-                .partition("__consumer_offsets", index)?
-                .leader,
-        )
-        .ok()?;
+        let at = self.current_leader("__consumer_offsets", index)?;
         let topic = self.nodes[at]
             .process
             .as_ref()?
@@ -60,12 +63,39 @@ impl World {
             .cluster_metadata()
             .topics
             .get("__consumer_offsets")?;
-        (!self.nodes[at].is_paused()
-            && topic.partitions[index as usize].isr.len() >= topic.min_isr as usize)
-            .then_some(at)
+        (topic.partitions[index as usize].isr.len() >= topic.min_isr as usize).then_some(at)
+    }
+
+    fn next_classic_request(&mut self, client: usize) -> Option<(usize, Bytes)> {
+        let at = self.coordinator(GROUP)?;
+        let now = self.now();
+        // A group leader assigns only the partitions that it finds in the metadata.
+        self.nodes[at]
+            .process
+            .as_ref()?
+            .broker
+            .cluster_metadata()
+            .topics
+            .get(TOPIC)?;
+        let consumer = &mut self.kind.consumers[client];
+        let classic = consumer
+            .classic
+            .as_mut()
+            .filter(|_| now >= consumer.busy_until)?;
+        consumer.correlation_id += 1;
+        if self.phase == Phase::Faults && self.rng.u8(..24) == 0 {
+            let frame = classic.leave(GROUP);
+            consumer.classic = ClassicConsumer::draw(&mut self.rng);
+            return Some((at, frame));
+        }
+        consumer.busy_until = now + REQUEST_TIMEOUT;
+        Some((at, classic.request(GROUP, consumer.correlation_id, now)))
     }
 
     fn next_heartbeat(&mut self, client: usize) -> Option<(usize, Bytes)> {
+        // A static member would keep a mixed group from ever being classic again.
+        let is_static =
+            client == STATIC && self.kind.parameters.group != Some(GroupProtocol::Mixed);
         let (at, now) = (self.coordinator(GROUP)?, self.now());
         let consumer = &mut self.kind.consumers[client];
         if now < consumer.busy_until {
@@ -73,7 +103,7 @@ impl World {
         }
         if self.phase == Phase::Faults && self.rng.u8(..12) == 0 {
             consumer.reserved.append(&mut consumer.owned);
-            consumer.epoch = if client == STATIC { -2 } else { -1 };
+            consumer.epoch = if is_static { -2 } else { -1 };
         }
         if consumer.epoch != -2 {
             consumer.reserved.clear();
@@ -84,7 +114,7 @@ impl World {
         let request = ConsumerGroupHeartbeatRequest {
             group: GROUP.into(),
             member: format!("{client}-{}", consumer.restarts),
-            instance: (client == STATIC).then(|| "static".into()),
+            instance: is_static.then(|| "static".into()),
             epoch: consumer.epoch,
             rebalance_timeout_ms: 60_000,
             topics: (client != WITH_PATTERN).then(|| vec![TOPIC.into()]),
@@ -116,11 +146,26 @@ impl World {
         else {
             return;
         };
-        let response = read::<ConsumerGroupHeartbeatRequest>(frame, 1);
+        consumer.busy_until = 0;
+        if let Some(classic) = &mut consumer.classic {
+            let error = classic.on_response(frame, self.kind.parameters.partitions, now);
+            self.trace.event(now, &[15, client as u64], || {
+                format!("consumer {client} <- {error:?}: {classic:?}")
+            });
+        } else {
+            self.on_heartbeat_response(client, read::<ConsumerGroupHeartbeatRequest>(frame, 1));
+            self.commit_with_stale_epoch(client);
+        }
+        self.check_ownership();
+    }
+
+    fn on_heartbeat_response(&mut self, client: usize, response: ConsumerGroupHeartbeatResponse) {
+        let now = self.now();
         self.trace.event(now, &[15, client as u64], || {
             format!("consumer {client} <- {response:?}")
         });
-        consumer.busy_until = 0;
+        let consumer = &mut self.kind.consumers[client];
+        let epoch = consumer.epoch;
         match response.error {
             ErrorCode::NONE => {
                 consumer.restarts += u32::from(response.epoch == -2);
@@ -133,7 +178,18 @@ impl World {
                             .all(|it| it.topic == self.kind.metadata.topics[TOPIC].id),
                         "groups: consumer {client} gets a topic without a subscription"
                     );
+                    let before = consumer.partitions(now);
                     consumer.owned = assignment.topics;
+                    if before
+                        .iter()
+                        .any(|it| !consumer.partitions(now).contains(it))
+                    {
+                        consumer.revoked_in = Some(epoch);
+                    }
+                }
+                if response.epoch == -1 && self.kind.parameters.group == Some(GroupProtocol::Mixed)
+                {
+                    consumer.classic = ClassicConsumer::draw(&mut self.rng);
                 }
                 self.counters.add("consumer group heartbeats");
             }
@@ -149,6 +205,48 @@ impl World {
             }
             _ => {}
         }
+    }
+
+    /// A commit from an epoch in which the member had other partitions must be refused at once.
+    fn commit_with_stale_epoch(&mut self, client: usize) -> Option<()> {
+        let consumer = &mut self.kind.consumers[client];
+        let epoch = consumer.epoch;
+        let generation = consumer
+            .revoked_in
+            .take_if(|it| *it != epoch)
+            .filter(|it| *it < epoch)?;
+        let request = OffsetCommitRequest {
+            group: GROUP.into(),
+            generation,
+            member: format!("{client}-{}", consumer.restarts),
+            topics: vec![CommitTopic {
+                name: TOPIC.into(),
+                partitions: vec![CommitPartition::default()],
+            }],
+            ..Default::default()
+        };
+        let at = self.coordinator(GROUP)?;
+        let response = self.query(at, 8, &request);
+        assert!(
+            response.is_some_and(|it| it.topics[0].partitions[0].error != ErrorCode::NONE),
+            "groups: consumer {client} commits in epoch {generation}, whose partitions it has given up"
+        );
+        self.counters.add("commits with a stale member epoch");
+        Some(())
+    }
+
+    fn check_ownership(&mut self) {
+        let consumers = &self.kind.consumers;
+        let mut classic = consumers.iter().flat_map(|it| &it.classic);
+        if classic.any(|it| it.partitions(self.now()).is_some())
+            && consumers.iter().any(|it| it.epoch > 0)
+        {
+            assert!(
+                self.kind.metadata.allows_mixed_groups || self.nodes.len() == 1,
+                "upgrade: a group is mixed although an older broker could coordinate it"
+            );
+            self.counters.add("responses to a mixed group");
+        }
         let owned = self.owned_partitions();
         assert!(
             owned.is_sorted_by(|one, next| one < next),
@@ -157,12 +255,8 @@ impl World {
     }
 
     fn owned_partitions(&self) -> Vec<i32> {
-        let topics = self
-            .kind
-            .consumers
-            .iter()
-            .flat_map(|it| it.owned.iter().chain(&it.reserved));
-        let mut owned: Vec<_> = topics.flat_map(|it| &it.partitions).copied().collect();
+        let consumers = self.kind.consumers.iter();
+        let mut owned: Vec<_> = consumers.flat_map(|it| it.partitions(self.now())).collect();
         owned.sort_unstable();
         owned
     }
@@ -219,7 +313,11 @@ impl World {
     /// The liveness condition: the consumers share all partitions evenly, and no offset of a deleted topic is left.
     pub(super) fn unsettled_groups(&self) -> Option<String> {
         let owned = self.owned_partitions();
-        if self.kind.parameters.group_clients
+        if self
+            .kind
+            .parameters
+            .group
+            .is_some_and(|it| it != GroupProtocol::Classic)
             && owned.len() < self.kind.parameters.partitions as usize
         {
             return Some(format!("only the partitions {owned:?} have a consumer"));
@@ -228,7 +326,7 @@ impl World {
             .kind
             .consumers
             .each_ref()
-            .map(|it| it.owned.iter().flat_map(|topic| &topic.partitions).count());
+            .map(|it| it.partitions(self.now()).len());
         if shares
             .iter()
             .any(|share| *share > owned.len().div_ceil(CONSUMERS))

@@ -5,17 +5,19 @@ use std::sync::Arc;
 use fastrand::Rng;
 use quorate_commit_log_core::cluster::{Envelope, FEATURE_LEVEL, Message, MetadataMachine};
 
+use super::classic_consumer::ClassicConsumer;
 use super::client::state::Client;
 use super::oracle::Oracle;
-use super::parameters::Parameters;
+use super::parameters::{GroupProtocol, Parameters};
 use super::process::Process;
 use super::state::{
-    CommitLog, Event, FaultState, ISR_CHANGE, REBALANCE, RECORD_DELETION, REPLICA_COPY,
-    TRANSACTION_END, TRUNCATION, World,
+    BACKUP, COMPACTION, CommitLog, Event, FaultState, ISR_CHANGE, LEADER_CHANGE, REBALANCE,
+    RECORD_DELETION, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World,
 };
 use super::{classic_group, groups, plan, transactions};
 use crate::harness::{
-    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase, metered,
+    Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase,
+    draw_raft_limits, metered,
 };
 use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
@@ -79,6 +81,12 @@ impl Kind for CommitLog {
         "preferred leader elections",
         "static member restarts",
         "starts on a full volume",
+        "backups restored",
+        "responses to a mixed group",
+        "commits with a stale member epoch",
+        "zombie requests refused",
+        "earlier batches sent again",
+        "slow clusters",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -88,6 +96,9 @@ impl Kind for CommitLog {
         ISR_CHANGE,
         TRANSACTION_END,
         RECORD_DELETION,
+        LEADER_CHANGE,
+        COMPACTION,
+        BACKUP,
     ];
     const GUARANTEES: &[Guarantee] = &[
         (
@@ -254,17 +265,22 @@ impl Kind for CommitLog {
                     (2, parameters.pauses, World::pause),
                     (1, parameters.leader_changes, World::transfer_leadership),
                     (1, parameters.slow_disks, World::stall_disk),
-                    (4, parameters.brokers > 3, World::reassign),
+                    (
+                        4,
+                        parameters.brokers > 3 && parameters.slowness == 0,
+                        World::reassign,
+                    ),
                     (4 * admin, parameters.brokers > 3, World::resize),
                     (2 * admin, true, World::alter_topic),
                     (3 * admin, true, World::change_bulk_topic),
                     (3 * admin, true, World::clean_shutdown),
                 ],
-                start: ms(700),
+                start: ms(450),
                 duration: parameters.fault_duration,
                 interval: parameters.fault_interval,
-                max_downtime: ms(1500),
-                ..Nemesis::default()
+                max_downtime: ms(900),
+                max_partition: ms(800),
+                max_pause: ms(700),
             },
             group: Some(GroupConfig {
                 feature_level: FEATURE_LEVEL,
@@ -280,6 +296,9 @@ impl Kind for CommitLog {
             clients: Client::all(&parameters),
             oracle: Oracle::new(parameters.compacts),
             metadata: Arc::default(),
+            logs: Default::default(),
+            query_response: None,
+            backups: Default::default(),
             faults: FaultState::default(),
             bulk: Default::default(),
             consumers: Default::default(),
@@ -293,30 +312,41 @@ impl Kind for CommitLog {
     }
 
     fn begin(world: &mut World) {
+        // A plan's topic must find all brokers registered.
+        let start = ms(if world.is_scripted() { 400 } else { 250 });
         // Non-voters may start after topics exist.
         for at in world.kind.parameters.voters()..world.nodes.len() {
             if world.rng.bool() && !world.is_scripted() {
                 world.nodes[at].is_wanted = false;
-                let delay = world.rng.u64(..ms(1500));
+                let delay = world.rng.u64(..ms(800));
                 world.after(delay, Event::Join { at });
             }
         }
         if world.kind.parameters.bulk_client {
-            world.after(ms(400), Event::Bulk);
+            world.after(start, Event::Bulk);
         }
-        if world.kind.parameters.administration {
-            world.after(ms(400), Event::QueryOffsets);
+        if !world.is_scripted() {
+            world.slow_down(world.kind.parameters.slowness);
+            world.after(start, Event::Queries);
         }
-        if world.kind.parameters.group_clients {
-            world.after(ms(400), Event::GroupClients);
+        if world.kind.parameters.backups {
+            world.after(world.nemesis.start, Event::Backup);
+        }
+        if world.kind.parameters.group == Some(GroupProtocol::Mixed) {
+            for consumer in &mut world.kind.consumers {
+                consumer.classic = ClassicConsumer::draw(&mut world.rng);
+            }
+        }
+        if world.kind.parameters.group.is_some() {
+            world.after(start, Event::GroupClients);
         }
         if world.kind.parameters.transactions {
             for client in 0..transactions::state::CLIENTS {
-                world.after(ms(400), Event::Transaction { client, after: 0 });
+                world.after(start, Event::Transaction { client, after: 0 });
             }
         }
         for client in 0..world.kind.clients.len() {
-            world.after(ms(400), Event::Client { client });
+            world.after(start, Event::Client { client });
         }
     }
 
@@ -332,7 +362,10 @@ impl Kind for CommitLog {
 
     fn receive(world: &mut World, at: usize, _: usize, envelope: Envelope) {
         match envelope.message.is_for_controller() {
-            true => world.controller_event(at, envelope),
+            true => {
+                world.observe_heartbeat(at, &envelope);
+                world.controller_event(at, envelope)
+            }
             false if matches!(envelope.message, Message::ReplicaFetch(_)) => world
                 .with_broker(at, |broker, now| {
                     metered(|| broker.handle_message(envelope, now))
@@ -410,7 +443,16 @@ impl Kind for CommitLog {
             Event::Scrub { at, until } => world.scrub_until(at, until),
             Event::Restore(damaged) => world.restore(&damaged),
             Event::Bulk => world.step_bulk_client(),
-            Event::QueryOffsets => world.query_offsets(),
+            Event::Queries => world.step_queries(),
+            Event::Backup => world.take_backup(),
+            // A tombstone must not expire during the consumer's final read.
+            Event::Clean { .. } if world.phase >= Phase::Draining => {}
+            Event::Clean {
+                at,
+                id,
+                job,
+                result,
+            } => world.step_clean(at, id, *job, result),
             Event::Close { at } => world.close_broker(at),
             Event::FreeSpace { at } => world.nodes[at].disk.free_space(),
         }
@@ -420,7 +462,22 @@ impl Kind for CommitLog {
         if let GroupEvent::Committed(applied) = event {
             world.replay_committed(applied);
         }
+        let now = world.now();
+        if let Some(process) = &mut world.nodes[at].process
+            && process
+                .controller
+                .as_ref()
+                .is_some_and(|it| !it.controller().is_active())
+        {
+            process.inactive_at = now;
+        }
         world.notify_controller(at, event);
+    }
+
+    fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
+        if self.parameters.small_raft_limits {
+            draw_raft_limits(config);
+        }
     }
 
     fn on_exit(world: &mut World, _: usize, _: Process) {
@@ -441,12 +498,13 @@ impl Kind for CommitLog {
 
     fn on_phase(world: &mut World) {
         world.prepare_clients();
+        world.restore_batch_sizes();
         if world.phase == Phase::Draining && world.kind.parameters.new_disks {
             world.scrub_all();
         }
         // Records and offsets expire in skipped time, so these checks have run before it.
         if world.phase == Phase::Over && world.kind.skipped_ms == 0 {
-            world.check_replicas();
+            (0..world.nodes.len()).for_each(|at| world.check_bulk_replica(at));
             world.check_transactions();
         }
     }

@@ -1,6 +1,8 @@
 //! The CommitLog simulation's liveness check, after the faults end: every partition accepts writes, every replica rejoins the
 //! ISR, the preferred leaders return, and consumers read everything again.
 
+use quorate_commit_log_core::Tuning;
+
 use super::state::{Event, World};
 use crate::harness::Phase;
 
@@ -25,7 +27,8 @@ impl World {
             Phase::Healing => self.not_healed(),
             _ => self
                 .not_at_rest()
-                .or(self.unfinished_transactions())
+                .or_else(|| self.uncommitted_records())
+                .or_else(|| self.unfinished_transactions())
                 .or_else(|| self.unfinished_scaling())
                 .or_else(|| self.unsettled_groups())
                 .or_else(|| self.unsettled_classic_group()),
@@ -39,8 +42,37 @@ impl World {
                 return Some(format!("partition {partition} acknowledges no writes"));
             }
         }
-        (self.kind.parameters.transactions && !self.kind.metadata.has_transactions)
-            .then(|| "transactions are not enabled".into())
+        let mut ids = self.kind.transactions.model.ids.values();
+        (self.kind.parameters.transactions && ids.all(|it| it.committed_at < self.phase_since))
+            .then(|| "no transaction commits".into())
+    }
+
+    /// Describes a broker with stale metadata, or a leader that has not committed its whole log.
+    fn uncommitted_records(&self) -> Option<String> {
+        let mut brokers = self
+            .nodes
+            .iter()
+            .flat_map(|it| &it.process)
+            .map(|it| &it.broker);
+        brokers.find_map(|broker| {
+            if broker.version() < self.kind.metadata.version {
+                return Some(format!("broker {} has stale metadata", broker.id()));
+            }
+            let (id, _) = broker.partitions().iter().find(|(_, it)| {
+                it.epoch().is_ok() && it.high_watermark() != it.log().map(|log| log.end_offset())
+            })?;
+            Some(format!("broker {} does not commit {id:?}", broker.id()))
+        })
+    }
+
+    /// With the smallest batches, a follower could never catch up under load.
+    pub(super) fn restore_batch_sizes(&mut self) {
+        let tuning = &mut self.kind.parameters.tuning;
+        tuning.max_response_bytes = Tuning::default().max_response_bytes;
+        tuning.max_partition_bytes = Tuning::default().max_partition_bytes;
+        for process in self.nodes.iter_mut().flat_map(|it| &mut it.process) {
+            process.broker.set_tuning(*tuning);
+        }
     }
 
     pub(super) fn under_replicated(&self) -> Option<String> {
@@ -68,13 +100,18 @@ impl World {
         for (name, topic) in &self.kind.metadata.topics {
             for (index, partition_state) in topic.partitions.iter().enumerate() {
                 let leader = partition_state.leader;
-                if partition_state.replicas.first() != Some(&leader) {
+                if self.kind.parameters.awaits_preferred_leaders
+                    && partition_state.replicas.first() != Some(&leader)
+                {
                     let replicas = &partition_state.replicas;
                     return Some(format!(
                         "partition {index} of {name} has replicas {replicas:?} but is led by {leader}"
                     ));
                 }
             }
+        }
+        if self.kind.parameters.backups && !self.kind.backups.is_done {
+            return Some("no backup succeeds".into());
         }
         let open = self
             .kind

@@ -3,20 +3,18 @@
 
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use quorate_commit_log_core::cluster::{Command, Reassign};
 use quorate_kafka::ErrorCode;
 use quorate_kafka::apis::ListTransactionsRequest;
 
 use super::client::state::TOPIC;
-use super::codec::{encode, read};
 use super::state::{Event, Maintenance, MaintenanceStep as Step, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 const DAY_MS: i64 = 86_400_000;
-/// How long a step's goal must hold, so that the followers learn the high watermarks.
-const SETTLE_TIME: Time = ms(500);
+/// How long a step's goal must hold, so that its crash has happened and the timers have run.
+const SETTLE_TIME: Time = ms(200);
 
 impl World {
     /// Extends the liveness check, whose own result is `missing`.
@@ -52,11 +50,11 @@ impl World {
 
     fn first_maintenance_step(&mut self) -> Option<Step> {
         // The checks of the groups assume that nothing fails in this phase.
-        if self.kind.parameters.group_clients || self.rng.u8(..3) > 0 {
+        if self.kind.parameters.group.is_some() || self.rng.u8(..8) > 0 {
             return None;
         }
         // The steps delete replicas and records, which could hide earlier damage.
-        self.check_replicas();
+        (0..self.nodes.len()).for_each(|at| self.audit_broker(at));
         self.check_transactions();
         (0..self.nodes.len()).for_each(|at| self.check_bulk_replica(at));
         if self.kind.parameters.transactions && self.rng.u8(..3) > 0 {
@@ -72,7 +70,7 @@ impl World {
         match done {
             Step::Shrink(_) => {
                 self.counters.add("replication factors lowered");
-                self.check_replicas();
+                (0..self.nodes.len()).for_each(|at| self.audit_broker(at));
                 let factor = self.rng.usize(3..=self.nodes.len());
                 Some(Step::Grow(self.begin_move(factor)))
             }
@@ -158,21 +156,7 @@ impl World {
         }
         let mut ids = BTreeSet::new();
         for at in 0..self.nodes.len() {
-            let mut response = None;
-            self.with_broker(at, |broker, now| {
-                let client = broker.connect();
-                let frame = encode(0, 1, &ListTransactionsRequest::default());
-                broker
-                    .request(client, frame, now)
-                    .expect("the request is valid");
-                response = broker
-                    .take_responses()
-                    .into_iter()
-                    .find(|(to, _)| *to == client);
-                broker.disconnect(client);
-            });
-            let frame = Bytes::from(response?.1.concat()).slice(4..);
-            let listed = read::<ListTransactionsRequest>(frame, 1);
+            let listed = self.query(at, 1, &ListTransactionsRequest::default())?;
             if listed.error != ErrorCode::NONE {
                 return None;
             }

@@ -4,12 +4,17 @@
 use std::sync::Arc;
 
 use quorate_commit_log_core::cluster::control::Controller;
-use quorate_commit_log_core::cluster::{ClusterMetadata, Message, MetadataMachine, PartitionState};
+use quorate_commit_log_core::cluster::{
+    ClusterMetadata, Command, Message, MetadataMachine, PartitionState,
+};
+use quorate_commit_log_core::{Offset, PartitionId};
+use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
 
-use super::invariants::check_leader_epochs;
+use super::committed_log::CommittedLog;
 use super::process::Process;
-use super::state::{CommitLog, World};
+use super::state::{CommitLog, LEADER_CHANGE, World};
+use super::transitions::Transition;
 use crate::harness::{Applied, MetadataKind};
 
 impl MetadataKind for CommitLog {
@@ -17,6 +22,15 @@ impl MetadataKind for CommitLog {
 
     fn driver(process: &mut Process) -> Option<&mut Driver<Controller>> {
         process.controller.as_mut()
+    }
+
+    fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
+        if let Request::VersionedWrite { write, .. } = &request {
+            for command in MetadataMachine::commands(write.command.clone()).expect("it is valid") {
+                world.check_proposal(at, &command);
+            }
+        }
+        world.group_request(at, id, request);
     }
 
     fn on_output(world: &mut World, at: usize, (to, message): (i32, Message)) {
@@ -27,58 +41,99 @@ impl MetadataKind for CommitLog {
 impl World {
     /// Applies a committed batch to the simulation's copy of the metadata, which must give the member's response.
     pub(super) fn replay_committed(&mut self, applied: &Applied) {
-        let before = Arc::clone(&self.kind.metadata);
-        let mut after = ClusterMetadata::clone(&before);
-        let response = MetadataMachine::run(&mut after, applied.command.clone());
+        let mut state = ClusterMetadata::clone(&self.kind.metadata);
+        let mut outcomes = Vec::new();
+        for command in MetadataMachine::commands(applied.command.clone()).expect("it was applied") {
+            outcomes.push(state.apply(command.clone()));
+            if state.version != self.kind.metadata.version {
+                let before = std::mem::replace(&mut self.kind.metadata, Arc::new(state.clone()));
+                self.check_preconditions(&command, &before);
+                self.check_partitions(&command, &before, &state);
+                self.check_placement(&before, &state);
+            }
+        }
         assert!(
-            response.is_ok_and(|response| response == applied.response),
+            outcomes == MetadataMachine::outcomes(applied.response.clone()),
             "metadata: a replay of entry {} gives another response",
             applied.index
         );
-        let now = self.now();
-        self.trace.event(now, &[6, after.version as u64], || {
-            format!(
-                "metadata {} is committed: {}",
-                after.version,
-                describe(&after)
-            )
-        });
-        self.count_leader_changes(&before, &after);
-        check_leader_epochs(&before, &after);
-        self.check_partition_states(&before, &after);
-        self.check_feature_level(&after);
-        self.check_placement(&before, &after);
-        self.kind.metadata = Arc::new(after);
-        for partition in 0..self.kind.parameters.partitions {
-            self.check_durability(partition);
-        }
+        self.trace
+            .event(self.now(), &[6, state.version as u64], || {
+                format!(
+                    "metadata {} is committed: {}",
+                    state.version,
+                    describe(&state)
+                )
+            });
+        self.check_feature_level(&state);
         self.check_replaced_disk();
     }
 
-    fn count_leader_changes(&mut self, before: &ClusterMetadata, after: &ClusterMetadata) {
+    fn check_partitions(
+        &mut self,
+        command: &Command,
+        before: &ClusterMetadata,
+        after: &ClusterMetadata,
+    ) {
+        match command {
+            Command::DeleteTopic(it) => self.kind.logs.retain(|id, _| id.topic != it.id),
+            Command::ElectUnclean(it) => self
+                .kind
+                .logs
+                .retain(|id, _| (id.topic, id.index) != (it.topic, it.index)),
+            _ => {}
+        }
         for (name, topic) in &after.topics {
-            let old = before.topics.get(name);
-            for (index, partition_state) in topic.partitions.iter().enumerate() {
-                let old = old.and_then(|old| old.partitions.get(index));
-                let was = old.map(|old| old.leader);
-                let is_new = was.is_some_and(|was| was != partition_state.leader);
-                let leads = partition_state.leader != PartitionState::NO_LEADER;
-                self.counters
-                    .add_if("partition leader changes", is_new && leads);
-                self.counters
-                    .add_if("leaderless partitions", is_new && !leads);
-                let was_in_elr = old.is_some_and(|old| old.elr.contains(&partition_state.leader));
-                self.counters
-                    .add_if("leaders elected from the ELR", is_new && was_in_elr);
-                let more = old.is_some_and(|old| old.isr.len() < partition_state.isr.len());
-                self.counters.add_if("ISR expansions", more);
-                let is_first = partition_state.replicas.first() == Some(&partition_state.leader);
-                let is_in_isr = was.is_some_and(|was| partition_state.isr.contains(&was));
-                self.counters.add_if(
-                    "preferred leader elections",
-                    is_new && is_first && is_in_isr,
-                );
+            for (index, new) in (0..).zip(&topic.partitions) {
+                let id = PartitionId {
+                    topic: topic.id,
+                    index,
+                };
+                let Some(old) = before.partition(name, index) else {
+                    let mut log = CommittedLog::new(name);
+                    if topic.settings.iter().any(|it| it.name == "retention.ms") {
+                        log.deletable_below = Offset::MAX;
+                    }
+                    self.kind.logs.insert(id, log);
+                    continue;
+                };
+                Transition {
+                    command,
+                    before,
+                    after,
+                    topic: name,
+                    old,
+                    new,
+                }
+                .check();
+                if old.revision != new.revision || matches!(command, Command::Register(_)) {
+                    self.check_durability(id, None);
+                    self.count_changes(old, new);
+                }
             }
+        }
+    }
+
+    fn count_changes(&mut self, old: &PartitionState, new: &PartitionState) {
+        let counters = &mut self.counters;
+        counters.add_if("ISR expansions", old.isr.len() < new.isr.len());
+        if new.leader == old.leader {
+            return;
+        }
+        if new.leader == PartitionState::NO_LEADER {
+            return counters.add("leaderless partitions");
+        }
+        counters.add("partition leader changes");
+        counters.add_if(
+            "leaders elected from the ELR",
+            old.elr.contains(&new.leader),
+        );
+        counters.add_if(
+            "preferred leader elections",
+            new.replicas[0] == new.leader && new.isr.contains(&old.leader),
+        );
+        if old.leader != PartitionState::NO_LEADER {
+            self.in_progress(LEADER_CHANGE, [old.leader as usize, new.leader as usize]);
         }
     }
 }

@@ -11,40 +11,50 @@
 //! | `codec` | the clients' Kafka frames |
 //! | `client` | producers, consumers and an offset committer |
 //! | `bulk` | an `acks=1` producer that also deletes records |
-//! | `offset_queries` | the offsets that a consumer asks a new leader for |
+//! | `queries` | requests whose response follows from the committed log |
+//! | `backup` | backups during faults, and their restore |
 //! | `classic_group` | a consumer group of the classic protocol |
 //! | `groups` | a KIP-848 consumer group, and the deletion of topics with committed offsets |
+//! | `classic_consumer` | the classic members of that group, when it is mixed |
 //! | `transactions` | transactional producers, their consumer and their invariants |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
 //! | `admin` | scaling, changes of topics, and unclean elections |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
 //! | `files` | inspects the logs on a disk |
-//! | `oracle`, `invariants` | safety checks of the records; of the brokers |
+//! | `committed_log` | the model of each partition |
+//! | `oracle` | checks of what the clients observe |
+//! | `replicas` | checks of the replicas after every step |
+//! | `transitions`, `fencing` | checks of every metadata change, and of the session timeout |
 //! | `liveness` | the recovery check after faults end |
 //! | `maintenance` | changes of the replication factor, and the expiry of transactional IDs |
 
 mod admin;
+mod backup;
 mod bulk;
+mod classic_consumer;
 mod classic_group;
 mod client;
 mod codec;
+mod committed_log;
 mod failover;
 mod faults;
+mod fencing;
 mod files;
 mod groups;
-mod invariants;
 mod kind;
 mod liveness;
 mod maintenance;
 mod metadata;
-mod offset_queries;
 mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod queries;
+mod replicas;
 mod state;
 #[cfg(test)]
 mod tests;
 mod transactions;
+mod transitions;
 
 pub use state::CommitLog;

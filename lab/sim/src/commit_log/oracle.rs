@@ -1,22 +1,21 @@
 //! The test oracle of the CommitLog simulation: no acknowledged record is lost, duplicated or
 //! reordered, and compaction keeps the latest value of each key.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use quorate_check::commit_log::{Anomaly, LogChecker, RecordPosition};
-use quorate_commit_log_core::RecordPage;
 
-use super::client::keys::{key_of, value_of};
+use super::client::keys::key_of;
 use crate::queue::Time;
 
 /// Checks what the clients observe.
 #[derive(Debug)]
 pub struct Oracle {
-    pub(super) records: LogChecker,
+    records: LogChecker,
     /// The group's last acknowledged offset commit.
     pub committed: OffsetCommit,
-    /// The leader epoch and the offset of the last ListOffsets response for partition 0.
-    pub latest_offset: Option<(i32, i64)>,
+    /// The producer ids and epochs that were handed out.
+    producers: BTreeSet<(i64, i16)>,
 }
 
 /// An offset, and when its commit was sent.
@@ -35,8 +34,16 @@ impl Oracle {
         Self {
             records: LogChecker::new(compacts),
             committed: OffsetCommit::default(),
-            latest_offset: None,
+            producers: BTreeSet::new(),
         }
+    }
+
+    /// Records the result of an InitProducerId.
+    pub fn new_producer(&mut self, identity: (i64, i16)) {
+        assert!(
+            self.producers.insert(identity),
+            "producers: two have the id and epoch {identity:?}"
+        );
     }
 
     /// Records the offsets that a producer got for a batch.
@@ -65,30 +72,6 @@ impl Oracle {
 
     /// Checks the last offset read for each key after a full scan. A deleted key may be absent.
     pub fn check_latest_values(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
-        self.check_latest_values_below((partition, i64::MAX), read);
-    }
-
-    /// Checks all committed records of a replica. A follower may not know yet that the last records are committed.
-    pub(super) fn check_replica(&mut self, partition: i32, page: &RecordPage, compacts: bool) {
-        let (mut next, mut latest) = (0, BTreeMap::new());
-        page.records(|record| {
-            let value = value_of(record);
-            self.read(next, (partition, record.offset), value);
-            next = record.offset + 1;
-            latest.insert((partition, key_of(value)), record.offset);
-            true
-        });
-        if compacts {
-            self.check_latest_values_below((partition, page.committed.end), &latest);
-        }
-    }
-
-    /// Checks the keys that were last written below `end`.
-    fn check_latest_values_below(
-        &self,
-        (partition, end): RecordPosition,
-        read: &BTreeMap<(i32, u64), i64>,
-    ) {
         let values = self.records.observed(partition);
         let known: BTreeMap<_, _> = values
             .map(|(offset, value)| (key_of(value), (offset, value)))
@@ -97,7 +80,7 @@ impl Oracle {
             let found = read.get(&(partition, key)).copied();
             let is_deleted = found.is_none() && key == value;
             assert!(
-                offset >= end || is_deleted || found >= Some(offset),
+                is_deleted || found >= Some(offset),
                 "latest: key {key} of partition {partition} was written at {offset} but last read at {found:?}"
             );
         }

@@ -2,8 +2,9 @@
 //! are enabled. Enabling a random subset of the faults in each run is known as swarm testing.
 
 use fastrand::Rng;
+use quorate_commit_log_core::Tuning;
 
-use crate::harness::{DataShape, FaultRates};
+use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
 
 /// The parameters of one run: its sizes, timeouts and enabled faults.
@@ -21,8 +22,7 @@ pub struct Parameters {
     pub session_timeout: Time,
     /// The number of producers.
     pub producers: usize,
-    /// The number of consumers.
-    pub consumers: usize,
+
     /// How long faults last.
     pub fault_duration: Time,
     /// The mean time between two faults.
@@ -72,7 +72,7 @@ pub struct Parameters {
     /// Volumes run full.
     pub full_volumes: bool,
     /// Consumers form a group, and a topic is deleted again and again.
-    pub group_clients: bool,
+    pub group: Option<GroupProtocol>,
     /// The members of the classic group restart.
     pub member_restarts: bool,
     /// Set if offsets expire within a run.
@@ -83,6 +83,28 @@ pub struct Parameters {
     pub upgrade_at: Time,
     /// An administrator scales the cluster, changes topics and restarts brokers.
     pub administration: bool,
+    /// A client without a group membership commits offsets.
+    pub commits_offsets: bool,
+    pub backups: bool,
+    /// The run lasts until the preferred leaders have returned, which takes long.
+    pub awaits_preferred_leaders: bool,
+    /// If it is not 0, nothing fails, but every message and sync takes up to this much longer.
+    pub slowness: Time,
+    pub max_replica_lag: Time,
+    pub max_fetch_bytes: usize,
+    pub delete_retention: Time,
+    pub transaction_timeout: Time,
+    pub tuning: Tuning,
+    pub small_raft_limits: bool,
+}
+
+/// The protocol of a consumer group's members.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GroupProtocol {
+    Classic,
+    Consumer,
+    /// Each member draws one of the two when it starts.
+    Mixed,
 }
 
 impl Parameters {
@@ -95,83 +117,135 @@ impl Parameters {
         }
     }
 
-    /// Whether a single replica may lose records that it has acknowledged.
-    pub fn may_lose_acknowledged_data(&self) -> bool {
-        self.new_disks || self.damaged_tails || self.damaged_sole_replica || self.is_unflushed
-    }
-
     /// Draws random parameters.
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
-        let brokers = [1, 2, 3, 3, 3, 4, 5][rng.usize(..7)];
-        let new_disks = brokers > 2 && rng.u8(..4) == 0;
-        let mut some = || rng.bool();
-        let (crashes, power_losses, leader_changes) = (some(), some(), some());
-        // While a disk is replaced, no other broker may be fenced or removed from an ISR by a delayed request.
-        let mut more = || !new_disks && some();
-        let (partitioned, one_way, pauses) = (more(), more(), more());
-        let (slow_disks, outages) = (more(), more() && more());
-        let (loss, delay) = if new_disks { (0, 0) } else { (10, 30) };
-        let network = FaultRates::draw(rng, loss, 60, delay);
-        let raft_network = FaultRates::draw(rng, loss, 60, delay);
-        let variant = rng.u8(..12);
-        let damaged_tails = brokers > 2 && !new_disks && variant < 4;
-        let compacts = variant.is_multiple_of(4);
-        let delayed_isr_expansions = brokers > 2 && !new_disks && (5..8).contains(&variant);
+        let brokers = [1, 2, 3, 3, 3, 3, 3, 4, 4, 5][rng.usize(..10)];
+        let is_slow = rng.u8(..16) == 0;
+        let mix = if is_slow {
+            FaultMix::NONE
+        } else {
+            FaultMix::draw(rng)
+        };
+        // No two of these faults are survivable together.
+        let variant = if is_slow { u8::MAX } else { rng.u8(..14) };
+        let new_disks = brokers > 2 && variant < 2;
+        let damaged_tails = brokers > 2 && variant == 2;
+        let is_unflushed = brokers > 2 && variant == 3;
+        let delayed_isr_expansions = brokers > 2 && (4..7).contains(&variant);
         let waits = new_disks || damaged_tails;
-        let full_volumes = slow_disks && !waits && rng.bool();
-        let (partitions, min_isr) = (rng.i32(1..=3), rng.i32(1..=2));
-        let is_unflushed = brokers > 2 && !new_disks && min_isr == 2 && variant >= 10;
-        let transactions = rng.bool();
-        let mut parameters = Parameters {
+        // While a disk is replaced, no other broker may be fenced or removed from an ISR.
+        let is_calm = new_disks || is_slow;
+        let delays = if is_calm { FaultMix::NONE } else { mix };
+        let (loss, delay) = if is_calm { (0, 0) } else { (10, 30) };
+        let duplicate = if is_slow { 0 } else { 60 };
+        let partitioned = delays.enables(rng);
+        let power_losses = mix.enables(rng) || is_unflushed;
+        let needs_crashes = delayed_isr_expansions || !(partitioned || power_losses);
+
+        // Most seeds have one workload beside the producers and consumers.
+        let focus = rng.u8(..10);
+        let transactions = focus < 3 || rng.u8(..20) == 0;
+        let group = match focus {
+            3 => Some(GroupProtocol::Classic),
+            4 if rng.bool() => Some(GroupProtocol::Classic),
+            4 => Some(GroupProtocol::Consumer),
+            5 => Some(GroupProtocol::Mixed),
+            _ => None,
+        };
+        let administration = !is_slow && (focus == 6 || rng.u8(..8) == 0);
+        let think_time = ms(if focus < 6 {
+            rng.u64(25..80)
+        } else {
+            rng.u64(6..40)
+        });
+        // A follower copies one segment per round trip, and must be much faster than the producers.
+        let min_segment_bytes = if is_slow {
+            8000
+        } else {
+            2400 * ms(1) / think_time
+        };
+        Parameters {
             brokers,
-            partitions,
-            min_isr,
-            segment_bytes: rng.u64(200..3000),
-            session_timeout: ms(400),
+            partitions: rng.i32(1..=3) + i32::from(group.is_some()),
+            min_isr: if is_unflushed { 2 } else { rng.i32(1..=2) },
+            segment_bytes: min_segment_bytes.max(128 * draw_size(rng, 32) as u64),
+            session_timeout: ms(if is_calm { 400 } else { rng.u64(150..=400) }),
             producers: rng.usize(1..=3),
-            consumers: rng.usize(1..=2),
-            fault_duration: ms(rng.u64(1500..5000)) * if waits { 2 } else { 1 },
-            fault_interval: ms(rng.u64(60..600)) * if waits { 3 } else { 1 },
-            think_time: ms(rng.u64(1..12)),
-            network,
+
+            fault_duration: draw_run_length(rng, ms(1000)),
+            fault_interval: ms(rng.u64(60..400)),
+            think_time,
+            network: FaultRates::draw(rng, loss, duplicate, delay),
+            raft_network: FaultRates::draw(rng, loss, duplicate, delay),
             partitioned,
-            one_way,
-            crashes: crashes || delayed_isr_expansions,
-            power_losses: power_losses || is_unflushed,
-            outages: outages && !is_unflushed,
-            staggered_outages: !waits && !is_unflushed && rng.bool(),
-            pauses,
-            slow_disks,
-            leader_changes,
-            raft_network,
+            one_way: delays.enables(rng),
+            crashes: mix.enables(rng) || needs_crashes && !is_slow,
+            power_losses,
+            outages: !is_unflushed && delays.enables(rng) && rng.bool(),
+            staggered_outages: !waits && !is_unflushed && mix.enables(rng) && rng.bool(),
+            pauses: delays.enables(rng),
+            slow_disks: delays.enables(rng),
+            leader_changes: mix.enables(rng),
             new_disks,
             damaged_tails,
-            damaged_sole_replica: !new_disks && (8..10).contains(&variant),
-            compacts,
+            damaged_sole_replica: variant == 7,
+            compacts: rng.u8(..3) == 0,
             delayed_isr_expansions,
             is_unflushed,
-            clock_skew: rng.bool(),
+            clock_skew: rng.u8(..3) == 0,
             transactions,
-            bulk_client: shape.is_large || rng.u8(..4) == 0,
-            full_volumes,
+            bulk_client: shape.is_large || administration || focus == 7,
             // A coordinator on a full volume continues without storing its groups.
-            group_clients: !full_volumes && rng.u8(..3) == 0,
+            full_volumes: !waits && group.is_none() && mix.enables(rng),
+            group,
             member_restarts: rng.u8(..4) > 0,
-            offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(300..1000))),
+            offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(100..500))),
             expires_transactions: transactions && rng.u8(..5) == 0,
             upgrade_at: if rng.u8(..5) == 0 {
-                ms(rng.u64(700..2200))
+                ms(rng.u64(500..1200))
             } else {
                 0
             },
-            // A draw from `rng` itself would change every seed in `planted.txt`.
-            administration: rng.clone().fork().u8(..3) == 0,
-        };
-        parameters.bulk_client |= parameters.administration;
-        // A follower copies one segment per round trip, which must be much faster than the producers write.
-        parameters.segment_bytes = parameters
-            .segment_bytes
-            .max(1200 * ms(1) / parameters.think_time);
-        parameters
+            administration,
+            // This client also creates the offsets topic.
+            commits_offsets: group.is_some() || focus == 8,
+            backups: focus == 0 || rng.u8(..12) == 0,
+            awaits_preferred_leaders: rng.u8(..8) == 0,
+            slowness: if is_slow { ms(rng.u64(5..=15)) } else { 0 },
+            max_replica_lag: ms(if is_calm { 500 } else { rng.u64(40..=300) }),
+            max_fetch_bytes: if rng.u8(..4) == 0 {
+                draw_size(rng, 512)
+            } else {
+                2000
+            },
+            delete_retention: ms(draw_size(rng, 256) as u64),
+            transaction_timeout: ms(if is_slow { 1500 } else { rng.u64(120..500) }),
+            tuning: if is_calm {
+                Tuning::default()
+            } else {
+                draw_tuning(rng)
+            },
+            small_raft_limits: !is_calm && rng.bool(),
+        }
+    }
+}
+
+fn draw_tuning(rng: &mut Rng) -> Tuning {
+    let shipped = Tuning::default();
+    let resend_interval = rng.i64(100..600);
+    let mut size = |max: usize, shipped: usize| {
+        if rng.bool() {
+            draw_size(rng, max)
+        } else {
+            shipped
+        }
+    };
+    Tuning {
+        max_response_bytes: size(1024, shipped.max_response_bytes),
+        max_partition_bytes: size(1024, shipped.max_partition_bytes),
+        resend_interval,
+        max_logs_created_per_tick: size(8, shipped.max_logs_created_per_tick),
+        replay_chunk_bytes: size(1024, shipped.replay_chunk_bytes),
+        max_offset_map_bytes: size(2048, shipped.max_offset_map_bytes),
     }
 }

@@ -47,7 +47,7 @@ impl Target for CommitLog {
             segment_bytes: 16 << 10,
             // One consumer stays. It creates the topic, and checks the high watermarks.
             producers: 0,
-            consumers: 1,
+
             think_time: ms(20),
             new_disks: plan
                 .actions()
@@ -62,7 +62,16 @@ impl Target for CommitLog {
             transactions: false,
             bulk_client: false,
             full_volumes: plan.actions().contains(&FaultAction::DiskFull),
-            group_clients: false,
+            group: None,
+            commits_offsets: true,
+            backups: false,
+            awaits_preferred_leaders: true,
+            slowness: 0,
+            session_timeout: ms(400),
+            max_replica_lag: ms(300),
+            max_fetch_bytes: 2000,
+            tuning: Default::default(),
+            small_raft_limits: false,
             offsets_retention: None,
             expires_transactions: false,
             upgrade_at: 0,

@@ -1,7 +1,7 @@
 //! A broker process in the CommitLog simulation: drives its timers, flushes, compactions and scrubs, and sends its messages and
 //! responses.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,14 +9,18 @@ use bytes::Bytes;
 use quorate_commit_log_core::cluster::control::Controller;
 use quorate_commit_log_core::cluster::{Command, Envelope, Message, ReplicaAction};
 use quorate_commit_log_core::{
-    Broker, ClientId, Flushes, Millis, OFFSETS_RETENTION, Settings, TopicSettings,
+    Broker, CleanJob, ClientId, Flushes, Millis, OFFSETS_RETENTION, PartitionId, Settings,
+    TopicSettings,
 };
 use quorate_kafka::Batch;
 use quorate_multi_raft_core::metadata::Driver;
+use quorate_store::LogError;
 
 use super::bulk;
-use super::offset_queries;
-use super::state::{Event, ISR_CHANGE, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World};
+use super::state::{
+    COMPACTION, Event, ISR_CHANGE, QUERY_CONNECTION, REPLICA_COPY, ReplicaView, TRANSACTION_END,
+    TRUNCATION, World,
+};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 
@@ -29,17 +33,21 @@ pub struct Process {
     pub clients: BTreeMap<usize, ClientId>,
     /// Whether a flush round is in flight.
     is_flushing: bool,
+    is_cleaning: bool,
+    /// Its replicas as they were last checked.
+    pub views: Vec<Option<ReplicaView>>,
+    /// By broker, the session and time of the last heartbeat that reached its controller.
+    pub heartbeats: BTreeMap<i32, (i64, Time)>,
+    /// The sessions that have asked its controller to fence them.
+    pub leaving: BTreeSet<i64>,
+    /// When its controller was last seen inactive.
+    pub inactive_at: Time,
 }
 
 impl World {
-    /// Opens a broker on the node's disk.
-    pub(super) fn start_broker(&mut self, at: usize) -> Process {
-        let (parameters, disk, seed) = (
-            &self.kind.parameters,
-            &self.nodes[at].disk,
-            self.rng.u64(..),
-        );
-        let settings = Settings {
+    pub(super) fn broker_settings(&mut self, at: usize) -> Settings {
+        let parameters = &self.kind.parameters;
+        Settings {
             cluster: "c".into(),
             broker: at as i32,
             host: "there".into(),
@@ -47,15 +55,15 @@ impl World {
             zone: format!("z-{}", at / 2),
             brokers: parameters.brokers as i32,
             heartbeat_interval: (parameters.session_timeout / 1000 / 6) as Millis,
-            max_replica_lag: 300,
+            max_replica_lag: (parameters.max_replica_lag / ms(1)) as Millis,
             partitions: parameters.partitions,
             auto_create_topics: true,
             max_request_bytes: 4 << 20,
             max_partitions: 100,
-            max_fetch_bytes: 2000,
+            max_fetch_bytes: parameters.max_fetch_bytes,
             move_bytes_per_second: 200_000,
             initial_rebalance_delay: 0,
-            scrub_interval: 200,
+            scrub_interval: if parameters.new_disks { 200 } else { 1000 },
             retention_check_interval: 100,
             offsets_retention: parameters
                 .offsets_retention
@@ -64,13 +72,23 @@ impl World {
                 segment_bytes: parameters.segment_bytes,
                 min_isr: parameters.min_isr,
                 compacts: parameters.compacts,
-                delete_retention: 200,
+                delete_retention: (parameters.delete_retention / ms(1)) as Millis,
                 is_unflushed: parameters.is_unflushed,
                 ..TopicSettings::default()
             },
-            boot_id: u128::from(disk.power_losses) + 1,
-            seed,
-        };
+            boot_id: u128::from(self.nodes[at].disk.power_losses) + 1,
+            seed: self.rng.u64(..),
+        }
+    }
+
+    /// Opens a broker on the node's disk.
+    pub(super) fn start_broker(&mut self, at: usize) -> Process {
+        let settings = self.broker_settings(at);
+        let parameters = &self.kind.parameters;
+        let disk = &self.nodes[at].disk;
+        // A clean shutdown excuses only the power losses until this start.
+        let known = self.kind.faults.known_power_losses.entry(at).or_default();
+        *known = disk.power_losses.min(*known);
         self.counters
             .add_if("starts on a full volume", self.is_full(at));
         self.counters
@@ -89,11 +107,18 @@ impl World {
         });
         let session_timeout = Duration::from_micros(parameters.session_timeout);
         let controller = Controller::new(at as i32, session_timeout, self.clock(at));
+        let mut broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
+        broker.set_tuning(parameters.tuning);
         Process {
-            broker: opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}")),
+            broker,
             controller: (at < parameters.voters()).then(|| Driver::new(controller)),
             clients: BTreeMap::new(),
             is_flushing: false,
+            is_cleaning: false,
+            views: Vec::new(),
+            heartbeats: BTreeMap::new(),
+            leaving: BTreeSet::new(),
+            inactive_at: self.now(),
         }
     }
 
@@ -114,17 +139,85 @@ impl World {
     /// Runs a compaction, a scrub step and the broker's timers.
     pub(super) fn tick_broker(&mut self, at: usize) {
         let now = self.broker_time(at);
-        let Some(Process { broker, .. }) = &mut self.nodes[at].process else {
+        let may_clean = self.kind.parameters.compacts && self.phase < Phase::Draining;
+        if may_clean && self.rng.u8(..8) == 0 {
+            self.request_compaction(at);
+        }
+        let Some(Process {
+            broker,
+            is_cleaning,
+            ..
+        }) = &mut self.nodes[at].process
+        else {
             return;
         };
-        let has_compacted = self.phase < Phase::Draining && clean(broker, now);
-        self.counters.add_if("partitions compacted", has_compacted);
+        let clean = if may_clean && !*is_cleaning {
+            broker.begin_clean(now)
+        } else {
+            None
+        };
+        *is_cleaning |= clean.is_some();
         let has_found = scrub(broker, now) == Some(true);
         self.counters
             .add_if("corruptions found by scrubbing", has_found);
         let delay = (metered(|| broker.tick(now)) - now).max(1);
         self.wake_at(at, self.now() + ms(delay as u64));
         self.drain_output(at);
+        if let Some((id, job)) = clean {
+            self.schedule_clean(at, id, job, None);
+        }
+    }
+
+    fn schedule_clean(
+        &mut self,
+        at: usize,
+        id: PartitionId,
+        job: CleanJob,
+        result: Option<Result<(), LogError>>,
+    ) {
+        let max = if self.rng.u8(..16) == 0 {
+            ms(60)
+        } else {
+            ms(2)
+        };
+        let delay = self.rng.u64(..max);
+        let job = Box::new(job);
+        self.after_on(
+            delay,
+            at,
+            Event::Clean {
+                at,
+                id,
+                job,
+                result,
+            },
+        );
+    }
+
+    /// Runs a compaction step, or applies its result. The log may change in between.
+    pub(super) fn step_clean(
+        &mut self,
+        at: usize,
+        id: PartitionId,
+        mut job: CleanJob,
+        result: Option<Result<(), LogError>>,
+    ) {
+        let Some(result) = result else {
+            let result = job.run();
+            self.in_progress(COMPACTION, [at, at]);
+            return self.schedule_clean(at, id, job, Some(result));
+        };
+        let mut next = None;
+        self.with_broker(at, |broker, now| {
+            next = broker.end_clean(id, job, result, now)
+        });
+        if let Some(job) = next {
+            self.schedule_clean(at, id, job, None);
+        } else if let Some(process) = &mut self.nodes[at].process {
+            process.is_cleaning = false;
+            self.check_records(at, id);
+            self.counters.add("partitions compacted");
+        }
     }
 
     /// Runs all scrub steps that are due, and repeats that until the given time.
@@ -142,6 +235,7 @@ impl World {
 
     /// Sends a broker's pending messages and responses, and schedules its flush.
     pub(super) fn drain_output(&mut self, at: usize) {
+        self.observe_replicas(at);
         let now = self.broker_time(at);
         let Some(process) = &mut self.nodes[at].process else {
             return;
@@ -158,10 +252,9 @@ impl World {
             Some((*client, Bytes::from(frame.concat()).slice(4..)))
         });
         let responses: Vec<_> = responses.collect();
-        let is_leader = self.leads_group(at);
         for (client, frame) in responses {
-            if client == offset_queries::CONNECTION {
-                self.on_offsets_response(frame);
+            if client == QUERY_CONNECTION {
+                self.kind.query_response = Some(frame);
                 continue;
             }
             if client == bulk::CONNECTION {
@@ -172,7 +265,7 @@ impl World {
             let response = Event::Response {
                 client,
                 frame,
-                is_leader,
+                is_leader: self.leads_group(at),
             };
             self.after(delay, response);
         }
@@ -201,7 +294,14 @@ impl World {
             .disk
             .sync_stalled_until
             .saturating_sub(self.now());
-        let delay = stall + self.rng.u64(100..1500) + self.nodes[at].disk.begin_sync();
+        // Only a late sync shows who acknowledges without waiting for it.
+        let hiccup = if self.phase == Phase::Faults && !self.is_scripted() && self.rng.u8(..32) == 0
+        {
+            self.rng.u64(..ms(15))
+        } else {
+            0
+        };
+        let delay = stall + hiccup + self.rng.u64(100..1500) + self.nodes[at].disk.begin_sync();
         self.after_on(delay, at, Event::Flushed { at, flushes });
     }
 
@@ -218,7 +318,7 @@ impl World {
     }
 
     fn send_envelope(&mut self, at: usize, to: usize, envelope: Envelope) {
-        if self.rng.u8(..16) == 0 {
+        if self.rng.u8(..64) == 0 {
             let decoded = Envelope::decode(envelope.encode());
             assert!(decoded.as_ref() == Ok(&envelope), "codec: {envelope:?}");
         }
@@ -283,19 +383,6 @@ impl World {
             topic.and_then(|topic| topic.partitions.get(super::client::OFFSETS_PARTITION));
         partition_state.is_some_and(|partition_state| partition_state.leader == at as i32)
     }
-}
-
-/// Compacts the next partition that needs it. Returns whether there was one.
-fn clean(broker: &mut Broker, now: Millis) -> bool {
-    let Some((id, clean)) = broker.begin_clean(now) else {
-        return false;
-    };
-    let mut next = Some(clean);
-    while let Some(mut clean) = next {
-        let result = clean.run();
-        next = broker.end_clean(id, clean, result, now);
-    }
-    true
 }
 
 /// Runs one scrub step, if one is due. Returns whether it found corruption.

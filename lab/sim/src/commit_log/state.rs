@@ -5,12 +5,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_commit_log_core::backup::BackupIndex;
 use quorate_commit_log_core::cluster::{ClusterMetadata, Envelope};
-use quorate_commit_log_core::{Flushes, ReadJob};
+use quorate_commit_log_core::{CleanJob, Flushes, Offset, PartitionId, ReadJob};
 use quorate_kafka::apis::TopicIdPartitions;
+use quorate_store::LogError;
 
+use super::classic_consumer::ClassicConsumer;
 use super::classic_group::state::ClassicGroup;
 use super::client::state::Client;
+use super::committed_log::CommittedLogs;
 use super::oracle::Oracle;
 use super::parameters::Parameters;
 use super::transactions::state::Transactions;
@@ -22,6 +26,12 @@ pub(super) const REPLICA_COPY: &str = "faults aimed at a replica that catches up
 pub(super) const ISR_CHANGE: &str = "faults aimed at an ISR change";
 pub(super) const TRANSACTION_END: &str = "faults aimed at the end of a transaction";
 pub(super) const RECORD_DELETION: &str = "faults aimed at DeleteRecords";
+pub(super) const LEADER_CHANGE: &str = "faults aimed at a partition leader change";
+pub(super) const COMPACTION: &str = "faults aimed at a compaction";
+pub(super) const BACKUP: &str = "faults aimed at a backup";
+
+/// The connection for requests that a broker answers at once.
+pub(super) const QUERY_CONNECTION: usize = usize::MAX;
 
 pub(super) type World = crate::harness::World<CommitLog>;
 
@@ -32,6 +42,9 @@ pub struct CommitLog {
     pub(super) oracle: Oracle,
     /// The committed metadata. No process has a newer version.
     pub(super) metadata: Arc<ClusterMetadata>,
+    pub(super) logs: CommittedLogs,
+    pub(super) query_response: Option<Bytes>,
+    pub(super) backups: Backups,
     pub(super) faults: FaultState,
     pub(super) bulk: BulkClient,
     pub(super) consumers: Consumers,
@@ -99,8 +112,17 @@ pub(crate) enum Event {
     Bulk,
     /// A client of the group coordinator sends its next request.
     GroupClients,
-    /// A consumer queries offsets.
-    QueryOffsets,
+    /// A leader is asked for something that the committed log determines.
+    Queries,
+    /// A backup begins.
+    Backup,
+    /// A compaction step runs, or its result is applied.
+    Clean {
+        at: usize,
+        id: PartitionId,
+        job: Box<CleanJob>,
+        result: Option<Result<(), LogError>>,
+    },
     /// A broker closes its logs and exits.
     Close { at: usize },
     /// A full volume has space again.
@@ -118,8 +140,12 @@ pub struct FaultState {
     pub(super) replaced: Option<(i32, i64)>,
     /// No new fault is injected before this time.
     pub repaired_at: Time,
-    /// Whether a volume has lost even its reserve.
-    pub has_lost_reserve: bool,
+    /// The nodes whose volume has lost even its reserve.
+    pub lost_reserves: BTreeSet<usize>,
+    /// The replicas that a fault may have cost committed records.
+    pub damaged: BTreeSet<(usize, PartitionId)>,
+    /// By node, how many power losses need no report any more.
+    pub known_power_losses: BTreeMap<usize, u64>,
     /// Set while an ISR expansion is delayed.
     pub blocked_replication: Option<BlockedReplication>,
 }
@@ -144,13 +170,10 @@ pub struct BulkClient {
     pub(super) broker: usize,
     /// When the request in flight times out.
     pub(super) busy_until: Time,
-    /// The highest acknowledged low watermark, and the leader epoch at that time.
-    pub(super) deleted: (i64, i32),
+
     /// The value at each offset that any replica has held as committed.
     pub(super) committed: BTreeMap<i64, u64>,
     pub(super) allows_unclean_election: bool,
-    /// Whether one was requested. The replicas must still converge.
-    pub(super) may_have_lost_records: bool,
 }
 
 pub(super) const CONSUMERS: usize = 3;
@@ -170,6 +193,44 @@ pub struct Consumer {
     pub(super) busy_until: Time,
     /// The heartbeats since the last successful one.
     pub(super) attempts: u32,
+    /// The epoch in which it was last told to give up partitions.
+    pub(super) revoked_in: Option<i32>,
+    /// Set while it uses the classic protocol.
+    pub(super) classic: Option<ClassicConsumer>,
+}
+
+impl Consumer {
+    /// The partitions that no other consumer may have.
+    pub(super) fn partitions(&self, now: Time) -> Vec<i32> {
+        let classic = self.classic.as_ref().and_then(|it| it.partitions(now));
+        let topics = self.owned.iter().chain(&self.reserved);
+        topics
+            .flat_map(|it| &it.partitions)
+            .chain(classic.into_iter().flatten())
+            .copied()
+            .collect()
+    }
+}
+
+/// The offsets of a replica after a step of its broker.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ReplicaView {
+    pub id: PartitionId,
+    pub start: Offset,
+    pub committed: Offset,
+    pub flushed: Offset,
+    pub end: Offset,
+    /// The epoch and the high watermark of a leader that has established one.
+    pub led: Option<(i32, Offset)>,
+}
+
+/// The backup store.
+#[derive(Default)]
+pub struct Backups {
+    pub(super) chunks: BTreeMap<String, Vec<u8>>,
+    pub(super) last: BackupIndex,
+    /// Whether a backup has succeeded after the faults.
+    pub(super) is_done: bool,
 }
 
 /// The current step after the cluster has converged.

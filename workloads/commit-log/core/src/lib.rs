@@ -32,6 +32,7 @@ mod standalone;
 mod standalone_metadata;
 mod topic_configs;
 mod transaction_coordinator;
+mod tuning;
 
 pub use broker::{BadRequest, Broker, IsrStats, supported_apis};
 pub use clients::{ClientId, Frame};
@@ -49,6 +50,7 @@ pub use replica_manager::{
 pub use security::{Access, Identity, Policy, Users};
 pub use settings::{OFFSETS_RETENTION, RETENTION_CHECK_INTERVAL, Settings, TopicSettings};
 pub use standalone::StandaloneController;
+pub use tuning::Tuning;
 
 /// The topic of the schema registry.
 pub const SCHEMAS_TOPIC: &str = "_schemas";

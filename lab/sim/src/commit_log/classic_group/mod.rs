@@ -12,6 +12,7 @@ use quorate_kafka::apis::*;
 
 use super::codec::encode;
 use super::groups;
+use super::parameters::GroupProtocol;
 use super::state::{REBALANCE, World};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
@@ -55,8 +56,10 @@ impl World {
         group.correlation_id += 1;
         (member.request, member.busy_until) = ((group.correlation_id, at), now + REQUEST_TIMEOUT);
         let frame = member.frame(
+            GROUP,
+            None,
             (client > 0).then(|| client.to_string()),
-            if restarts { 1200 } else { 60_000 },
+            if restarts { 600 } else { 60_000 },
         );
         self.trace.event(now, &[16, client as u64], || {
             format!("n-{at} <- member {client}: {member:?}")
@@ -138,7 +141,7 @@ impl World {
     /// The liveness condition.
     pub(super) fn unsettled_classic_group(&self) -> Option<String> {
         let group = &self.kind.classic_group;
-        if self.kind.parameters.group_clients && !group.is_complete() {
+        if self.kind.parameters.group == Some(GroupProtocol::Classic) && !group.is_complete() {
             return Some(format!(
                 "the classic group is incomplete: {:?}",
                 group.members

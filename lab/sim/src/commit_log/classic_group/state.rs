@@ -12,7 +12,7 @@ pub(super) const MEMBERS: usize = 3;
 pub(super) const GROUP: &str = "classic";
 /// The coordinator does not read assignments, so these partitions need not exist.
 const PARTITIONS: u8 = 6;
-const REBALANCE_TIMEOUT_MS: i32 = 250;
+pub const REBALANCE_TIMEOUT_MS: i32 = 250;
 
 #[derive(Default)]
 pub struct ClassicGroup {
@@ -44,33 +44,45 @@ impl ClassicGroup {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Member {
-    pub(super) id: String,
-    pub(super) generation: i32,
-    pub(super) step: Step,
+pub struct Member {
+    pub id: String,
+    pub generation: i32,
+    pub step: Step,
     /// When the leader computed its assignment, which identifies that.
     pub(super) assignment: Time,
     pub(super) owned: Vec<u8>,
     /// The correlation id and the broker of the last request.
-    pub(super) request: (i32, usize),
+    pub request: (i32, usize),
     pub(super) busy_until: Time,
     /// Whether its last response was a successful heartbeat.
     pub(super) is_stable: bool,
 }
 
 impl Member {
-    pub(super) fn frame(&self, instance: Option<String>, session_timeout_ms: i32) -> Bytes {
+    /// Its next request. Without a subscription, it uses a custom protocol.
+    pub fn frame(
+        &self,
+        group: &str,
+        subscription: Option<Bytes>,
+        instance: Option<String>,
+        session_timeout_ms: i32,
+    ) -> Bytes {
         let (group, member, generation, number) = (
-            GROUP.to_owned(),
+            group.to_owned(),
             self.id.clone(),
             self.generation,
             self.request.0,
         );
         match &self.step {
             Step::Join => {
+                let protocol_type = if subscription.is_some() {
+                    "consumer"
+                } else {
+                    "simulated"
+                };
                 let protocols = vec![JoinProtocol {
                     name: "roundrobin".into(),
-                    metadata: Bytes::new(),
+                    metadata: subscription.unwrap_or_default(),
                 }];
                 let request = JoinGroupRequest {
                     group,
@@ -78,7 +90,7 @@ impl Member {
                     rebalance_timeout_ms: REBALANCE_TIMEOUT_MS,
                     member,
                     instance,
-                    protocol_type: "simulated".into(),
+                    protocol_type: protocol_type.into(),
                     protocols,
                     reason: None,
                 };
@@ -174,7 +186,7 @@ impl Member {
 
 /// A member's next request.
 #[derive(Debug, Default)]
-pub(super) enum Step {
+pub enum Step {
     #[default]
     Join,
     Sync(Vec<Assignment>),

@@ -7,8 +7,11 @@ mod responses;
 pub(super) mod state;
 
 use bytes::Bytes;
+use quorate_kafka::Request;
 
-use super::state::{Event, World};
+use super::codec::{encode, read};
+use super::state::{Event, QUERY_CONNECTION, World};
+use crate::harness::Phase;
 use crate::queue::ms;
 use state::{Client, ClientView, Role};
 
@@ -98,6 +101,18 @@ impl World {
         self.deliver_request(client, at, frame);
     }
 
+    /// Sends a request, and returns the response unless the broker delays it.
+    pub(super) fn query<R: Request>(
+        &mut self,
+        at: usize,
+        version: i16,
+        request: &R,
+    ) -> Option<R::Response> {
+        self.deliver_request(QUERY_CONNECTION, at, encode(0, version, request));
+        self.disconnect(QUERY_CONNECTION, at);
+        Some(read::<R>(self.kind.query_response.take()?, version))
+    }
+
     pub(super) fn client_timeout(&mut self, client: usize, number: u64) {
         let state = &mut self.kind.clients[client];
         let Some((_, at, _)) = state
@@ -131,7 +146,14 @@ impl World {
     }
 
     fn schedule_client(&mut self, client: usize) {
-        let pause = self.rng.u64(..2 * self.kind.parameters.think_time);
+        // The final read of the whole log should not keep an idle cluster running.
+        let is_consumer = matches!(self.kind.clients[client].role, Role::Consumer { .. });
+        let max = if is_consumer && self.phase >= Phase::Draining {
+            ms(4)
+        } else {
+            2 * self.kind.parameters.think_time
+        };
+        let pause = self.rng.u64(..max);
         self.after(pause, Event::Client { client });
     }
 }

@@ -5,7 +5,7 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode};
 
 use super::keys::{key_of, value_of};
-use super::state::{RequestKind, Role, TOPIC};
+use super::state::{GROUP, RequestKind, Role, TOPIC};
 use crate::commit_log::codec::read;
 use crate::commit_log::oracle::OffsetCommit;
 use crate::commit_log::state::World;
@@ -38,6 +38,11 @@ impl World {
             }
             RequestKind::ProducerId => {
                 let response = read::<InitProducerIdRequest>(frame, 4);
+                if response.producer >= 0 {
+                    self.kind
+                        .oracle
+                        .new_producer((response.producer, response.epoch));
+                }
                 if let Role::Producer { producer, .. } = &mut self.kind.clients[client].role {
                     *producer = Some(response.producer).filter(|one| *one >= 0);
                 }
@@ -107,9 +112,8 @@ impl World {
                 .oracle
                 .acknowledged(client, (partition, response.base_offset), &values);
             self.counters.add("batches acknowledged");
-            // The check reads the disks, so it runs for a sample of the batches.
-            if response.base_offset % 4 == 0 {
-                self.check_durability(partition);
+            if let Some(log) = self.committed_log(TOPIC, partition) {
+                self.kind.oracle.check_log_end(partition, log.end());
             }
         }
     }
@@ -121,6 +125,9 @@ impl World {
         let leads =
             partition_state.is_some_and(|partition_state| partition_state.leader == at as i32);
         let is_full = self.is_full(at);
+        let committed = self
+            .committed_log(TOPIC, partition)
+            .map_or(i64::MAX, |log| log.end());
         let (now, ends) = (self.now(), self.phase >= Phase::Draining);
         let state = &mut self.kind.clients[client];
         let response = &response.topics[0].partitions[0];
@@ -130,8 +137,10 @@ impl World {
                 error != ErrorCode::OFFSET_OUT_OF_RANGE,
                 "readers: {error:?}"
             );
-            let may_be_offline = self.kind.faults.has_lost_reserve
-                || self.kind.parameters.may_lose_acknowledged_data();
+            let id = self.kind.metadata.partition_id(TOPIC, partition);
+            let faults = &self.kind.faults;
+            let may_be_offline = faults.lost_reserves.contains(&at)
+                || id.is_ok_and(|id| faults.damaged.contains(&(at, id)));
             assert!(
                 may_be_offline || error != ErrorCode::KAFKA_STORAGE_ERROR,
                 "readers: broker {at} does not serve an intact log"
@@ -171,7 +180,7 @@ impl World {
                 }
                 let offset = record.offset;
                 assert!(
-                    offset < high_watermark || !is_known,
+                    offset < committed && (offset < high_watermark || !is_known),
                     "high watermark: offset {offset} was read, but it is {high_watermark}"
                 );
                 let value = value_of(&record);
@@ -204,6 +213,13 @@ impl World {
 
     fn on_offset_commit(&mut self, client: usize, offset: OffsetCommit, error: ErrorCode) {
         if error == ErrorCode::NONE {
+            let stored = self.group_offset(GROUP, TOPIC).map(|it| it.0);
+            // A commit that was delayed for long may already have expired.
+            let may_expire = self.kind.parameters.offsets_retention.is_some();
+            assert!(
+                stored.is_none_or(|it| it == offset.offset || it < 0 && may_expire),
+                "offsets: {offset:?} is acknowledged, but the log has {stored:?}"
+            );
             self.kind.oracle.committed = offset;
             self.counters.add("offsets committed");
         } else if let Role::Member { coordinator, .. } = &mut self.kind.clients[client].role {

@@ -13,7 +13,7 @@ use crate::queue::Time;
 
 /// The topic that all clients use.
 pub const TOPIC: &str = "t";
-pub(super) const GROUP: &str = "g";
+pub const GROUP: &str = "g";
 
 /// The kind of a client's request.
 #[derive(Clone, Copy, Debug)]
@@ -84,17 +84,19 @@ impl Client {
             sequences: BTreeMap::new(),
             batch: None,
         });
-        let readers = (0..parameters.consumers).map(|_| Role::Consumer {
+        let reader = Role::Consumer {
             positions: BTreeMap::new(),
             high_watermarks: BTreeMap::new(),
             ended: BTreeSet::new(),
             latest: BTreeMap::new(),
-        });
+        };
         let member = Role::Member {
             coordinator: None,
             next: 1,
         };
-        let roles = writers.chain(readers).chain([member]);
+        let roles = writers
+            .chain([reader])
+            .chain(parameters.commits_offsets.then_some(member));
         let client = |role| Self {
             role,
             number: 0,

@@ -1,7 +1,9 @@
 //! Transactions in the CommitLog simulation: producers of both protocols, and a `read_committed` consumer. Every request has
 //! its own connection and follows the metadata of a random broker. Some arrive after their client has moved on.
 
+mod coordinator;
 mod expiry;
+mod model;
 mod producer;
 pub(super) mod state;
 
@@ -15,18 +17,19 @@ use super::client::keys::value_of;
 use super::codec::{encode, read};
 use super::state::{Event, World};
 use crate::harness::Phase;
-use crate::queue::{Time, ms};
-use producer::{Producer, Step, TOPIC};
+use crate::queue::ms;
+pub(super) use producer::TOPIC;
+use producer::{Producer, Step};
 use state::FIRST_CONNECTION;
-
-/// Long enough for the last markers to commit, and for new coordinators to load.
-const SETTLE_TIME: Time = ms(1200);
 
 impl World {
     /// Sends a client's next request, unless it has moved on from this connection.
     pub(super) fn step_transaction(&mut self, client: usize, after: usize) {
         if self.kind.transactions.waiting[client] != after || self.phase >= Phase::Draining {
             return;
+        }
+        if self.rng.u8(..8) == 0 {
+            self.send_as_zombie(client);
         }
         let (connection, any) = (
             self.next_connection(client),
@@ -84,11 +87,19 @@ impl World {
             }
         }
         let state = &mut self.kind.transactions;
+        if let Some((step, mut zombie)) = state.zombies.remove(&connection) {
+            assert!(
+                !zombie.on_response(step, frame),
+                "fencing: {step:?} of {zombie:?} succeeds"
+            );
+            return self.counters.add("zombie requests refused");
+        }
         let Some(client) = state.waiting.iter().position(|one| *one == connection) else {
             return;
         };
         if let Some(producer) = state.producers.get_mut(client) {
             let step = producer.steps[0];
+            let epoch = producer.identity.1;
             let has_succeeded = producer.on_response(step, frame);
             if has_succeeded && let Step::End(commits) = step {
                 self.counters.add(if commits {
@@ -102,26 +113,37 @@ impl World {
                         .add_if("transactions committed without KIP-890", !producer.bumps);
                 }
             }
+            if has_succeeded {
+                self.check_acknowledged_step(client, step, epoch);
+            }
             self.check_not_expired_early(client, step, has_succeeded);
         } else {
-            state.on_fetch(read::<FetchRequest>(frame, 12));
+            let found = read::<FetchRequest>(frame, 12)
+                .topics
+                .remove(0)
+                .partitions
+                .remove(0);
+            let id = self.kind.metadata.partition_id(TOPIC, found.index).ok();
+            state.on_fetch(found, id.and_then(|id| self.kind.logs.get(&id)));
         }
-        let (after, pause) = (self.next_connection(client), self.rng.u64(..ms(12)));
+        let after = self.next_connection(client);
+        let stalls = self.phase == Phase::Faults && self.rng.u8(..80) == 0;
+        let pause = if stalls {
+            self.kind.parameters.transaction_timeout
+        } else {
+            self.rng.u64(..ms(12))
+        };
         self.after(pause, Event::Transaction { client, after });
     }
 
     /// The liveness condition: no transaction hangs, and all markers are committed.
-    pub(super) fn unfinished_transactions(&mut self) -> Option<String> {
-        let now = self.now();
-        let mut processes = self.nodes.iter().filter_map(|node| node.process.as_ref());
-        let is_open = processes.any(|process| process.broker.open_transactions() > 0);
-        let (version, since) = &mut self.kind.transactions.quiet;
-        if is_open || *version != self.kind.metadata.version {
-            (*version, *since) = (self.kind.metadata.version, now);
-        }
-        (self.kind.parameters.transactions && now < *since + SETTLE_TIME)
-            .then(|| "a transaction hangs".into())
-            .or_else(|| self.unexpired_records())
+    pub(super) fn unfinished_transactions(&self) -> Option<String> {
+        let mut ids = self.kind.transactions.model.ids.values();
+        let mut processes = self.nodes.iter().flat_map(|node| &node.process);
+        (ids.any(|it| !it.record.is_idle())
+            || processes.any(|it| it.broker.open_transactions() > 0))
+        .then(|| "a transaction hangs".into())
+        .or_else(|| self.unexpired_records())
     }
 
     /// Checks the leaders' records and the groups' offsets at the end of a run.
@@ -235,7 +257,7 @@ impl World {
             // The application restarts, under the same id or another.
             (0 | 1, _) => *producer = Producer::new(producer.name.clone(), producer.bumps),
             (2, _) => *producer = Producer::new(state.last_connection.to_string(), producer.bumps),
-            (..25, Some(Step::Produce(..))) => producer.give_up(),
+            (..25, Some(Step::Produce(..) | Step::End(true))) => producer.give_up(),
             (_, Some(_)) => {}
             (_, None) => {
                 producer.begin(state.groups.len() as u64, partitions, &mut self.rng, now);
@@ -255,7 +277,7 @@ impl World {
         };
         Some((
             at?,
-            producer.request(step),
+            producer.request(step, self.kind.parameters.transaction_timeout),
             producer.bumps || matches!(step, Step::Produce(..)),
         ))
     }

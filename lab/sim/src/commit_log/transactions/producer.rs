@@ -8,12 +8,10 @@ use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
 
 use crate::commit_log::codec::{encode, read};
-use crate::queue::Time;
+use crate::queue::{Time, ms};
 
 /// The topic of all transactions.
 pub const TOPIC: &str = "x";
-/// `transaction.timeout.ms`.
-pub const TIMEOUT_MS: i32 = 1000;
 
 /// One request of a transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,9 +35,10 @@ pub struct Producer {
     pub transaction: u64,
     pub values: Vec<u64>,
     pub begun_at: Time,
-    /// The partition and offset of each acknowledged batch of the transaction.
-    pub written: Vec<(i32, i64)>,
-    identity: (i64, i16),
+    /// The producer id and epoch.
+    pub identity: (i64, i16),
+    /// Whether it is fenced. Its InitProducerId then tries to resume the old identity (KIP-360).
+    pub is_zombie: bool,
     sequences: BTreeMap<i32, i32>,
 }
 
@@ -55,7 +54,8 @@ impl Producer {
 
     /// Plans the next transaction.
     pub fn begin(&mut self, transaction: u64, partitions: i32, rng: &mut Rng, now: Time) {
-        (self.transaction, self.begun_at, self.written) = (transaction, now, Vec::new());
+        self.transaction = transaction;
+        self.begun_at = now;
         self.values = (0..rng.u64(1..4)).map(|at| transaction * 10 + at).collect();
         for value in &self.values {
             let partition = rng.i32(0..partitions);
@@ -74,7 +74,7 @@ impl Producer {
         });
     }
 
-    /// Aborts with a batch in doubt. The older protocol needs a new epoch afterwards.
+    /// Aborts with a batch or the commit in doubt. The older protocol needs a new epoch afterwards.
     pub fn give_up(&mut self) {
         self.steps = [Step::End(false)].into();
         self.steps.extend((!self.bumps).then_some(Step::Init));
@@ -89,7 +89,7 @@ impl Producer {
         }
     }
 
-    pub fn request(&self, step: Step) -> Bytes {
+    pub fn request(&self, step: Step, timeout: Time) -> Bytes {
         let (transaction, group, name) = (self.name.clone(), self.name.clone(), TOPIC.to_owned());
         let ((producer, epoch), version) = (self.identity, self.version(step));
         match step {
@@ -98,8 +98,9 @@ impl Producer {
                 version,
                 &InitProducerIdRequest {
                     transaction: Some(transaction),
-                    transaction_timeout_ms: TIMEOUT_MS,
-                    ..Default::default()
+                    transaction_timeout_ms: (timeout / ms(1)) as i32,
+                    producer: if self.is_zombie { producer } else { -1 },
+                    epoch: if self.is_zombie { epoch } else { -1 },
                 },
             ),
             Step::AddPartition(index) => encode(
@@ -204,12 +205,8 @@ impl Producer {
             Step::AddPartition(_) => {
                 read::<AddPartitionsToTxnRequest>(frame, version).topics[0].partitions[0].error
             }
-            Step::Produce(index, _) => {
-                let response = &read::<ProduceRequest>(frame, version).topics[0].partitions[0];
-                self.written.extend(
-                    (response.error == ErrorCode::NONE).then_some((index, response.base_offset)),
-                );
-                response.error
+            Step::Produce(..) => {
+                read::<ProduceRequest>(frame, version).topics[0].partitions[0].error
             }
             Step::AddOffsets => read::<AddOffsetsToTxnRequest>(frame, version).error,
             Step::CommitOffset => {

@@ -7,10 +7,11 @@ use quorate_check::commit_log::TransactionChecker;
 use quorate_kafka::apis::*;
 use quorate_kafka::{AbortedFilter, Batch, ErrorCode, READ_COMMITTED};
 
-use super::producer::{Producer, TOPIC};
+use super::model::TransactionModel;
+use super::producer::{Producer, Step, TOPIC};
 use crate::commit_log::client::keys::value_of;
 use crate::commit_log::codec::encode;
-use crate::queue::Time;
+use crate::commit_log::committed_log::{CommittedLog, LogSlice};
 
 /// Connections are numbered from here, above those of the other clients.
 pub const FIRST_CONNECTION: usize = 1000;
@@ -28,8 +29,9 @@ pub struct Transactions {
     /// The group of each transaction, by its number.
     pub(super) groups: Vec<String>,
     pub(super) checker: TransactionChecker,
-    /// A metadata version, and since when it has been current without an open transaction.
-    pub(super) quiet: (i64, Time),
+    pub model: TransactionModel,
+    /// The requests of fenced producers, by connection.
+    pub(super) zombies: BTreeMap<usize, (Step, Producer)>,
 }
 
 impl Default for Transactions {
@@ -40,7 +42,8 @@ impl Default for Transactions {
             last_connection: FIRST_CONNECTION,
             positions: BTreeMap::new(),
             groups: Vec::new(),
-            quiet: (0, 0),
+            model: TransactionModel::default(),
+            zombies: BTreeMap::new(),
             checker: TransactionChecker::default(),
         }
     }
@@ -74,15 +77,33 @@ impl Transactions {
         )
     }
 
-    pub(super) fn on_fetch(&mut self, mut response: FetchResponse) {
-        let found = response.topics.remove(0).partitions.remove(0);
+    pub(super) fn on_fetch(&mut self, found: FetchedPartition, log: Option<&CommittedLog>) {
         if found.error == ErrorCode::OFFSET_OUT_OF_RANGE {
             *self.positions.entry(found.index).or_default() = found.log_start.max(0);
         }
-        let mut aborted = AbortedFilter::new(found.aborted.unwrap_or_default());
-        for batch in Batch::all(&found.records.unwrap_or_default()) {
-            self.positions
-                .insert(found.index, batch.header.last_offset() + 1);
+        let batches = found.records.unwrap_or_default();
+        let aborted = found.aborted.unwrap_or_default();
+        let Some(last) = Batch::all(&batches).last() else {
+            return;
+        };
+        let end = last.header.last_offset() + 1;
+        let offsets = self.positions.insert(found.index, end).unwrap_or(0)..end;
+        if let Some(log) = log {
+            assert!(
+                end <= log.last_stable(),
+                "read_committed: {offsets:?} passes the LSO"
+            );
+            let slice = LogSlice {
+                offsets,
+                batches: batches.clone(),
+                aborted: aborted.clone(),
+            };
+            // The keys are unique, so compaction removes no visible record.
+            log.compare(slice, log.end(), None)
+                .unwrap_or_else(|why| panic!("read_committed: {why}"));
+        }
+        let mut aborted = AbortedFilter::new(aborted);
+        for batch in Batch::all(&batches) {
             let is_visible = aborted.is_visible(&batch);
             for record in batch.records().flatten().filter(|_| is_visible) {
                 self.checker

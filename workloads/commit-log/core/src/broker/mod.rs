@@ -43,6 +43,7 @@ use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReadJob, ReplicaMa
 use crate::security::{Identity, Policy, Session, Users};
 use crate::settings::Settings;
 use crate::transaction_coordinator::{Output, TransactionCoordinator};
+use crate::tuning::Tuning;
 
 pub use apis::{BadRequest, supported_apis};
 pub use queries::IsrStats;
@@ -193,6 +194,11 @@ impl Broker {
     /// Sets how many more record bytes responses may use until the next call. At 0, fetches wait.
     pub fn set_fetch_budget(&mut self, bytes: usize) {
         self.replicas.set_fetch_budget(bytes);
+    }
+
+    /// Replaces the default batch sizes, for simulations.
+    pub fn set_tuning(&mut self, tuning: Tuning) {
+        self.replicas.tuning = tuning;
     }
 
     /// Whether any partition may need a flush.

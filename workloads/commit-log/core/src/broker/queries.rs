@@ -7,9 +7,10 @@ use quorate_kafka::ErrorCode;
 use quorate_store::LogError;
 
 use super::Broker;
-use crate::cluster::PartitionState;
+use crate::cluster::{PartitionId, PartitionState};
 use crate::error_log::{Errors, Task};
 use crate::group_coordinator::GroupOverview;
+use crate::partition::Partition;
 use crate::replica_manager::RecordPage;
 use crate::{Millis, Offset, internal_topics, offsets_topic};
 
@@ -162,6 +163,11 @@ impl Broker {
         {
             log.audit();
         }
+    }
+
+    /// The local replicas, for simulations.
+    pub fn partitions(&self) -> &BTreeMap<PartitionId, Partition> {
+        self.replicas.partitions()
     }
 
     /// The committed offset range of a local replica.

@@ -30,6 +30,14 @@ impl MetadataMachine {
         Ok(encode(&outcomes.collect::<Vec<_>>()))
     }
 
+    /// Decodes a batch of commands.
+    ///
+    /// # Errors
+    /// It is malformed, or has a command of a newer build.
+    pub fn commands(batch: Bytes) -> Result<Vec<Command>, StateError> {
+        decode_batch(batch)
+    }
+
     /// Decodes the outcomes of a batch.
     pub fn outcomes(response: Bytes) -> Vec<Outcome> {
         decode(response).unwrap_or_default()

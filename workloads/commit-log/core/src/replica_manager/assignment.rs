@@ -21,8 +21,6 @@ use crate::settings::TopicSettings;
 use crate::{Millis, document, standalone_metadata};
 
 pub const MANIFEST_FILE: &str = "kept";
-/// Logs created per tick. Each needs several fsyncs, and a thousand at once would delay heartbeats until the broker is fenced.
-const MAX_LOGS_CREATED_PER_TICK: usize = 16;
 
 quorate_kafka::message! {
     /// The manifest of a topic.
@@ -104,7 +102,8 @@ impl ReplicaManager {
         }
 
         let mut kept = BTreeSet::new();
-        let (mut announcements, mut to_make) = (Announcements::new(), MAX_LOGS_CREATED_PER_TICK);
+        let (mut announcements, mut to_make) =
+            (Announcements::new(), self.tuning.max_logs_created_per_tick);
         for topic in state.topics.values() {
             // Stored configs were validated. If an older build cannot parse them, it uses the defaults.
             let settings = self.settings.topic.with_overrides(&topic.settings);
@@ -234,7 +233,7 @@ impl ReplicaManager {
             .copied()
             .filter(|id| !self.has_other_candidate(*id));
         let mut is_changed = false;
-        for id in Vec::from_iter(due.take(MAX_LOGS_CREATED_PER_TICK)) {
+        for id in Vec::from_iter(due.take(self.tuning.max_logs_created_per_tick)) {
             // A failed write may have listed the log, and a crash must not find it half replaced.
             if self.write_manifest(id.topic).is_err() {
                 break;

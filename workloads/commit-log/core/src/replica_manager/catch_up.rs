@@ -11,8 +11,6 @@ use crate::cluster::PartitionId;
 use crate::log::LogSnapshot;
 use crate::{Millis, Offset};
 
-/// The size limit per partition and response, unless a batch is larger.
-pub const MAX_PARTITION_BYTES: usize = 1 << 20;
 /// Limit on one follower's reads that are in flight or not sent yet.
 const MAX_READS: usize = 4;
 
@@ -62,6 +60,7 @@ pub struct FollowerRead {
     id: PartitionId,
     from: FetchOffset,
     end: Offset,
+    max_bytes: usize,
     log: LogSnapshot,
     result: Result<Bytes, LogError>,
 }
@@ -71,7 +70,7 @@ impl FollowerRead {
         self.result = self
             .log
             .reader()
-            .read(self.from.1, self.end, MAX_PARTITION_BYTES, true);
+            .read(self.from.1, self.end, self.max_bytes, true);
     }
 }
 
@@ -90,6 +89,7 @@ impl ReplicaManager {
                         id,
                         from,
                         end: log.end_offset(),
+                        max_bytes: self.tuning.max_partition_bytes,
                         log: log.snapshot(),
                         result: Ok(Bytes::new()),
                     });

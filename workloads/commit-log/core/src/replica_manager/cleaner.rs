@@ -23,9 +23,10 @@ impl ReplicaManager {
         let mut started = later.filter_map(|(id, one)| {
             Some((*id, one.begin_clean(self.settings.max_replica_lag, now)?))
         });
-        let started = started.next()?;
-        self.last_cleaned = Some(started.0);
-        Some(started)
+        let (id, mut job) = started.next()?;
+        job.max_offset_map_bytes = self.tuning.max_offset_map_bytes;
+        self.last_cleaned = Some(id);
+        Some((id, job))
     }
 
     /// Makes the local replicas of a topic due for compaction.

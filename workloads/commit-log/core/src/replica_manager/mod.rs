@@ -33,6 +33,7 @@ use crate::error_log::{ErrorLog, Errors, Task};
 use crate::log::{Flush, Log};
 use crate::partition::{Acks, Partition, ResponseSlot};
 use crate::settings::Settings;
+use crate::tuning::Tuning;
 use crate::{Millis, Offset};
 
 pub use assignment::{MANIFEST_FILE, Manifest};
@@ -41,9 +42,6 @@ pub use free_space::PRODUCER_RESERVE;
 pub use produce::ProduceOutcome;
 pub use read_job::ReadJob;
 pub use transactions::Verdict;
-
-/// Bytes per read of [`ReplicaManager::replay`].
-const REPLAY_CHUNK_BYTES: usize = 1 << 20;
 
 /// One round of flush jobs. They run off the event loop, and may run in parallel.
 pub type Flushes = Vec<(PartitionId, Flush)>;
@@ -66,6 +64,7 @@ pub enum Effect {
 pub struct ReplicaManager {
     disk: Disk,
     settings: Settings,
+    pub(crate) tuning: Tuning,
     /// The metadata that was applied last.
     metadata: Arc<ClusterMetadata>,
     partitions: BTreeMap<PartitionId, Partition>,
@@ -128,6 +127,7 @@ impl ReplicaManager {
             free_space: free_space::FreeSpace::new(Arc::clone(&disk)),
             disk,
             settings,
+            tuning: Tuning::default(),
             metadata: Arc::default(),
             partitions: BTreeMap::new(),
             has_controller: true,
@@ -268,7 +268,7 @@ impl ReplicaManager {
             .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
         let mut next = partition.log()?.start_offset();
         loop {
-            let bytes = partition.read(next, REPLAY_CHUNK_BYTES, true)?;
+            let bytes = partition.read(next, self.tuning.replay_chunk_bytes, true)?;
             if bytes.is_empty() {
                 return Ok(());
             }

@@ -6,18 +6,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 
 use super::ReplicaManager;
-use super::catch_up::{CatchUp, MAX_PARTITION_BYTES};
+use super::catch_up::CatchUp;
 use crate::Millis;
 use crate::cluster::{
     AlterIsr, Command, Message, PartitionData, PartitionId, ReplicaAction, ReplicaFetch,
     ReplicaFetchResponse,
 };
-
-/// The size after which a replica fetch response is closed.
-const MAX_RESPONSE_BYTES: usize = 4 << 20;
-
-/// Followers resend all positions at this interval, because messages may be lost.
-const RESEND_INTERVAL: Millis = 1000;
 
 /// The leader's state for one follower broker.
 #[derive(Debug, Default)]
@@ -162,7 +156,7 @@ impl ReplicaManager {
         for (to, follower) in waiting {
             follower.behind.extend(follower.catch_up.ready.keys());
             let (mut partition_data, mut bytes) = (Vec::new(), 0);
-            while bytes < MAX_RESPONSE_BYTES
+            while bytes < self.tuning.max_response_bytes
                 && let Some(id) = follower.next()
             {
                 let ready = follower.catch_up.ready.remove(&id);
@@ -179,7 +173,8 @@ impl ReplicaManager {
                     follower.catch_up.request(id, partition.is_throttled(*to));
                     continue;
                 }
-                let Some(data) = partition.read_for_follower(*to, MAX_PARTITION_BYTES, ready)
+                let Some(data) =
+                    partition.read_for_follower(*to, self.tuning.max_partition_bytes, ready)
                 else {
                     // Leadership moved or the log is offline. The next flush round fails its delayed operations.
                     self.dirty.insert(id);
@@ -239,7 +234,7 @@ impl ReplicaManager {
         if now < self.resend_at {
             return;
         }
-        self.resend_at = now + RESEND_INTERVAL;
+        self.resend_at = now + self.tuning.resend_interval;
         self.leaders = BTreeMap::new();
         let followed = self.partitions.iter();
         let followed = followed.filter_map(|(id, partition)| Some((*id, partition.leader()?)));

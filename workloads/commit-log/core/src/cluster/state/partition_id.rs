@@ -9,8 +9,8 @@ use super::ClusterMetadata;
 /// A topic id and partition index. It is never reused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PartitionId {
-    pub(crate) topic: u128,
-    pub(crate) index: i32,
+    pub topic: u128,
+    pub index: i32,
 }
 
 impl PartitionId {
@@ -23,7 +23,7 @@ impl PartitionId {
 
 impl ClusterMetadata {
     /// Resolves a topic name and partition index.
-    pub(crate) fn partition_id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
+    pub fn partition_id(&self, topic: &str, index: i32) -> Result<PartitionId, ErrorCode> {
         let topic = self.topics.get(topic);
         let has_partition = |partitions: usize| (0..partitions as i32).contains(&index);
         let topic = topic.filter(|topic| has_partition(topic.partitions.len()));

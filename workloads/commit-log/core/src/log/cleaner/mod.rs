@@ -27,12 +27,11 @@ use super::segment::{self, Segment};
 use super::tail::{self, Summary};
 use super::{Log, corrupt, io_error, recover};
 use crate::planted::planted;
+use crate::tuning::Tuning;
 use crate::{Millis, Offset};
 use segment_writer::SegmentWriter;
 use transactions::CleanedTransactions;
 
-/// Memory limit of the offset map. Later records wait for the next compaction.
-const MAX_OFFSET_MAP_BYTES: usize = 64 << 20;
 /// Estimated memory per offset map entry, excluding the key.
 const BYTES_PER_KEY: usize = 64;
 /// The minimum dirty bytes that justify rolling the active segment, unless segments are smaller.
@@ -96,6 +95,7 @@ pub struct CleanJob {
     delete_horizon: Millis,
     /// Whether expired tombstones and markers wait for a later compaction.
     pub(crate) keeps_tombstones: bool,
+    pub(crate) max_offset_map_bytes: usize,
     written: Option<CleanedSegment>,
     transactions: CleanedTransactions,
     /// The log's tombstone horizon when the job began.
@@ -198,6 +198,7 @@ impl Log {
             now,
             delete_horizon: now.saturating_add(policy.delete_retention),
             keeps_tombstones: false,
+            max_offset_map_bytes: Tuning::default().max_offset_map_bytes,
             written: None,
             transactions: CleanedTransactions::new(self, limit),
             tombstone_horizon: self.tombstone_horizon,
@@ -326,7 +327,7 @@ impl CleanJob {
                     }
                 });
                 until = batch.header.last_offset() + 1;
-                match bytes < MAX_OFFSET_MAP_BYTES {
+                match bytes < self.max_offset_map_bytes {
                     true => ControlFlow::Continue(()),
                     false => ControlFlow::Break(Ok(())),
                 }

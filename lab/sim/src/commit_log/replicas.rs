@@ -1,0 +1,272 @@
+//! Compares the replicas with the committed logs after every step of a broker. These are the
+//! invariants of the core's `cluster` and `partition` modules.
+
+use quorate_commit_log_core::log::Log;
+use quorate_commit_log_core::{Offset, PartitionId};
+use quorate_kafka::Batch;
+
+use super::committed_log::LogSlice;
+use super::files::{durable_end, log_dir};
+use super::state::{ReplicaView, World};
+use crate::queue::{Time, ms};
+
+impl World {
+    /// The log of a replica that is online.
+    pub(super) fn log(&self, at: usize, id: PartitionId) -> Option<&Log> {
+        let broker = &self.nodes[at].process.as_ref()?.broker;
+        broker.partitions().get(&id)?.log().ok()
+    }
+
+    /// A partition's leader, if it runs and knows that it leads the current epoch.
+    pub(super) fn current_leader(&self, topic: &str, index: i32) -> Option<usize> {
+        let state = self.kind.metadata.partition(topic, index)?;
+        let at = usize::try_from(state.leader).ok()?;
+        let known = self.nodes[at].process.as_ref()?.broker.cluster_metadata();
+        (known.partition(topic, index)?.epoch == state.epoch && !self.nodes[at].is_paused())
+            .then_some(at)
+    }
+
+    /// Checks the replicas that a broker's last step has changed.
+    pub(super) fn observe_replicas(&mut self, at: usize) {
+        let Some(process) = &mut self.nodes[at].process else {
+            return;
+        };
+        let partitions = process.broker.partitions();
+        process.views.resize(partitions.len(), None);
+        let mut changed = Vec::new();
+        for ((id, partition), last) in partitions.iter().zip(&mut process.views) {
+            let (Ok(log), Ok(committed)) = (partition.log(), partition.committed_range()) else {
+                continue;
+            };
+            let view = ReplicaView {
+                id: *id,
+                start: log.start_offset(),
+                committed: committed.end,
+                flushed: log.flushed(),
+                end: log.end_offset(),
+                led: partition.epoch().ok().zip(partition.high_watermark().ok()),
+            };
+            if *last != Some(view) {
+                *last = Some(view);
+                changed.push(view);
+            }
+        }
+        for view in changed {
+            if self
+                .kind
+                .logs
+                .get(&view.id)
+                .is_some_and(|it| view.led.is_some_and(|led| led.1 > it.end()))
+            {
+                self.commit(at, view);
+            }
+            self.check_view(at, view);
+            self.check_durability(view.id, Some(at));
+            // This reads the disk, so it runs for a sample of the steps.
+            if self.rng.u8(..32) == 0 && !self.kind.faults.damaged.contains(&(at, view.id)) {
+                let end = self.durable_end(at, view.id);
+                assert!(
+                    end >= view.flushed,
+                    "flush: broker {at} has {end} records on disk, but {view:?}"
+                );
+            }
+        }
+    }
+
+    /// Extends a committed log to a leader's new high watermark.
+    fn commit(&mut self, at: usize, view: ReplicaView) {
+        let (epoch, end) = view.led.expect("only a leader commits");
+        let committed = &self.kind.logs[&view.id];
+        let log = self.log(at, view.id).expect("it has a view");
+        let process = self.nodes[at].process.as_ref().expect("it has a view");
+        let topic = &process.broker.cluster_metadata().topics[&committed.topic];
+        let isr = &topic.partitions[view.id.index as usize].isr;
+        assert!(
+            committed.is_in(log, committed.end()) && end <= view.end,
+            "divergence: broker {at} commits {view:?} without the earlier records"
+        );
+        assert!(
+            isr.len() >= topic.min_isr as usize,
+            "min.insync.replicas: the ISR {isr:?} commits {view:?}"
+        );
+        if isr.len() == 1 {
+            self.check_checkpoint(at, view.id);
+        }
+        // The leader's own file may be damaged.
+        let slice = std::iter::once(at)
+            .chain(0..self.nodes.len())
+            .filter_map(|node| self.log(node, view.id))
+            .filter(|other| other.epoch_at(end - 1) == log.epoch_at(end - 1))
+            .find_map(|log| LogSlice::read(log, committed.end()..end));
+        let Some(slice) = slice else {
+            assert!(
+                self.kind.faults.damaged.contains(&(at, view.id)),
+                "storage: broker {at} cannot read {view:?}"
+            );
+            self.counters
+                .add("partitions whose committed records were unreadable");
+            self.kind.logs.remove(&view.id);
+            return;
+        };
+        let now = self.now();
+        for batch in Batch::all(&slice.batches) {
+            self.kind
+                .transactions
+                .model
+                .on_commit(&self.kind.logs, view.id, &batch, now);
+            let committed = self.kind.logs.get_mut(&view.id).expect("it was found");
+            committed.append(&batch, &slice.batches, now);
+            committed.leader_epoch = committed.leader_epoch.max(epoch);
+        }
+        self.check_durability(view.id, None);
+        self.counters.add("durability checks");
+    }
+
+    /// A sole ISR member must be able to tell damage to committed records from a torn tail.
+    pub(super) fn check_checkpoint(&self, at: usize, id: PartitionId) {
+        if let Some(process) = &self.nodes[at].process
+            && let Some(partition) = process.broker.partitions().get(&id)
+            && let (Ok(log), Ok(committed)) = (partition.log(), partition.high_watermark())
+        {
+            assert!(
+                log.checkpointed() >= committed || self.kind.parameters.is_unflushed,
+                "recovery point: broker {at} is the only ISR member of {id:?}, without a checkpoint at {committed}"
+            );
+        }
+    }
+
+    fn check_view(&self, at: usize, view: ReplicaView) {
+        let (Some(committed), Some(log)) = (self.kind.logs.get(&view.id), self.log(at, view.id))
+        else {
+            return;
+        };
+        let name = &committed.topic;
+        let stable = committed.last_stable();
+        assert!(
+            committed.is_in(log, view.committed),
+            "divergence: broker {at} takes other records of {name} for committed: {view:?}"
+        );
+        assert!(
+            view.start <= committed.deletable_below,
+            "retention: broker {at} has deleted records of {name} without a reason: {view:?}"
+        );
+        assert!(
+            view.start.max(log.cleaned()) <= stable,
+            "retention: offset {stable} of {name} is deleted while its transaction is open: {view:?}"
+        );
+        if let Some((epoch, end)) = view.led
+            && epoch >= committed.leader_epoch
+        {
+            assert_eq!(
+                (end, log.last_stable(end)),
+                (committed.end(), stable),
+                "high watermark and LSO: broker {at} leads {name} with {view:?}"
+            );
+        }
+    }
+
+    /// Checks that every replica that could be elected, or only the given one, has all committed
+    /// records and no deleted ones.
+    pub(super) fn check_durability(&self, id: PartitionId, only: Option<usize>) {
+        let Some(committed) = self.kind.logs.get(&id).filter(|it| it.end() > 0) else {
+            return;
+        };
+        let name = &committed.topic;
+        let end = committed.end();
+        let state = &self.kind.metadata.topics[name].partitions[id.index as usize];
+        let is_unflushed = self.kind.parameters.is_unflushed;
+        for &broker in state
+            .isr
+            .iter()
+            .chain(&state.elr)
+            .chain(state.unverified.keys())
+        {
+            let at = broker as usize;
+            if only.is_some_and(|only| only != at) {
+                continue;
+            }
+            let log = self.log(at, id);
+            // Damage excuses a replica only until the controller relies on it again.
+            let is_trusted = || {
+                log.is_some() && self.is_registered(at) && !state.unverified.contains_key(&broker)
+            };
+            if self.kind.faults.damaged.contains(&(at, id)) && !is_trusted() {
+                continue;
+            }
+            let is_complete = match log {
+                Some(log) => committed.is_in(log, end) && (is_unflushed || log.flushed() >= end),
+                None => is_unflushed || self.durable_end(at, id) >= end,
+            };
+            assert!(
+                is_complete,
+                "durability: on broker {at}, records are missing: {name}-{} is committed up to {end}, with {state:?}",
+                id.index
+            );
+            assert!(
+                log.is_none_or(|log| log.start_offset() >= committed.deleted_below),
+                "DeleteRecords: broker {at} could lead with records below {}: {state:?}",
+                committed.deleted_below
+            );
+        }
+    }
+
+    /// Whether the committed metadata has the registration of a node's running process.
+    pub(super) fn is_registered(&self, at: usize) -> bool {
+        let process = self.nodes[at].process.as_ref();
+        process.is_some_and(|it| {
+            self.kind
+                .metadata
+                .is_registered(at as i32, it.broker.lifecycle().session())
+        })
+    }
+
+    fn durable_end(&self, at: usize, id: PartitionId) -> Offset {
+        durable_end(&self.nodes[at].disk.fs, &log_dir(id)).unwrap_or(0)
+    }
+
+    /// Checks a broker's logs against their files, and all their records.
+    pub(super) fn audit_broker(&mut self, at: usize) {
+        let Some(process) = &self.nodes[at].process else {
+            return;
+        };
+        process.broker.audit();
+        for id in self.kind.logs.keys() {
+            self.check_records(at, *id);
+        }
+        self.counters.add("replicas checked");
+    }
+
+    /// Compares a replica's committed records with the model.
+    pub(super) fn check_records(&self, at: usize, id: PartitionId) {
+        let (Some(committed), Some(log)) = (self.kind.logs.get(&id), self.log(at, id)) else {
+            return;
+        };
+        let end = (0..=committed.end()).rfind(|end| committed.is_in(log, *end));
+        let end = log.last_stable(end.expect("every log has the empty prefix"));
+        let verdict = match LogSlice::read(log, log.start_offset()..end) {
+            Some(slice) => committed.compare(slice, Offset::MAX, self.tombstone_expiry()),
+            None if self.kind.faults.damaged.contains(&(at, id)) => Ok(()),
+            None => Err("it cannot be read".into()),
+        };
+        verdict.unwrap_or_else(|why| {
+            panic!(
+                "replica: {}-{} on broker {at}: {why}",
+                committed.topic, id.index
+            )
+        });
+    }
+
+    /// In a seed with compaction, the commit time up to which tombstones may have been removed.
+    pub(super) fn tombstone_expiry(&self) -> Option<Time> {
+        let parameters = &self.kind.parameters;
+        let has_one_clock = !parameters.clock_skew && self.kind.skipped_ms == 0;
+        let retention = if has_one_clock {
+            parameters.delete_retention
+        } else {
+            0
+        };
+        parameters
+            .compacts
+            .then_some((self.now() + ms(1)).saturating_sub(retention))
+    }
+}
