@@ -34,4 +34,12 @@ quorate_planted::bugs! {
     SilentPartitionIgnored,
     /// Each worker sends its window results to the sink at its own pace.
     ResultsNotMerged,
+    /// Several shards publish to one partition, which reorders its records.
+    ShardsByKey,
+    /// The latest offset of a missing topic is looked up once the topic exists.
+    LateTopicStartsAtEnd,
+    /// A transaction holds whole epochs, however long it then takes to commit.
+    UnboundedTransaction,
+    /// Files are deleted while a savepoint is exported.
+    SavepointNotPinned,
 }

@@ -11,6 +11,7 @@ use crate::checkpoint::compaction;
 use crate::checkpoint::files::Placement;
 use crate::execution::Upload;
 use crate::metadata::{Metadata, Segment};
+use crate::planted::planted;
 use crate::task::Work;
 
 /// A worker writes one base at a time.
@@ -74,7 +75,8 @@ impl Worker {
             let earlier = self.checkpoints.cleaned.replace(Arc::clone(&self.metadata));
             self.spawn(Work::Cleanup {
                 holder,
-                earlier: earlier.filter(|_| !self.directive.pins_files),
+                earlier: earlier
+                    .filter(|_| !self.directive.pins_files || planted!(SavepointNotPinned)),
             });
         }
     }

@@ -12,6 +12,7 @@ use super::progress::{self, Progress, Session};
 use super::publish;
 use crate::connectors::snapshot::{Destination, StoredChunk};
 use crate::connectors::status::Halt;
+use crate::planted::planted;
 
 /// The epoch of chunks that no barrier has followed yet.
 pub(super) const OPEN: u64 = u64::MAX;
@@ -162,7 +163,7 @@ impl Outbox {
         let (mut chunks, mut bytes) = (Vec::<StoredChunk>::new(), 0);
         for chunk in self.chunks.iter().take_while(|it| it.epoch <= completed) {
             let ends_after = |last: &StoredChunk| match max_bytes {
-                Some(max_bytes) => bytes >= max_bytes,
+                Some(max_bytes) => bytes >= max_bytes && !planted!(UnboundedTransaction),
                 None => bytes >= WHOLE_EPOCHS_BYTES && last.epoch < chunk.epoch,
             };
             if chunks.last().is_some_and(ends_after) {

@@ -8,6 +8,7 @@ use quorate_kafka_client::{Client, Error, ProducerRecord, RetryTask};
 
 use super::{SINK_SHARDS, records};
 use crate::connectors::config::stable_hash;
+use crate::planted::planted;
 
 /// The age from which the partition count of a topic that is being written is looked up again.
 const MAX_AGE_MS: i64 = 60_000;
@@ -61,6 +62,9 @@ impl Target {
         }
         self.is_used = true;
         self.is_sticky_used |= record.0.key.is_none();
+        if let Some(key) = record.0.key.filter(|_| planted!(ShardsByKey)) {
+            return Some(partition_for(key, SINK_SHARDS as usize) as u32);
+        }
         let of_key = |key| partition_for(key, self.partitions as usize) as u32;
         let partition = record.0.key.map_or(self.sticky, of_key);
         Some((self.first_shard + partition) % SINK_SHARDS)

@@ -21,6 +21,7 @@ use crate::connectors::config::{ConnectorConfig, stable_hash};
 use crate::connectors::registry::Registry;
 use crate::connectors::snapshot::{PartitionSnapshot, TopicSnapshot};
 use crate::connectors::status::{ConnectorStatus, Halt};
+use crate::planted::planted;
 
 pub(super) struct TopicReader {
     topic: String,
@@ -365,7 +366,10 @@ impl Reader for TopicReader {
         if let Some(group) = &self.options.group_id {
             self.commits.poll(&self.client, group, now);
         }
-        if self.starts_at_end() && self.consumer.is_topic_missing() {
+        if self.starts_at_end()
+            && self.consumer.is_topic_missing()
+            && !planted!(LateTopicStartsAtEnd)
+        {
             // Every record will be written after the start, so all partitions count as added.
             self.starting.clear();
         }
