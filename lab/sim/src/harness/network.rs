@@ -37,7 +37,7 @@ pub(super) enum Channel {
     Lossy,
     /// In order, and without message faults.
     Reliable,
-    /// In any order.
+    /// Like `Lossy`, but in any order while there are long delays, and in plans.
     Raft,
 }
 

@@ -43,7 +43,10 @@ pub fn draw_raft_limits(config: &mut quorate_multi_raft_core::Config) {
     let rng = &mut Rng::with_seed(!config.seed);
     // With both limits small, a follower could never catch up under load.
     match rng.u8(..3) {
-        0 => config.max_append_bytes = draw_size(rng, 1024),
+        0 => {
+            config.max_append_bytes = draw_size(rng, 1024);
+            config.max_inflight_appends = 16;
+        }
         1 => config.max_inflight_appends = draw_size(rng, 8),
         _ => {}
     }

@@ -45,7 +45,10 @@ impl<K: Kind> World<K> {
             self.counters.add("messages lost");
             return false;
         }
-        let is_ordered = !matches!(channel, Channel::Raft);
+        // Peers use streams. Shuffling a window of small appends makes the leader send it again and
+        // again, so a random seed does that only as a fault. A plan's appends are never small.
+        let is_shuffled = rates.delay > 0 || self.is_scripted();
+        let is_ordered = !(is_shuffled && matches!(channel, Channel::Raft));
         let arrival = self.arrival(channel, from, to, rates, is_ordered);
         if self.rng.u64(..1000) < rates.duplicate {
             self.counters.add("messages delivered twice");

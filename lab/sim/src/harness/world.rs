@@ -5,7 +5,6 @@ use std::fmt::Debug;
 use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_multi_raft_core::StateMachine;
 
 use super::aim::Aim;
 use super::clock::Clock;
@@ -90,11 +89,6 @@ pub(crate) trait Kind: Sized {
 
     /// Adjusts the configuration of a Raft member that is about to start.
     fn configure_member(&self, _at: usize, _config: &mut quorate_multi_raft_core::Config) {}
-
-    /// A member's own instance of the group's state machine, if that has state outside the store.
-    fn member_machine(&self, _at: usize) -> Option<Arc<dyn StateMachine>> {
-        None
-    }
 
     /// Reports what a node's Raft member did.
     fn on_group_event(_world: &mut World<Self>, _at: usize, _event: GroupEvent<'_>) {}

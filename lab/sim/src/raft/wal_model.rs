@@ -126,6 +126,11 @@ impl WalModel {
             };
             image.apply(&record);
         }
+        // The shortest prefix that explains the member may end before the record of its term.
+        if pending.any(|record| matches!(record, Record::Vote { vote, .. } if vote == raft.vote()))
+        {
+            image.vote = raft.vote();
+        }
         self.durable = image;
         self.durable
             .entries

@@ -55,7 +55,7 @@ impl Kind for Mvcc {
             model: Model::new(limits),
             watchers: Vec::new(),
             held_leases: Default::default(),
-            key_count: draw_size(rng, 31),
+            key_count: 2 * draw_size(rng, 15),
             full_disk: None,
             last_request: 0,
         };
@@ -64,7 +64,7 @@ impl Kind for Mvcc {
                 (1, mix.enables(rng), World::crash),
                 (1, mix.enables(rng), World::power_loss),
                 (1, mix.enables(rng), World::outage),
-                (2, mix.enables(rng), World::partition),
+                (3, rng.bool(), World::partition),
                 (1, mix.enables(rng), World::delay_one_way),
                 (1, mix.enables(rng), World::pause),
                 (2, mix.enables(rng), World::stall_disk),
@@ -80,7 +80,7 @@ impl Kind for Mvcc {
             max_pause: ms(2000),
             ..Nemesis::default()
         };
-        let nodes = if rng.bool() { 1 } else { 3 };
+        let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
             feature_level: MVCC_LEVEL,
             upgrade_at: if rng.u8(..4) == 0 { ms(400) } else { 0 },
@@ -182,7 +182,7 @@ impl Kind for Mvcc {
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         config.request_timeout = Duration::from_secs(3);
         draw_raft_limits(config);
-        config.compact_after_entries = 8;
+        config.compact_after_entries = 1 + config.seed % 8;
         config.keep_entries = 2;
         config.segment_bytes = 2 << 10;
     }
@@ -204,7 +204,7 @@ fn draw_limits(rng: &mut Rng) -> Limits {
         max_page_rows: draw_size(rng, 31),
         max_page_bytes: draw_size(rng, 63) * 64,
         max_feed_changes: draw_size(rng, 31),
-        max_delete_bytes: draw_size(rng, 31) * MAX_DELETE_SIZE,
+        max_delete_bytes: draw_size(rng, 7) * MAX_DELETE_SIZE,
         max_full_disk_undo_bytes: draw_size(rng, 1023),
         index_page_keys: draw_size(rng, 7),
     }

@@ -12,7 +12,6 @@ use quorate_raft::WriteId;
 use quorate_store::{Batch, Disk, MapStore, Read, StateError, StateStore};
 
 use super::event::{GroupEvent, MemberEvent};
-use super::machine::RecordingMachine;
 use crate::harness::world::{Kind, Phase, World};
 use crate::queue::{Time, ms};
 
@@ -143,8 +142,6 @@ impl<K: Kind> World<K> {
             shared.replay.record(entries);
         }
         let (machine, feature_level) = (shared.machine.clone(), shared.config.feature_level);
-        let own = self.kind.member_machine(at);
-        let machine = own.map_or(machine, |own| Arc::new(RecordingMachine::new(own)));
         let data = &self.nodes[at].disk.raft;
         let disk: Disk = Arc::new(data.fs.clone());
         data.fs.fail_after(budget.map(|budget| budget * 100));
