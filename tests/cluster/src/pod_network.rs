@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
-use quorate_devtools::shipped::Profile;
+use quorate_devtools::shipped::{PACKAGE, Profile};
 use quorate_devtools::{tool, workspace};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -43,11 +43,11 @@ impl Network {
 /// Builds the binary, and returns its path.
 pub fn build(profile: Profile) -> Result<PathBuf> {
     let workspace = workspace()?;
-    let mut cargo = tool::cargo(workspace.workspace_root.as_std_path());
+    let mut cargo = profile.cargo(workspace.workspace_root.as_std_path());
     cargo.args(["build", "--locked", "--profile", profile.name()]);
-    // The same selections as for the shipped binaries, so that dependencies are shared where possible.
+    // The same selections as for the shipped binaries, so that dependencies are shared.
     match profile {
-        Profile::Release => cargo.args(["--package", NAME]),
+        Profile::Release => cargo.args(["--package", PACKAGE, "--package", NAME, "--bin", NAME]),
         Profile::Dev => cargo.args(["--workspace", "--bin", NAME]),
     };
     let status = cargo.status().context("cannot run cargo")?;
