@@ -163,11 +163,14 @@ impl World {
         self.trace.event(now, &[5, at as u64, group], || {
             format!("n-{at} reports g{group}: {:?}", change.status)
         });
-        self.counters
-            .add_if("replicas destroyed", change.status.is_none());
+        // A replica that still waits for its first state has no status either.
+        let process = self.nodes[at].process.as_ref();
+        let is_destroyed = change.status.is_none()
+            && process.is_some_and(|it| it.node.context().replicas.contains_key(&group));
+        self.counters.add_if("replicas destroyed", is_destroyed);
         let factor = self.kind.parameters.replication_factor;
         // A surplus voter can be the first to apply its own removal.
-        if change.status.is_none()
+        if is_destroyed
             && !self.kind.log.merged.contains(&group)
             && let Some((_, voters)) = self.kind.log.voters.get(&group)
             && let Some(id) = self.nodes[at].disk.raft.identity
