@@ -43,7 +43,13 @@ impl Kind for Mvcc {
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
         let limits = draw_limits(rng);
-        let mix = FaultMix::draw(rng);
+        // Other faults, and the end of a short run, would cut a stall short before a TTL has passed.
+        let has_long_stalls = rng.u8(..6) == 0;
+        let mix = if has_long_stalls {
+            FaultMix::NONE
+        } else {
+            FaultMix::draw(rng)
+        };
         let kind = Mvcc {
             config: MaintenanceConfig {
                 retention: Duration::from_millis(rng.u64(..4) * 400),
@@ -67,13 +73,13 @@ impl Kind for Mvcc {
                 (3, rng.bool(), World::partition),
                 (1, mix.enables(rng), World::delay_one_way),
                 (1, mix.enables(rng), World::pause),
-                (2, mix.enables(rng), World::stall_disk),
+                (2, has_long_stalls || mix.enables(rng), World::stall_disk),
                 (1, mix.enables(rng), World::stall_group_leader),
                 (1, mix.enables(rng), World::transfer_leadership),
                 (1, mix.enables(rng), World::toggle_full_disk),
             ],
             start: ms(150),
-            duration: draw_run_length(rng, ms(1200)),
+            duration: draw_run_length(rng, ms(if has_long_stalls { 2500 } else { 1200 })),
             interval: ms(rng.u64(100..500)),
             max_downtime: ms(500),
             max_partition: ms(700),
