@@ -228,8 +228,11 @@ impl World {
         match reply {
             Reply::Moved(at) => {
                 self.counters.add("requests redirected");
+                // Nodes with different maps redirect to each other, so a client backs off.
                 state.routes.insert(op.key, at);
-                return self.send_request(client, op, at);
+                if self.rng.u8(..4) > 0 {
+                    return self.send_request(client, op, at);
+                }
             }
             Reply::Failed => {
                 state.routes.remove(&op.key);
@@ -250,6 +253,12 @@ impl World {
     fn schedule_client(&mut self, client: usize) {
         self.kind.clients[client].busy = None;
         let mut think_time = self.kind.parameters.think_time;
+        if self.kind.parameters.dataset == Dataset::Mixed
+            && (self.phase != Phase::Faults || self.now() < self.nemesis.start)
+        {
+            // Requests take most of a run's CPU time, and matter most during the faults.
+            think_time = think_time.max(ms(12));
+        }
         if self.phase != Phase::Faults {
             think_time = think_time.max(self.kind.parameters.sustainable_think_time());
         }

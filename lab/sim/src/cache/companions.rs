@@ -96,6 +96,10 @@ impl Companions {
         let mut session = self.session(1);
         requests.iter().fold(0, |hash: u64, request| {
             let (_, reply) = execute(data, &mut session, request);
+            // An error may name the key.
+            if reply.starts_with(b"-") {
+                return !hash;
+            }
             if self.data_type.is_ordered {
                 return hash.rotate_left(7) ^ fingerprint(&reply);
             }

@@ -200,7 +200,7 @@ impl Parameters {
                 draw_run_length(rng, typical_duration)
             },
             fault_interval: ms(rng.u64(40..320)),
-            think_time: ms(rng.u64(1..16)),
+            think_time: ms(rng.u64(1..if dataset == Dataset::Mixed { 40 } else { 10 })),
             network,
             partitions: mix.enables(rng),
             one_way: mix.enables(rng),

@@ -170,7 +170,7 @@ impl Oracle {
                 if is_approximate(op)
                     && !self.grants.contains_key(&op.key)
                     && self.reservations.reserved(id.incarnation, op.key, now) == 0
-                    && mode == DecisionMode::Decide
+                    && mode.consumes()
                 {
                     self.retries
                         .decided(id.incarnation, op, result, counters, now);

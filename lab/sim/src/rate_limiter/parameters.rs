@@ -101,6 +101,10 @@ impl Parameters {
             true => Sharing::Owner,
             false => Sharing::Lease,
         };
+        // This domain has the short counters that are leased.
+        if sharing == Sharing::Lease {
+            domains.push("tenants");
+        }
         // An owner lends only a small part of what is left.
         let scale = if sharing == Sharing::Lease {
             rng.u32(1..6)
@@ -142,7 +146,7 @@ impl Parameters {
             partitions: mix.enables(rng),
             one_way: mix.enables(rng),
             crashes: mix.enables(rng),
-            restarts: mix.enables(rng) || is_small || is_slow,
+            restarts: mix.enables(rng) || is_small || is_slow || rng.u8(..4) == 0,
             pauses: mix.enables(rng),
             false_evictions: mix.enables(rng),
             slow_group: mix.enables(rng),
