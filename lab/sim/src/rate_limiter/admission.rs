@@ -263,11 +263,9 @@ impl World {
         let (mut shares, mut in_flight) = (0, 0);
         for (member, status) in self.admission_members().filter(|(_, it)| it.is_leased) {
             shares += status.share;
-            in_flight += member
-                .in_flight
-                .values()
-                .filter(|is_leased| **is_leased)
-                .count() as u32;
+            let busy = member.in_flight.values().filter(|is_leased| **is_leased);
+            // The rest of the share could be taken at any time.
+            in_flight += status.share.max(busy.count() as u32);
         }
         let (limit, max) = (
             admission.limits.keys().last().copied().unwrap_or(0),
@@ -279,7 +277,7 @@ impl World {
         );
         assert!(
             in_flight <= max,
-            "concurrency: {in_flight} requests are in flight on shares of {max}"
+            "concurrency: {in_flight} requests can be in flight on shares of {max}"
         );
     }
 
