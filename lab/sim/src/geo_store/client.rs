@@ -108,7 +108,7 @@ impl World {
         let (command, index) = match (!reads_back).then(|| self.rng.u8(..8)) {
             Some(0) => (keys::draw_untyped(self.unix_ms(), &mut self.rng), None),
             Some(1) if self.shape.is_large => (keys::draw_bulk(&mut self.rng), None),
-            Some(2) => {
+            Some(draw @ 2..6) if draw == 2 || self.kind.parameters.favours_expiry => {
                 let now_ms = self.unix_ms();
                 (self.kind.expiring.draw(now_ms, &mut self.rng), None)
             }

@@ -38,7 +38,7 @@ pub struct ExpiringSets(Vec<ExpiringSet>);
 impl ExpiringSets {
     /// Draws the next request.
     pub fn draw(&mut self, now_ms: u64, rng: &mut Rng) -> Command {
-        let short_ms = rng.u64(100..1000);
+        let short_ms = rng.u64(100..600);
         let expire = |is_long| {
             Operation::Expire(Some(now_ms + if is_long { LONG_TTL_MS } else { short_ms }))
         };

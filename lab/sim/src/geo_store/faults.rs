@@ -34,7 +34,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
         max_downtime: parameters.max_outage,
         max_partition: parameters.max_outage,
         max_pause: parameters.max_outage,
-        start: ms(400),
+        start: parameters.warm_up + ms(400),
     }
 }
 
@@ -88,6 +88,11 @@ impl World {
     fn lose_disk(&mut self, at: usize) {
         self.counters.add("disks lost");
         self.replace_disk(at, Disk::new(self.kind.updates.len()));
+        // Random partitions rarely keep an empty replica from its first copy for long.
+        if self.rng.u8(..3) == 0 {
+            self.network.split(&[at].into(), true);
+            self.restore_links_after(self.nemesis.max_partition);
+        }
     }
 
     fn back_up_or_restore(&mut self, at: usize) {

@@ -159,7 +159,9 @@ impl Kind for GeoStore {
             world.slow_down(world.kind.parameters.slowness);
         }
         world.reconcile();
-        (0..world.kind.clients.len()).for_each(|client| world.schedule_client(client));
+        for client in 0..world.kind.clients.len() {
+            world.after(world.kind.parameters.warm_up, Event::Client { client });
+        }
     }
 
     fn start(world: &mut World, at: usize) -> Process {

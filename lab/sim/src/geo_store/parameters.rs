@@ -33,6 +33,10 @@ pub struct Parameters {
     /// The delay of every link, in a seed where nothing fails.
     pub slowness: Time,
     pub has_redis: bool,
+    /// Half of the requests go to the sets whose expiry changes.
+    pub favours_expiry: bool,
+    /// When the clients begin.
+    pub warm_up: Time,
     /// The longest time for which a process groups inputs into one fsync.
     pub max_commit_delay: Time,
     /// The one-way delay between regions.
@@ -101,13 +105,15 @@ impl Parameters {
             min_tombstone_run: draw_size(rng, 4),
             maintenance_rows: 16 << 10,
             has_redis: rng.u8(..4) == 0,
+            favours_expiry: false,
+            warm_up: 0,
             max_commit_delay: ms(rng.u64(0..2) * rng.u64(1..10)),
             wan_delay: ms(rng.u64(0..2) * rng.u64(1..60)),
             max_topology_delay: ms(20 << rng.u32(0..7)),
             clients: rng.usize(2..=5),
             think_time: ms(rng.u64(10..60)),
             active_keys: draw_size(rng, 6),
-            fault_duration: draw_run_length(rng, ms(1200)),
+            fault_duration: draw_run_length(rng, ms(1000)),
             fault_interval: ms(rng.u64(50..400)),
             max_outage: ms(800),
             slowness: 0,
@@ -149,7 +155,11 @@ impl Parameters {
             drawn.fault_duration = ms(rng.u64(4000..8000));
             drawn.max_outage = ms(7000);
             drawn.fault_interval *= 3;
-            drawn.think_time *= 3;
+            drawn.think_time *= 4;
+        } else if rng.u8(..3) == 0 {
+            // In its first two seconds a member neither expires keys nor folds counters.
+            drawn.warm_up = ms(1800);
+            drawn.favours_expiry = drawn.slowness == 0 && rng.bool();
         }
         if drawn.slowness == 0 {
             drawn.network = FaultRates::draw(rng, 100, 60, 60);
@@ -160,16 +170,17 @@ impl Parameters {
             drawn.session_timeout += Duration::from_millis(600);
         }
         Parameters {
-            partitions: mix.enables(rng),
+            partitions: mix.enables(rng) || drawn.favours_expiry,
             one_way: mix.enables(rng),
             crashes: mix.enables(rng),
             pauses: mix.enables(rng),
-            skew: mix.enables(rng),
+            skew: mix.enables(rng) && !drawn.favours_expiry,
             full_disks: mix.enables(rng) && rng.bool(),
             lost_disks: mix.enables(rng) && rng.bool(),
             old_disks: mix.enables(rng) && rng.bool(),
             removals: mix.enables(rng) && rng.bool(),
-            migrates_at: (rng.u8(..3) == 0).then(|| rng.u64(..drawn.fault_duration)),
+            migrates_at: (rng.u8(..3) == 0)
+                .then(|| drawn.warm_up + rng.u64(..drawn.fault_duration)),
             ..drawn
         }
     }
