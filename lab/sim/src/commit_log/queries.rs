@@ -28,6 +28,10 @@ quorate_kafka::message! {
 
 impl World {
     pub(super) fn step_queries(&mut self) {
+        // Producer ids and offsets expire in skipped time.
+        if self.kind.skipped_ms > 0 {
+            return;
+        }
         let pause = self
             .rng
             .u64(..ms(if self.phase == Phase::Faults { 20 } else { 80 }));
@@ -237,8 +241,7 @@ impl World {
             .pop()?;
         let (offset, is_pending) = self.group_offset(group, topic)?;
         // An expiry takes effect before its tombstone is committed.
-        let may_expire =
-            self.kind.parameters.offsets_retention.is_some() || self.kind.skipped_ms > 0;
+        let may_expire = self.kind.parameters.offsets_retention.is_some();
         if response.error == ErrorCode::NONE && (response.offset >= 0 || !may_expire) {
             assert!(
                 response.offset == offset && !(is_pending && request.is_stable),

@@ -232,7 +232,12 @@ impl Controller {
                 commands,
             }) => {
                 let leaves = |command: &Command| matches!(command, Command::Fence(whom) if whom.broker == from);
-                if commands.iter().any(leaves) {
+                // A late request of an earlier process must not end its successor's session.
+                let is_own = self
+                    .last_heartbeats
+                    .get(&from)
+                    .is_some_and(|it| it.0 == session);
+                if is_own && commands.iter().any(leaves) {
                     // Otherwise its last heartbeat would unfence it again.
                     self.last_heartbeats.remove(&from);
                 }

@@ -183,3 +183,18 @@ fn requests_are_batched_behind_one_proposal_and_dropped_with_the_leadership() {
         assert_eq!(it.step(0, input).0.len(), proposed, "row {row}");
     }
 }
+
+#[test]
+fn a_late_shutdown_request_of_an_earlier_process_does_not_fence_its_successor() {
+    let mut it = Fixture::new(one_broker());
+    it.step(1500, heartbeat(0, 1));
+    let commands = vec![Command::Fence(BrokerSession {
+        broker: 1,
+        session: 7,
+    })];
+    let request = Message::Request(ControllerRequest {
+        number: 0,
+        commands: commands.clone(),
+    });
+    assert_eq!(it.step(1501, from_broker(7, request)).0, commands);
+}

@@ -13,6 +13,7 @@ use crate::clients::{Clients, RequestContext, RequestId};
 use crate::cluster::ClusterMetadata;
 use crate::dedup::dedup_by_key;
 use crate::partition::ResponseSlot;
+use crate::planted::planted;
 use crate::replica_manager::ReplicaManager;
 
 /// The callback that receives each group's result.
@@ -271,7 +272,13 @@ impl GroupCoordinator {
         let expired = self.group_active_at.iter();
         let expired =
             expired.filter(|(_, active_at)| **active_at < now - self.settings.offsets_retention);
-        let expired: BTreeSet<_> = expired.map(|(group, _)| group.clone()).collect();
+        let mut expired: BTreeSet<_> = expired.map(|(group, _)| group.clone()).collect();
+        // A commit may wait for longer than the retention, and the tombstones would follow it.
+        if !planted!(ExpiryOvertakesCommit) {
+            for commit in self.delayed_commits.values() {
+                expired.remove(&commit.group);
+            }
+        }
         if !expired.is_empty() {
             self.remove_offsets(replicas, |group, _| expired.contains(group), now);
         }

@@ -24,7 +24,7 @@ const OVERHEAD: usize = 128;
 /// An OffsetCommit that waits for its records to be replicated.
 pub struct DelayedCommit {
     call: RequestContext,
-    group: String,
+    pub group: String,
     offsets: Offsets,
     response: OffsetCommitResponse,
     /// The producer of a TxnOffsetCommit.

@@ -14,12 +14,14 @@ impl Log {
         }
         let dir = self.dir.display();
         // Compaction and retention remove batches whose effect stays in the state.
-        let is_whole = self.start == 0 && self.cleaned == 0;
+        let mut is_whole = self.start == 0 && self.cleaned == 0;
         let mut replayed = Tail::new(self.segments().next().map_or(0, |first| first.base));
         for segment in self.segments() {
             let scanned = self.reader().with_file(segment, |file| {
                 segment::scan(file, 0..segment.bytes, &mut |_, batch| {
                     replayed.recover_batch(batch, 0)?;
+                    // An unfinished compaction has not moved the cleaner checkpoint.
+                    is_whole &= batch.header.count > 0;
                     let last = batch.header.last_offset();
                     assert!(
                         last < self.start

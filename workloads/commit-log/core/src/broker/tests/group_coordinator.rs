@@ -170,6 +170,16 @@ fn a_coordinator_move_fails_uncommitted_writes() {
 }
 
 #[test]
+fn offsets_do_not_expire_while_a_commit_waits() {
+    let (mut lab, client) = Harness::with_groups();
+    lab.succeed(&offset_commit("", -1));
+    lab.advance(crate::RETENTION_CHECK_INTERVAL);
+    lab.send(client, 8, &offset_commit("", -1));
+    lab.advance(crate::OFFSETS_RETENTION + 1);
+    assert_eq!(lab.broker.committed_offsets().count(), 1);
+}
+
+#[test]
 fn offsets_are_retained_from_the_time_the_group_was_last_in_use() {
     let (mut lab, _) = Harness::with_groups();
     lab.succeed(&offset_commit("", -1));
