@@ -137,10 +137,10 @@ impl Kind for CommitLog {
             "offsets: OffsetFetch returned",
             "expired offsets read",
         ),
-        ("Compaction", "latest: key", "partitions compacted"),
+        ("Compaction", "is missing: {entry", "partitions compacted"),
         (
             "A replica that was down",
-            "latest: key",
+            "is missing: {entry",
             "full follower truncations",
         ),
         (
@@ -445,8 +445,6 @@ impl Kind for CommitLog {
             Event::Bulk => world.step_bulk_client(),
             Event::Queries => world.step_queries(),
             Event::Backup => world.take_backup(),
-            // A tombstone must not expire during the consumer's final read.
-            Event::Clean { .. } if world.phase >= Phase::Draining => {}
             Event::Clean {
                 at,
                 id,

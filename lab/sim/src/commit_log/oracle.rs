@@ -1,7 +1,7 @@
 //! The test oracle of the CommitLog simulation: no acknowledged record is lost, duplicated or
-//! reordered, and compaction keeps the latest value of each key.
+//! reordered.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use quorate_check::commit_log::{Anomaly, LogChecker, RecordPosition};
 
@@ -70,23 +70,7 @@ impl Oracle {
         }
     }
 
-    /// Checks the last offset read for each key after a full scan. A deleted key may be absent.
-    pub fn check_latest_values(&self, partition: i32, read: &BTreeMap<(i32, u64), i64>) {
-        let values = self.records.observed(partition);
-        let known: BTreeMap<_, _> = values
-            .map(|(offset, value)| (key_of(value), (offset, value)))
-            .collect();
-        for (key, (offset, value)) in known {
-            let found = read.get(&(partition, key)).copied();
-            let is_deleted = found.is_none() && key == value;
-            assert!(
-                is_deleted || found >= Some(offset),
-                "latest: key {key} of partition {partition} was written at {offset} but last read at {found:?}"
-            );
-        }
-    }
-
-    /// Checks that a full scan, which ended at this offset, covered all acknowledged records.
+    /// Checks that a log which ends at this offset has all acknowledged records.
     pub fn check_log_end(&self, partition: i32, end: i64) {
         assert_ok(self.records.check_end((partition, end)));
     }

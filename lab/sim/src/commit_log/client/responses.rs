@@ -4,9 +4,10 @@ use bytes::Bytes;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode};
 
-use super::keys::{key_of, value_of};
+use super::keys::value_of;
 use super::state::{GROUP, RequestKind, Role, TOPIC};
 use crate::commit_log::codec::read;
+use crate::commit_log::committed_log::LogSlice;
 use crate::commit_log::oracle::OffsetCommit;
 use crate::commit_log::state::World;
 use crate::harness::Phase;
@@ -125,9 +126,8 @@ impl World {
         let leads =
             partition_state.is_some_and(|partition_state| partition_state.leader == at as i32);
         let is_full = self.is_full(at);
-        let committed = self
-            .committed_log(TOPIC, partition)
-            .map_or(i64::MAX, |log| log.end());
+        let id = self.kind.metadata.partition_id(TOPIC, partition);
+        let tombstone_expiry = self.tombstone_expiry();
         let (now, ends) = (self.now(), self.phase >= Phase::Draining);
         let state = &mut self.kind.clients[client];
         let response = &response.topics[0].partitions[0];
@@ -137,7 +137,6 @@ impl World {
                 error != ErrorCode::OFFSET_OUT_OF_RANGE,
                 "readers: {error:?}"
             );
-            let id = self.kind.metadata.partition_id(TOPIC, partition);
             let faults = &self.kind.faults;
             let may_be_offline = faults.lost_reserves.contains(&at)
                 || id.is_ok_and(|id| faults.damaged.contains(&(at, id)));
@@ -155,7 +154,6 @@ impl World {
             positions,
             high_watermarks: marks,
             ended,
-            latest,
         } = &mut state.role
         else {
             return;
@@ -170,6 +168,7 @@ impl World {
         );
         *mark = high_watermark.max(*mark);
         let position = positions.entry(partition).or_default();
+        let from = *position;
         let mut rest = response.records.clone().unwrap_or_default();
         let has_ended = rest.is_empty();
         while let Ok(batch) = Batch::parse(&rest) {
@@ -180,15 +179,12 @@ impl World {
                 }
                 let offset = record.offset;
                 assert!(
-                    offset < committed && (offset < high_watermark || !is_known),
+                    offset < high_watermark || !is_known,
                     "high watermark: offset {offset} was read, but it is {high_watermark}"
                 );
                 let value = value_of(&record);
                 self.kind.oracle.read(*position, (partition, offset), value);
                 *position = offset + 1;
-                if state.has_keys {
-                    latest.insert((partition, key_of(value)), offset);
-                }
                 self.counters.add("records read");
                 self.counters
                     .add_if("records read from a full volume", is_full);
@@ -197,15 +193,25 @@ impl World {
             let length = batch.bytes.len();
             rest = rest.slice(length..);
         }
+        if let Some(log) = id.ok().and_then(|id| self.kind.logs.get(&id)) {
+            assert!(
+                *position <= log.end(),
+                "high watermark: an uncommitted offset below {position} was read"
+            );
+            let slice = LogSlice {
+                offsets: from..*position,
+                batches: response.records.clone().unwrap_or_default(),
+                aborted: Vec::new(),
+            };
+            log.compare(slice, log.end(), tombstone_expiry)
+                .unwrap_or_else(|why| panic!("fetch: {why}"));
+        }
         if ends && !has_ended {
             // Reading a long log is progress, so restart the liveness timer.
             self.phase_since = now;
         }
         if ends && state.sent_after_last_write && leads && *position == high_watermark {
             self.kind.oracle.check_log_end(partition, high_watermark);
-            if state.has_keys {
-                self.kind.oracle.check_latest_values(partition, latest);
-            }
             ended.insert(partition);
             state.is_done = ended.len() == self.kind.parameters.partitions as usize;
         }

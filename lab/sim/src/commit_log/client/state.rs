@@ -45,8 +45,6 @@ pub(super) enum Role {
         high_watermarks: BTreeMap<i32, i64>,
         /// The partitions that it has read to the end.
         ended: BTreeSet<i32>,
-        /// The last offset read for each partition and key.
-        latest: BTreeMap<(i32, u64), i64>,
     },
     Member {
         coordinator: Option<i32>,
@@ -88,7 +86,6 @@ impl Client {
             positions: BTreeMap::new(),
             high_watermarks: BTreeMap::new(),
             ended: BTreeSet::new(),
-            latest: BTreeMap::new(),
         };
         let member = Role::Member {
             coordinator: None,
@@ -119,12 +116,8 @@ impl Client {
 
     /// Rewinds a consumer to offset 0.
     pub fn rewind(&mut self) {
-        if let Role::Consumer {
-            positions, latest, ..
-        } = &mut self.role
-        {
+        if let Role::Consumer { positions, .. } = &mut self.role {
             positions.clear();
-            latest.clear();
             // The in-flight fetch is for the old position.
             self.in_flight = None;
         }
