@@ -84,7 +84,9 @@ pub fn update_status_with_warning(
     );
     colocation::report(member_sets, generation, status);
     let ready = condition(&status.conditions, ConditionType::Ready);
+    // Until its controller has seen a new template, a StatefulSet reports every pod as updated.
     if let Some(first) = member_sets.first()
+        && member_sets.iter().all(|it| it.view().set_is_synced())
         && ready.is_some_and(|ready| ready.status == "True")
     {
         status.stable = Some(first.view().pool.release.clone());

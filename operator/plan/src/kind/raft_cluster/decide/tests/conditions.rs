@@ -129,6 +129,19 @@ fn an_upgrade_that_a_pause_holds_back_is_no_other_version() {
 }
 
 #[test]
+fn a_pause_right_after_an_upgrade_keeps_the_stable_release() {
+    let mut paused = Scenario::formed_of(3, json!({ "image": "member:1" }));
+    assert_eq!(paused.write_status()["stable"]["image"], "member:1");
+    paused.resource["spec"]["image"] = json!("member:2");
+    paused.apply_set();
+    for set in paused.observed.stateful_sets.values_mut() {
+        set.metadata.generation = Some(2);
+    }
+    paused.resource["spec"]["paused"] = json!(true);
+    assert_eq!(paused.decided_status()["stable"]["image"], "member:1");
+}
+
+#[test]
 fn the_cause_of_a_stuck_pod_is_reported() {
     let forming = || {
         let mut forming = Scenario::nothing();
