@@ -15,8 +15,8 @@ use serde_json::{Value, json};
 use super::oracle::{CRON, LeaderClock, Oracle};
 use super::spec_changes::attempts;
 use super::state::{
-    Event, GANG_TENANT, JobQueue, Load, Message, Process, ReplyTo, SINGLE_TENANT, START, STOP,
-    TAKEOVER, World,
+    Event, GANG_TENANT, JobQueue, Load, Message, PARTIAL_BATCH, Process, ReplyTo, SINGLE_TENANT,
+    START, STOP, TAKEOVER, World,
 };
 use crate::harness::{
     Config, DataShape, ELECTION, FaultMix, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee,
@@ -87,7 +87,14 @@ impl Kind for JobQueue {
         "lease expiries checked",
         "slow clusters",
     ];
-    const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TAKEOVER, START, STOP];
+    const OPERATIONS: &[&str] = &[
+        ELECTION,
+        SNAPSHOT_TRANSFER,
+        TAKEOVER,
+        PARTIAL_BATCH,
+        START,
+        STOP,
+    ];
     const GUARANTEES: &[Guarantee] = &[
         (
             "An acknowledged job",
@@ -233,6 +240,9 @@ impl Kind for JobQueue {
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
         if self.draws_raft_limits {
             draw_raft_limits(config);
+            // A short run commits too little for a snapshot otherwise.
+            config.compact_after_entries = 8;
+            config.keep_entries = 2;
         }
     }
 
@@ -434,6 +444,9 @@ impl MetadataKind for JobQueue {
                 }
             }
             Output::Committed => {
+                if !world.kind.oracle.parts.is_empty() {
+                    world.in_progress(PARTIAL_BATCH, [at, at]);
+                }
                 if !world.is_scripted() {
                     world.check_lowered_limit(at);
                 }

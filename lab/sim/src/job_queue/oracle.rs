@@ -58,7 +58,7 @@ pub(super) struct Oracle {
     /// The clock of the leader of this version's epoch.
     pub clock: LeaderClock,
     /// The first parts of a batch.
-    parts: Vec<u8>,
+    pub parts: Vec<u8>,
     pub limits: Limits,
     pub dependencies: Dependencies,
     pub jobs: Jobs,

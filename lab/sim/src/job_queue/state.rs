@@ -20,6 +20,7 @@ pub(super) const SINGLE_TENANT: &str = "single";
 pub(super) const GANG_TENANT: &str = "gang";
 
 pub(super) const TAKEOVER: &str = "faults aimed at a takeover";
+pub(super) const PARTIAL_BATCH: &str = "faults aimed between the parts of a batch";
 pub(super) const START: &str = "faults aimed at the start of an attempt";
 pub(super) const STOP: &str = "faults aimed at an attempt that stops";
 

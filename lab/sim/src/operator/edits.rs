@@ -133,6 +133,7 @@ fn write_spec(cluster: &mut Cluster, what: &'static str) {
     let spec = cluster.user.spec();
     record(cluster, what, &spec.to_string());
     cluster.api.edit_spec(spec);
+    cluster.aim(None);
 }
 
 fn record(cluster: &mut Cluster, what: &'static str, detail: &str) {

@@ -9,7 +9,7 @@ use quorate_statefulset_model::{is_ready, is_terminating, revision_of};
 use quorate_wire::{ConfigurationStatus, GroupStatus, MemberStatus, Role, Suffrage};
 use serde_json::Value;
 
-use super::cluster::{has_uid, pod_image};
+use super::cluster::{has_uid, pod_image, replicas};
 
 /// The operator must ignore status responses that are older, in milliseconds.
 pub(super) const MAX_RESPONSE_AGE: i64 = 5000;
@@ -25,6 +25,8 @@ pub(super) struct ObservedPod {
 #[derive(Default)]
 pub(super) struct Observation {
     pub resource: Value,
+    /// By StatefulSet.
+    pub replicas: BTreeMap<String, i32>,
     pub pods: BTreeMap<String, ObservedPod>,
     /// The objects are from before a write of this operator process.
     pub lacks_own_write: bool,
@@ -45,8 +47,12 @@ impl Observation {
             };
             (name.clone(), observed)
         });
+        let sets = seen.observed.stateful_sets.iter();
         Observation {
             resource: seen.resource.clone(),
+            replicas: sets
+                .map(|(name, set)| (name.clone(), replicas(set)))
+                .collect(),
             pods: pods.collect(),
             lacks_own_write,
         }

@@ -146,8 +146,7 @@ fn check_request(
         }
         GroupRequest::RaiseLevel(raise) => {
             let set = set_of(pod);
-            let size = cluster.api.sets.get(set).map_or(0, replicas);
-            for name in (0..size).map(|ordinal| pod_name(set, ordinal)) {
+            for name in (0..seen.replicas[set]).map(|ordinal| pod_name(set, ordinal)) {
                 let supports = seen
                     .status(&name)
                     .is_some_and(|it| it.feature_level >= raise.level);

@@ -82,6 +82,16 @@ pub(super) fn disturb_rollout(group: &mut Group, cluster: &mut Cluster, new: &St
         if let Some(claim) = expendable_disk(&group.nodes, cluster, &pod) {
             damage_disk(group, cluster, &pod, &claim);
         }
+    } else if starts || advances {
+        weaken(group, cluster);
+    }
+}
+
+/// Often takes out one more member for a while, so that the operator's next step risks the quorum.
+pub(super) fn weaken(group: &mut Group, cluster: &mut Cluster) {
+    if cluster.chance(400) {
+        let faults: [Fault<Group>; 3] = [crash, isolate, slow_down];
+        faults[cluster.rng.usize(..faults.len())](group, cluster);
     }
 }
 
@@ -252,6 +262,7 @@ fn wipe_disk(group: &mut Group, cluster: &mut Cluster) {
         cluster.record("disk wiped under its claim", &pod);
         group.nodes.lose_disk(&claim);
         kill(group, cluster, &pod, 0);
+        weaken(group, cluster);
     }
 }
 
@@ -269,6 +280,7 @@ fn damage_disk(group: &mut Group, cluster: &mut Cluster, pod: &str, claim: &str)
         disk.can_quarantine = cluster.rng.bool();
         group.nodes.group.forget(disk.id);
         cluster.record("disk damaged", pod);
+        weaken(group, cluster);
     }
 }
 

@@ -26,13 +26,13 @@ impl Members for Group {
             (6, Edit::Scale),
             (6, Edit::Upgrade),
             (3, Edit::BrokenUpgrade),
-            (1, Edit::FaultyUpgrade),
+            (2, Edit::FaultyUpgrade),
             (1, Edit::Pause),
             (1, Edit::ChangeRetention),
             (3, Edit::GrowVolumes),
             (1, Edit::Delete),
         ],
-        sizes: Some((&[1, 3, 3, 3, 5], &[1, 3, 3, 5, 5, 7])),
+        sizes: Some((&[1, 3, 3, 3, 5], &[1, 1, 1, 3, 3, 3, 5, 5, 5, 7])),
         recreates: true,
     };
 

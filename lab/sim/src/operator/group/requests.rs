@@ -5,7 +5,7 @@ use quorate_plan::testing::group::{Id, parse_id};
 use quorate_wire::{GroupRequest, MemberRequest, MemberState};
 
 use super::checker::evidence_of_group;
-use super::faults::isolate_learner;
+use super::faults::{isolate_learner, weaken};
 use super::state::Group;
 use crate::operator::cluster::Cluster;
 
@@ -56,7 +56,8 @@ impl Group {
                 if self.accepts_change(own, index) {
                     self.check(cluster, |checker, state| checker.check_remove(state, id));
                 }
-                self.nodes.group.remove(own, index, id)
+                let removed = self.nodes.group.remove(own, index, id);
+                removed.map(|()| weaken(self, cluster))
             }
             GroupRequest::RaiseLevel(raise) => self.nodes.group.raise_level(own, raise.level),
             GroupRequest::TransferLeader(transfer) => {

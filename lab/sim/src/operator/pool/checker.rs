@@ -84,7 +84,7 @@ impl Checker {
         }
     }
 
-    fn is_wanted(&self, pod: &str) -> bool {
+    pub fn is_wanted(&self, pod: &str) -> bool {
         let wanted = self.wanted.get(set_of(pod)).copied().unwrap_or(0);
         ordinal(set_of(pod), pod).is_some_and(|ordinal| ordinal < wanted)
     }

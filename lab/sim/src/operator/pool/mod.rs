@@ -11,12 +11,14 @@ use quorate_engine::Snapshot;
 use quorate_plan::testing::FakeMembers;
 use quorate_plan::testing::group::FakeGroup;
 use quorate_plan::{Action, AnalysisRun, ErrorBudget};
+use quorate_statefulset_model::pod_name;
 use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
 use serde_json::Value;
 
 use super::cluster::{Cluster, NAME, Process, replicas};
 use super::faults::{block_restart, crash, crash_all, evict, silence};
 use super::members::{Members, Scenarios};
+use super::rollout::BROKEN;
 use super::user::Edit;
 use argo::AnalysisRuns;
 use checker::{Checker, is_ready};
@@ -31,6 +33,25 @@ pub(super) struct Pool {
 }
 
 impl Pool {
+    /// A pod leaves only without data. A pool without a group starts afresh only if no pod works.
+    fn check_scale_in(&self, cluster: &Cluster, set: &StatefulSet) -> Result<(), String> {
+        let name = set.metadata.name.as_deref().unwrap_or_default();
+        for ordinal in replicas(set)..cluster.api.sets.get(name).map_or(0, replicas) {
+            let pod = pod_name(name, ordinal);
+            if i64::from(ordinal) < self.drain.needed {
+                return Err(format!("{pod} is scaled in while it holds data"));
+            }
+            let works = cluster
+                .processes
+                .get(&pod)
+                .is_some_and(|it| it.version != BROKEN);
+            if works && self.checker.is_wanted(&pod) && !self.members.is_grouped(&pod) {
+                return Err(format!("{pod} is scaled in, though it is wanted and works"));
+            }
+        }
+        Ok(())
+    }
+
     /// For tests that edit objects behind the operator's back, so that violations are not the operator's fault.
     #[cfg(test)]
     pub fn disable_checks(&mut self) {
@@ -183,13 +204,7 @@ impl Members for Pool {
 
     fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, _: bool) {
         cluster.check(self.checker.check_apply(&cluster.api, &self.members, set));
-        let name = set.metadata.name.as_deref().unwrap_or_default();
-        let before = cluster.api.sets.get(name).map_or(0, replicas);
-        if i64::from(replicas(set)) < self.drain.needed.min(before.into()) {
-            cluster.check(Err(format!(
-                "{name} is scaled in while the leaving members hold data"
-            )));
-        }
+        cluster.check(self.check_scale_in(cluster, set));
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
