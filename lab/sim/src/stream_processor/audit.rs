@@ -9,6 +9,7 @@ use super::checkpoint::{CheckpointState, is_in_use};
 use super::parameters::NODES;
 use super::state::{CHECKPOINT, COMPACTION, MOVE, RESTORE, World};
 use super::volumes::index_of;
+use crate::harness::Phase;
 
 /// The start of a metadata command.
 #[derive(Message)]
@@ -43,7 +44,12 @@ impl World {
         new.validate().expect("the metadata is valid");
         self.check_job(&old);
         self.check_owners(&old);
+        let offsets = self.kind.oracle.checkpointed.clone();
         self.check_segments(&old);
+        if self.phase == Phase::Draining && offsets != self.kind.oracle.checkpointed {
+            // Small buffers take long to drain a backlog.
+            self.phase_since = self.now();
+        }
         self.count_changes(&old);
         let new = &self.kind.metadata;
         let operation = if new.attempt > old.attempt {

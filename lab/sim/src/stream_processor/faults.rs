@@ -29,7 +29,11 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
     let can_grow = parameters.script.event_time_queries().next().is_none();
     Nemesis {
         faults: vec![
-            (5, !has_failures || draw(true), World::scale_job),
+            (
+                5,
+                !has_failures || draw(true) || draw(true),
+                World::scale_job,
+            ),
             (3, !has_failures || draw(true), World::drain_member),
             (1, draw(true), World::transfer_leadership),
             (1, draw(true), World::rebalance_job),
@@ -41,6 +45,7 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
             ),
             (2, draw(has_failures), World::edit_script),
             (4, draw(has_failures) || draw(has_failures), World::crash),
+            (4, draw(has_failures), World::fail_next_barrier),
             (1, draw(has_failures), World::outage),
             (4, draw(has_silence), World::pause),
             (2, draw(has_silence), World::partition),
@@ -65,6 +70,20 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
 }
 
 impl World {
+    /// The next member that finishes a task during a barrier fails before it can report that.
+    fn fail_next_barrier(&mut self, _: usize) {
+        self.kind.fails_next_barrier = true;
+    }
+
+    /// Either way, the member is replaced.
+    pub(super) fn crash_or_freeze(&mut self, at: usize) {
+        if self.kind.parameters.has_silence && self.rng.bool() {
+            self.pause_for(MAX_FAULT, at);
+        } else {
+            self.crash(at);
+        }
+    }
+
     /// A member loses its local state, and its files are lost or corrupt.
     fn damage_volume(&mut self, _: usize) {
         let at = self

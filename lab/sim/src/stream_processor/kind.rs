@@ -105,7 +105,7 @@ impl Kind for StreamProcessor {
             recovery_timeout: ms(if parameters.slow.is_some() {
                 60_000
             } else {
-                15_000
+                8000
             }),
             description: format!("{parameters:?}"),
         };
@@ -122,6 +122,7 @@ impl Kind for StreamProcessor {
             brokers,
             is_flushing: false,
             calls_delayed_until: [0; NODES],
+            fails_next_barrier: false,
             is_producing: false,
             skipped_ms: 0,
             brokers_skipped_ms: 0,
@@ -141,6 +142,13 @@ impl Kind for StreamProcessor {
             .add_if("slow runs", world.kind.parameters.slow.is_some());
         if world.kind.parameters.slow == Some(Slow::Links) {
             world.slow_down(ms(20));
+        } else if world.rng.bool() {
+            // Behind one slow link, a worker is still in an epoch that the others have left.
+            let from = world.rng.usize(..3);
+            let to = (from + world.rng.usize(1..3)) % 3;
+            world
+                .network
+                .set_latency(from, to, ms(world.rng.u64(10..50)));
         }
         for node in &mut world.nodes[world.kind.parameters.voters..] {
             node.is_wanted = false;
@@ -173,9 +181,7 @@ impl Kind for StreamProcessor {
             Event::HealBrokers => world.heal_brokers(),
             Event::HealVolumes => world.heal_volumes(),
             Event::Flush => world.flush_brokers(),
-            Event::Export(at, savepoint, metadata) => {
-                world.export_savepoint(at, &savepoint, &metadata)
-            }
+            Event::Export(at) => world.export_savepoint(at),
         }
     }
 
@@ -214,6 +220,7 @@ impl Kind for StreamProcessor {
             }
             Phase::Draining => world.close_windows(),
             Phase::Over => {
+                (0..NODES).for_each(|at| world.export_savepoint(at));
                 world.run_restored_job();
                 world
                     .counters

@@ -146,7 +146,7 @@ impl Oracle {
             self.outputs[at].positions.clear();
             if *query == Query::Projection {
                 self.outputs[at].rows = self.results(*query, &offsets).into_keys().collect();
-            } else if !query.is_updating() {
+            } else if !query.is_table() {
                 // Timers and paused work in the savepoint may still emit earlier rows.
                 self.outputs[at].rows.clear();
             }
@@ -182,12 +182,12 @@ impl Oracle {
                     .expect("the topic is readable");
                 let end = page.records(|record| {
                     self.records += 1;
-                    if query.is_updating() {
+                    if query.is_table() {
                         let key = number(&parse(record.key.expect("an upsert has a key"))["k"]);
                         output.rows.retain(|row| row[0] != key);
                         output.rows.extend(decode(record));
                     } else {
-                        appended.push((index, decode(record).expect("the topic is append-only")));
+                        appended.push((index, decode(record).expect("the query deletes nothing")));
                     }
                     true
                 });
@@ -240,7 +240,7 @@ impl Oracle {
                     "out of order: {row:?} of {query:?} has position {position}, after {before:?}"
                 );
             };
-            if script.has_keyed_sinks {
+            if script.has_keyed_sinks || query.has_primary_key() {
                 advance(Sequence::Key(order.stream, row[0]), order.position);
             }
             if is_ordered && !unordered.contains_key(&row) {
@@ -267,7 +267,7 @@ impl Oracle {
         let mut outputs = self.parameters.script.queries.iter().zip(&self.outputs);
         outputs.find_map(|(query, Output { rows, .. })| {
             let mut expected = self.results(*query, &end).into_keys();
-            if query.is_updating() {
+            if query.is_table() {
                 let table = BTreeSet::from_iter(expected);
                 // A delayed write of an earlier attempt can replace a newer value.
                 return (*rows != table && !self.may_repeat())

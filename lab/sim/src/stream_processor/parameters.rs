@@ -52,6 +52,8 @@ pub struct Parameters {
     /// The events that are in the topic before the job starts.
     pub backlog: i64,
     pub keys: usize,
+    /// The longest that a task usually waits, before and after its work.
+    pub task_ms: u64,
     failure_heartbeats: u32,
     file_bytes: usize,
     pub output_bytes: usize,
@@ -87,7 +89,7 @@ impl Parameters {
         };
         Self {
             has_failures,
-            has_silence: has_failures && rng.u8(..3) > 0,
+            has_silence: has_failures && rng.bool(),
             slow,
             is_exactly_once,
             is_on_commit_log: rng.u8(..3) == 0,
@@ -115,19 +117,27 @@ impl Parameters {
             } else {
                 1 + draw_size(rng, 24)
             },
+            task_ms: draw_size(rng, 24) as u64,
             // Without failures, no election may outlast the timeout.
             failure_heartbeats: if has_failures { rng.u32(5..=8) } else { 15 },
             file_bytes: 1024 * draw_size(rng, 32),
             output_bytes: 128 * scale * draw_size(rng, 256),
             state_buffer_bytes: 1024 * scale * draw_size(rng, 256),
             batch_rows: draw_size(rng, 256),
-            min_chain_length: draw_size(rng, 32),
+            // Frequent bases would replace lost copies without a repair.
+            min_chain_length: if rng.u8(..3) == 0 {
+                256
+            } else {
+                draw_size(rng, 16)
+            },
             script,
         }
     }
 
     pub fn draw_replicas(&self, rng: &mut Rng) -> u32 {
-        rng.u32(self.min_replicas..=self.max_replicas)
+        // Most races need three workers.
+        let [first, second] = [(); 2].map(|()| rng.u32(self.min_replicas..=self.max_replicas));
+        first.max(second.min(3))
     }
 
     pub fn member_config(&self, name: &str, incarnation: u64) -> Config {

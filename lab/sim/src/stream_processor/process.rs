@@ -29,6 +29,7 @@ impl World {
                 .then(|| Driver::new(Coordinator::new(config.clone()))),
             worker: Worker::new(config, Arc::new(self.kind.volumes.state[at].clone())),
             status: None,
+            savepoint: None,
             is_draining: false,
         }
     }
@@ -107,7 +108,13 @@ impl World {
         let is_slow = self.nodes[at].disk.slow_until > self.now()
             || self.kind.parameters.slow == Some(Slow::Volumes)
             || self.phase == Phase::Faults && self.rng.u8(..40) == 0;
-        self.rng.u64(..ms(if is_slow { 150 } else { 4 }))
+        self.rng.u64(
+            ..ms(if is_slow {
+                150
+            } else {
+                self.kind.parameters.task_ms
+            }),
+        )
     }
 
     pub(super) fn file_access(&self, at: usize) -> Access<'_> {
@@ -151,5 +158,11 @@ impl World {
         }
         let delay = self.task_delay(at);
         self.after_on(delay, at, Event::Input(at, Input::Done(result)));
+        if self.kind.metadata.barrier.is_some()
+            && self.phase == Phase::Faults
+            && std::mem::take(&mut self.kind.fails_next_barrier)
+        {
+            self.crash_or_freeze(at);
+        }
     }
 }

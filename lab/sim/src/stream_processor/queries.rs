@@ -24,6 +24,8 @@ const MAX_JOINED_ID: i64 = 24;
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Query {
     Projection,
+    /// A running count, of which every update is checked.
+    Count,
     Tumble,
     /// A window over the results of another.
     Rollup,
@@ -57,12 +59,17 @@ impl Query {
     }
 
     /// Whether it writes upserts by `k`.
-    pub fn is_updating(self) -> bool {
+    pub fn has_primary_key(self) -> bool {
+        self.is_table() || self == Self::Count
+    }
+
+    /// Whether only its final table is known, because its updates depend on the order of arrival.
+    pub fn is_table(self) -> bool {
         matches!(self, Self::Histogram | Self::OuterJoin)
     }
 
     pub fn uses_event_time(self) -> bool {
-        !self.is_updating()
+        !self.has_primary_key()
             && !matches!(
                 self,
                 Self::Projection | Self::RegularJoin | Self::DeadLetters
@@ -86,6 +93,7 @@ impl Query {
         );
         Some(match self {
             Self::Projection => "SELECT k, id, ms FROM events".into(),
+            Self::Count => "SELECT k, COUNT(*), k FROM events GROUP BY k".into(),
             Self::Tumble => format!("SELECT {sums} FROM {tumble} {by_window}"),
             Self::Rollup => format!(
                 "SELECT COUNT(*), MIN(ms), SUM(total)
@@ -116,7 +124,7 @@ impl Query {
         })
     }
 
-    /// The rows that follow from this input, whatever comes after it. For an updating query, its table.
+    /// The rows that follow from this input, whatever comes after it, or else the table.
     pub fn results(self, events: &Prefix, versions: &Prefix, size_ms: i64) -> Results {
         let rows = events.records.iter().filter(|it| it.is_row());
         match self {
@@ -131,6 +139,17 @@ impl Query {
                     )
                 })
                 .collect(),
+            Self::Count => {
+                let mut results = Results::new();
+                for [key, count, _] in count_and_sum(rows.map(|it| (it.key, 0))).into_keys() {
+                    let stream = key as i32;
+                    results.extend(
+                        (1..=count)
+                            .map(|position| ([key, position, key], Order { stream, position })),
+                    );
+                }
+                results
+            }
             Self::Tumble | Self::Session => self.windows(events, size_ms),
             Self::Rollup => {
                 let mut windows = BTreeMap::new();

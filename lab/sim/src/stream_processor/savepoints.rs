@@ -5,10 +5,7 @@ use std::time::Duration;
 
 use quorate_kafka_client::Reply;
 use quorate_stream_processor_core::embedded::Cluster;
-use quorate_stream_processor_core::savepoint::Savepoint;
-use quorate_stream_processor_core::{
-    Config, Effect, FEATURE_LEVEL, Input, Metadata, Now, Request, Response,
-};
+use quorate_stream_processor_core::{Config, Effect, FEATURE_LEVEL, Input, Now, Request, Response};
 use quorate_wire::stream_processor::{Job, JobPhase};
 
 use super::checkpoint::CheckpointState;
@@ -20,7 +17,8 @@ const STEP_MS: u64 = 10;
 const RESTORE_TIMEOUT_MS: u64 = 10_000;
 
 impl World {
-    pub(super) fn request_savepoint(&mut self, at: usize) {
+    pub(super) fn request_savepoint(&mut self, victim: usize) {
+        let at = victim % self.kind.job.replicas as usize;
         let Some(process) = &self.nodes[at].process else {
             return;
         };
@@ -46,24 +44,27 @@ impl World {
                 checkpoint.epoch
             ),
             Response::Savepoint(savepoint) => {
-                let process = self.nodes[at].process.as_ref().expect("the process runs");
+                let process = self.nodes[at].process.as_mut().expect("the process runs");
                 let metadata = process.worker.metadata().clone();
-                // A long export outlasts a compaction and two cleanups.
-                let max = if self.rng.bool() { 100 } else { 2000 };
-                let delay = self.rng.u64(..ms(max));
-                self.after_on(delay, at, Event::Export(at, savepoint, metadata));
+                if process.savepoint.is_none() {
+                    process.savepoint = Some((savepoint, metadata));
+                    // The other exports last until the end of the run, across compactions.
+                    if self.rng.bool() {
+                        let delay = self.rng.u64(..ms(200));
+                        self.after_on(delay, at, Event::Export(at));
+                    }
+                }
             }
             _ => {}
         }
     }
 
     /// Copies a savepoint into a new cluster, which must then have the checkpoint's state.
-    pub(super) fn export_savepoint(
-        &mut self,
-        at: usize,
-        savepoint: &Savepoint,
-        metadata: &Metadata,
-    ) {
+    pub(super) fn export_savepoint(&mut self, at: usize) {
+        let process = self.nodes[at].process.as_mut();
+        let Some((savepoint, metadata)) = process.and_then(|it| it.savepoint.take()) else {
+            return;
+        };
         let parameters = &self.kind.parameters;
         // A coordinator forgets the pin of a silent member, and does not wait for one that leaves.
         if !parameters.has_silence && at < parameters.min_replicas as usize {
@@ -83,13 +84,13 @@ impl World {
         };
         let is_reset = !job.reset.is_empty();
         let mut cluster = Cluster::new(config, job);
-        if cluster.restore(savepoint, &self.file_access(at)).is_err() {
+        if cluster.restore(&savepoint, &self.file_access(at)).is_err() {
             return self.counters.add("failed exports");
         }
         self.counters.add("savepoints exported");
         assert!(
             CheckpointState::load(cluster.metadata(), &cluster.checkpoints)
-                == CheckpointState::load(metadata, &self.kind.volumes.written),
+                == CheckpointState::load(&metadata, &self.kind.volumes.written),
             "the savepoint differs from checkpoint {}",
             savepoint.epoch()
         );

@@ -38,7 +38,11 @@ impl Script {
     pub fn draw(rng: &mut Rng) -> Self {
         let mut queries = Vec::new();
         while queries.is_empty() {
-            for choices in [&[Query::Projection][..], &Query::AGGREGATES, &Query::JOINS] {
+            for choices in [
+                &[Query::Projection, Query::Count][..],
+                &Query::AGGREGATES,
+                &Query::JOINS,
+            ] {
                 queries.extend(rng.choice(choices).copied().filter(|_| rng.bool()));
             }
         }
@@ -106,7 +110,7 @@ impl Script {
                 continue;
             };
             let topic = query.topic();
-            let is_keyed = self.has_keyed_sinks && !query.is_updating();
+            let is_keyed = self.has_keyed_sinks && !query.has_primary_key();
             let sink = options(&[
                 (true, "topic", topic.as_str()),
                 (is_keyed, "key.format", "json"),
@@ -114,7 +118,7 @@ impl Script {
                 (has_prefix, "sink.transactional-id-prefix", "edited"),
             ]);
             let table = format!("CREATE TABLE {topic} (k BIGINT, a BIGINT, b BIGINT");
-            tables += &if query.is_updating() {
+            tables += &if query.has_primary_key() {
                 format!("{table}, {key}) WITH ({upsert}{sink});\n")
             } else {
                 format!("{table}) WITH ({append}{sink});\n")

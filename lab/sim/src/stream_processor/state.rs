@@ -48,6 +48,7 @@ pub struct StreamProcessor {
     /// The share of calls and of replies that are lost, in thousandths.
     pub(super) call_loss: u32,
     pub(super) calls_delayed_until: [Time; NODES],
+    pub(super) fails_next_barrier: bool,
     /// Whether the producer has started.
     pub(super) is_producing: bool,
     /// How far the members' and the brokers' wall clocks have been set forward.
@@ -64,6 +65,8 @@ pub(crate) struct Process {
     pub(super) coordinator: Option<Driver<Coordinator>>,
     /// The status of the active coordinator.
     pub(super) status: Option<Box<JobStatus>>,
+    /// A savepoint that is not exported yet, and the metadata at which it was taken.
+    pub(super) savepoint: Option<(Savepoint, Arc<Metadata>)>,
     pub(super) is_draining: bool,
 }
 
@@ -76,8 +79,8 @@ pub(crate) enum Event {
     Call(Call),
     /// The brokers sync their logs.
     Flush,
-    /// A member copies a savepoint, which it took at this metadata.
-    Export(usize, Savepoint, Arc<Metadata>),
+    /// A member copies a savepoint.
+    Export(usize),
     HealBrokers,
     HealVolumes,
 }
