@@ -63,14 +63,20 @@ impl World {
         }
         let (name, timeout_ms) = (TOPIC.to_owned(), TIMEOUT_MS);
         let (records, deletes_one_in) = if self.shape.is_large {
-            (30, 150)
+            (30, 30)
         } else {
-            (2, 8)
+            (3, 5)
         };
         if self.rng.u8(..deletes_one_in) == 0 {
             let follower = *self.rng.choice(&partition.replicas)? as usize;
             let range = process.broker.committed_range(TOPIC, 0)?;
-            let offset = self.rng.i64(range.start..=range.end);
+            // A deletion near the end passes the followers that are down.
+            let lowest = if self.rng.bool() {
+                range.start
+            } else {
+                range.start.max(range.end - 3)
+            };
+            let offset = self.rng.i64(lowest..=range.end);
             let id = self.kind.metadata.partition_id(TOPIC, 0).ok()?;
             if let Some(log) = self.kind.logs.get_mut(&id) {
                 log.deletable_below = log.deletable_below.max(offset);

@@ -8,7 +8,9 @@ use quorate_commit_log_core::{Broker, PartitionId};
 use quorate_store::FileSystem;
 
 use super::files::{active_segments, content, log_dir};
-use super::state::{Damaged, Event, World};
+use super::state::{
+    BACKUP, COMPACTION, Damaged, Event, REBALANCE, RECORD_DELETION, TRANSACTION_END, World,
+};
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
@@ -17,10 +19,30 @@ const SETTLE_TIME: Time = ms(800);
 const SCRUB_DURATION: Time = ms(250);
 
 impl World {
+    /// Aims half of the seeds at an operation that only some seeds have.
+    pub(super) fn aim_at_workload(&mut self) {
+        let parameters = &self.kind.parameters;
+        let operations = [
+            parameters.transactions.then_some(TRANSACTION_END),
+            parameters.group.and(Some(REBALANCE)),
+            parameters.bulk_client.then_some(RECORD_DELETION),
+            parameters.backups.then_some(BACKUP),
+            parameters.compacts.then_some(COMPACTION),
+        ];
+        let operations = Vec::from_iter(operations.into_iter().flatten());
+        if !operations.is_empty() && self.rng.bool() {
+            self.draw_aim_from(&operations);
+        }
+    }
+
     pub(super) fn inject_fault(&mut self, at: usize) {
         let (parameters, faults) = (&self.kind.parameters, &self.kind.faults);
         if faults.replaced.is_some() || self.now() < faults.repaired_at {
             return;
+        }
+        if parameters.full_volumes && self.kind.metadata.topics.is_empty() {
+            // The first logs are about to be created.
+            return self.fill_volume(at);
         }
         let is_settled = (faults.last_exit_at == 0
             || self.now() > faults.last_exit_at + SETTLE_TIME)

@@ -24,6 +24,8 @@ use crate::seeds::{Bug, bugs_of};
 
 /// The largest difference between two wall clocks: two hours.
 const MAX_CLOCK_SKEW: Time = ms(7_200_000);
+/// By this time the metadata group has usually formed.
+const CLIENTS_START: Time = ms(250);
 
 impl Kind for CommitLog {
     const NAME: &str = "logs";
@@ -275,7 +277,7 @@ impl Kind for CommitLog {
                     (3 * admin, true, World::change_bulk_topic),
                     (3 * admin, true, World::clean_shutdown),
                 ],
-                start: ms(450),
+                start: CLIENTS_START + ms(if parameters.early_faults { 0 } else { 200 }),
                 duration: parameters.fault_duration,
                 interval: parameters.fault_interval,
                 max_downtime: ms(900),
@@ -313,7 +315,11 @@ impl Kind for CommitLog {
 
     fn begin(world: &mut World) {
         // A plan's topic must find all brokers registered.
-        let start = ms(if world.is_scripted() { 400 } else { 250 });
+        let start = if world.is_scripted() {
+            ms(400)
+        } else {
+            CLIENTS_START
+        };
         // Non-voters may start after topics exist.
         for at in world.kind.parameters.voters()..world.nodes.len() {
             if world.rng.bool() && !world.is_scripted() {
@@ -326,6 +332,7 @@ impl Kind for CommitLog {
             world.after(start, Event::Bulk);
         }
         if !world.is_scripted() {
+            world.aim_at_workload();
             world.slow_down(world.kind.parameters.slowness);
             world.after(start, Event::Queries);
         }

@@ -3,6 +3,7 @@
 
 use quorate_commit_log_core::Tuning;
 
+use super::committed_log::LogSlice;
 use super::state::{Event, World};
 use crate::harness::Phase;
 
@@ -28,6 +29,7 @@ impl World {
             _ => self
                 .not_at_rest()
                 .or_else(|| self.uncommitted_records())
+                .or_else(|| self.unrepaired_replica())
                 .or_else(|| self.unfinished_transactions())
                 .or_else(|| self.unfinished_scaling())
                 .or_else(|| self.unsettled_groups())
@@ -63,6 +65,17 @@ impl World {
             })?;
             Some(format!("broker {} does not commit {id:?}", broker.id()))
         })
+    }
+
+    fn unrepaired_replica(&self) -> Option<String> {
+        let (at, id) = self.kind.faults.damaged.iter().find(|(at, id)| {
+            self.log(*at, *id).is_some_and(|log| {
+                LogSlice::read(log, log.start_offset()..log.end_offset()).is_none()
+            })
+        })?;
+        Some(format!(
+            "the corrupt replica {id:?} stays online on broker {at}"
+        ))
     }
 
     /// With the smallest batches, a follower could never catch up under load.

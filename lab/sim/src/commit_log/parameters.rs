@@ -86,6 +86,8 @@ pub struct Parameters {
     /// A client without a group membership commits offsets.
     pub commits_offsets: bool,
     pub backups: bool,
+    /// Faults begin while the topics are being created.
+    pub early_faults: bool,
     /// The run lasts until the preferred leaders have returned, which takes long.
     pub awaits_preferred_leaders: bool,
     /// If it is not 0, nothing fails, but every message and sync takes up to this much longer.
@@ -189,7 +191,7 @@ impl Parameters {
             new_disks,
             damaged_tails,
             damaged_sole_replica: variant == 7,
-            compacts: rng.u8(..3) == 0,
+            compacts: focus == 9 || rng.u8(..4) == 0,
             delayed_isr_expansions,
             is_unflushed,
             clock_skew: rng.u8(..3) == 0,
@@ -210,6 +212,7 @@ impl Parameters {
             // This client also creates the offsets topic.
             commits_offsets: group.is_some() || focus == 8,
             backups: focus == 0 || rng.u8(..12) == 0,
+            early_faults: !waits && !is_unflushed && rng.u8(..4) == 0,
             awaits_preferred_leaders: rng.u8(..8) == 0,
             slowness: if is_slow { ms(rng.u64(5..=15)) } else { 0 },
             max_replica_lag: ms(if is_calm { 500 } else { rng.u64(40..=300) }),

@@ -8,6 +8,11 @@ use crate::queue::ms;
 const MAX_OPERATIONS: u64 = 5;
 
 impl<K: Kind> World<K> {
+    /// Draws the seed's aim again, among the operations that its workload has.
+    pub fn draw_aim_from(&mut self, operations: &[&'static str]) {
+        self.aim.operation = self.rng.choice(operations).copied();
+    }
+
     /// Whether a report of this operation could trigger a fault now.
     pub fn aims_at(&self, operation: &str) -> bool {
         self.phase == Phase::Faults
