@@ -41,7 +41,8 @@ pub fn check_image(cluster: &Cluster) -> Result<()> {
         let version = ["quorate-raft-cluster", "--version"];
         cluster.apply(&pod_manifest(&name(node), node, &version))?;
     }
-    let script = "seq 3 | awk 1 && test -s /usr/share/doc/busybox-static/NOTICE";
+    let script = "seq 3 | awk 1 && test -s /usr/share/doc/busybox-static/NOTICE \
+        && test $HOME = /tmp && test -k /tmp";
     cluster.apply(&pod_manifest(
         "shell",
         "node1",

@@ -32,6 +32,8 @@ pub struct Image {
     pub layers: Vec<Vec<File>>,
     /// The targets of symbolic links, by absolute path. They belong to the first layer.
     pub links: BTreeMap<PathBuf, PathBuf>,
+    /// Empty folders in `/`, with their permissions. They belong to the first layer.
+    pub empty_folders: Vec<(PathBuf, u32)>,
 }
 
 /// A file of an image, owned by root.
@@ -51,8 +53,13 @@ impl Image {
         let mut image = tar::Builder::new(Vec::new());
         let mut layers = Vec::new();
         let mut links = self.links.clone();
+        let mut folders = self.empty_folders.as_slice();
         for layer in &self.layers {
-            let layer = tar_of(layer, &std::mem::take(&mut links))?;
+            let layer = tar_of(
+                layer,
+                &std::mem::take(&mut links),
+                std::mem::take(&mut folders),
+            )?;
             layers.push(append_blob(&mut image, "layer.v1.tar", &layer)?);
         }
         let digests = Vec::from_iter(layers.iter().map(|layer| &layer.digest));
@@ -140,7 +147,11 @@ fn qualified(name: &str) -> String {
     format!("{registry}{name}{}", if has_tag { "" } else { ":latest" })
 }
 
-fn tar_of(files: &[File], links: &BTreeMap<PathBuf, PathBuf>) -> Result<Vec<u8>> {
+fn tar_of(
+    files: &[File],
+    links: &BTreeMap<PathBuf, PathBuf>,
+    empty_folders: &[(PathBuf, u32)],
+) -> Result<Vec<u8>> {
     let mut layer = tar::Builder::new(Vec::new());
     let mut files: Vec<&File> = files.iter().collect();
     files.sort_by_key(|file| &file.path);
@@ -158,8 +169,13 @@ fn tar_of(files: &[File], links: &BTreeMap<PathBuf, PathBuf>) -> Result<Vec<u8>>
         .flat_map(|path| path.ancestors().skip(1))
         .filter(|folder| folder.parent().is_some())
         .collect();
-    for folder in folders {
-        let mut header = header(0o755);
+    let folders = folders.into_iter().map(|folder| (folder, 0o755));
+    for (folder, mode) in folders.chain(
+        empty_folders
+            .iter()
+            .map(|(path, mode)| (path.as_path(), *mode)),
+    ) {
+        let mut header = header(mode);
         header.set_entry_type(tar::EntryType::Directory);
         layer.append_data(&mut header, inside(folder)?, std::io::empty())?;
     }
@@ -287,7 +303,7 @@ mod tests {
     #[test]
     fn a_layer_includes_parent_directories() {
         let links = [("/bin/b".into(), "/usr/bin/a".into())].into();
-        let layer = tar_of(&image(&[("/usr/bin/a", "1")]).layers[0], &links).unwrap();
+        let layer = tar_of(&image(&[("/usr/bin/a", "1")]).layers[0], &links, &[]).unwrap();
         let entries = entries(&layer);
         assert_eq!(
             entries.keys().collect::<Vec<_>>(),
@@ -301,8 +317,14 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_folder_keeps_its_sticky_bit() {
+        let layer = tar_of(&[], &BTreeMap::new(), &[("/tmp".into(), 0o1777)]).unwrap();
+        assert_eq!(entries(&layer)["tmp"].0, 0o1777);
+    }
+
+    #[test]
     fn a_relative_path_is_rejected() {
-        let error = tar_of(&image(&[("a", "1")]).layers[0], &BTreeMap::new()).unwrap_err();
+        let error = tar_of(&image(&[("a", "1")]).layers[0], &BTreeMap::new(), &[]).unwrap_err();
         assert!(error.to_string().contains("absolute"));
     }
 }

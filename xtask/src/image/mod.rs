@@ -188,6 +188,7 @@ impl BuildImage {
             entrypoint: Vec::new(),
             env: self.env.clone(),
             layers,
+            empty_folders: vec![("/tmp".into(), 0o1777)],
             ..Image::default()
         };
         if !self.no_shell {
@@ -197,7 +198,7 @@ impl BuildImage {
     }
 }
 
-/// The user's name, for programs that look it up.
+/// The user's name, for programs that look it up. The container runtime takes `HOME` from here.
 fn users() -> Vec<File> {
     let file = |path: &str, content: String| File {
         path: path.into(),
@@ -208,7 +209,7 @@ fn users() -> Vec<File> {
         file(
             "/etc/passwd",
             format!(
-                "root:x:0:0:root:/:/sbin/nologin\nnonroot:x:{USER}:{USER}:nonroot:/:/sbin/nologin\n"
+                "root:x:0:0:root:/:/sbin/nologin\nnonroot:x:{USER}:{USER}:nonroot:/tmp:/sbin/nologin\n"
             ),
         ),
         file("/etc/group", format!("root:x:0:\nnonroot:x:{USER}:\n")),
@@ -222,6 +223,11 @@ fn lay_out(image: &Image, root: &Path) -> Result<()> {
         std::fs::create_dir_all(path.parent().context("no parent folder")?)?;
         std::fs::write(&path, &file.content)?;
         std::fs::set_permissions(&path, PermissionsExt::from_mode(file.mode))?;
+    }
+    for (path, mode) in &image.empty_folders {
+        let path = root.join(path.strip_prefix("/")?);
+        std::fs::create_dir(&path)?;
+        std::fs::set_permissions(&path, PermissionsExt::from_mode(*mode))?;
     }
     for (path, target) in &image.links {
         let path = root.join(path.strip_prefix("/")?);
@@ -271,6 +277,8 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         lay_out(&image, &folder.path().join("root")).unwrap();
         assert!(folder.path().join("root/usr/local/bin/quorate").exists());
+        let tmp = folder.path().join("root/tmp").metadata().unwrap();
+        assert_eq!(tmp.permissions().mode() & 0o1777, 0o1777);
     }
 
     #[test]
