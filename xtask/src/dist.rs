@@ -1,5 +1,6 @@
 //! `cargo xtask dist`: the artifacts of a release (docs/start/install.md lists them).
 
+mod licences;
 mod sbom;
 
 use std::path::{Path, PathBuf};
@@ -68,6 +69,7 @@ impl Dist {
         // First, so that a broken chart or a missing package fails before the long build.
         let mut files = static_files(workspace.workspace_root.as_std_path(), &images)?;
         let sbom = sbom::document()?;
+        files.push(licences::third_party()?);
         if !self.no_build {
             self.profile.build(workspace)?;
             pod_network::build(self.profile)?;
@@ -84,15 +86,17 @@ impl Dist {
         let mut output = Output::create(workspace.target_directory.join("dist").into())?;
         let top = format!("quorate-{build}");
         output.write(&format!("{top}.tar.gz"), &tar_gz(&top, &files)?)?;
-        for file in files {
+        for file in &files {
             let name = file.path.file_name().context("no name")?.to_string_lossy();
             if name == INSTALL || name.ends_with(".tgz") {
                 output.write(&name, &file.content)?;
             }
         }
-        let image = crate::image::of_built(images.main, self.profile, workspace)?;
+        let mut image = crate::image::of_built(images.main, self.profile, workspace)?;
+        licences::add_to(&mut image, &files)?;
         output.write(&format!("{top}.oci.tar"), &image.archive()?.0)?;
-        let image = pod_network::image(&images.net, &built.join(pod_network::NAME))?;
+        let mut image = pod_network::image(&images.net, &built.join(pod_network::NAME))?;
+        licences::add_to(&mut image, &files)?;
         output.write(&format!("quorate-net-{build}.oci.tar"), &image.archive()?.0)?;
         output.write(&format!("{top}.cdx.json"), &sbom)?;
         output.finish()
@@ -155,7 +159,7 @@ impl ImageNames {
     }
 }
 
-/// Everything in the tarball except the binaries.
+/// Everything in the tarball except the binaries and the third-party licences.
 fn static_files(root: &Path, images: &ImageNames) -> Result<Vec<File>> {
     let mut files = vec![install_manifest(root)?];
     for path in COPIED {

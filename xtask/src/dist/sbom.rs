@@ -31,7 +31,7 @@ pub fn document() -> Result<Vec<u8>> {
 
 /// The third-party crates of the shipped binaries. Build dependencies count, since one of them
 /// holds Lua's sources. `cargo metadata` would add what only the tests' features need.
-fn crates() -> Result<Vec<Value>> {
+pub fn crates() -> Result<Vec<Value>> {
     let tree = "tree --locked --color=never --edges=no-dev --prefix=none --format={p}|{l}";
     let mut arguments = Vec::from_iter(tree.split(' '));
     arguments.extend(["-p", shipped::PACKAGE, "-p", pod_network::NAME]);
