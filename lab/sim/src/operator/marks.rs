@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use anyhow::{Context, Result, ensure};
 use quorate_dry_run::set_of;
 use quorate_plan::testing::group::{FakeGroup, Id, parse_id};
-use quorate_plan::{FOUNDER, INCARNATION, LEFT, QUARANTINED, REMOVED, ROLLOUT};
+use quorate_plan::{FOUNDER, INCARNATION, LEFT, QUARANTINED, REMOVED, ROLLOUT, Voters};
 use quorate_statefulset_model::pod_name;
 use quorate_wire::{MemberState, Suffrage};
 use serde_json::Value;
@@ -82,6 +82,10 @@ pub(super) fn check_status(
         "the status has another generation than its spec"
     );
     check_bootstrap(group, &old["group"], &new["group"]).context("status.group")?;
+    let founder = &new["group"];
+    if founder["asked"] == false && *founder != old["group"] {
+        check_all_empty(cluster, seen).context("status.group")?;
+    }
     check_progress(&seen.resource, &new["rollout"]).context("status.rollout")?;
     if new["stable"] != old["stable"] {
         check_release(cluster, seen, &new["stable"]["image"]).context("status.stable")?;
@@ -103,6 +107,26 @@ fn check_bootstrap(group: &FakeGroup, old: &Value, new: &Value) -> Result<()> {
     if old["asked"] == true {
         let is_kept = new["asked"] == true && new["incarnation"] == old["incarnation"];
         ensure!(is_kept, "the bootstrap request to {old} is forgotten");
+    }
+    Ok(())
+}
+
+/// A founder is chosen and asked only while every future voter reports an empty disk.
+pub(super) fn check_all_empty(cluster: &Cluster, seen: &Observation) -> Result<()> {
+    let example = cluster.user.example;
+    let size = seen.resource["spec"][example.pools[0].field].as_i64();
+    let size = i32::try_from(size.context("the spec has no size")?)?;
+    let voters = match example.voters {
+        Some(Voters::First(voters)) => voters.min(size),
+        _ => size,
+    };
+    let set = cluster.kind.set_names(NAME).swap_remove(0);
+    for pod in (0..voters).map(|ordinal| pod_name(&set, ordinal)) {
+        let state = seen.status(&pod).map(|status| status.state);
+        ensure!(
+            state == Some(MemberState::Empty),
+            "the disk of {pod} may hold a group"
+        );
     }
     Ok(())
 }

@@ -10,7 +10,7 @@ use quorate_statefulset_model::{is_synced, pod_name};
 use quorate_wire::{ConfiguredMember, GroupRequest, MemberState, Suffrage};
 
 use super::cluster::{Cluster, has_same_template, partition, replicas};
-use super::marks::check_claim;
+use super::marks::{check_all_empty, check_claim};
 use super::observation::Observation;
 
 fn check_may_act(seen: &Observation) -> Result<()> {
@@ -96,6 +96,7 @@ fn check_request(
             ensure!(is_recorded, "the status does not record the request");
             check_marked(cluster, pod, INCARNATION, &founder.incarnation)?;
             ensure!(seen.groups().next().is_none(), "a member is in a group");
+            check_all_empty(cluster, seen)?;
         }
         GroupRequest::Quarantine(target) => {
             seen.settled_leader()?;
