@@ -165,7 +165,6 @@ impl World {
             format!("consumer {client} <- {response:?}")
         });
         let consumer = &mut self.kind.consumers[client];
-        let epoch = consumer.epoch;
         match response.error {
             ErrorCode::NONE => {
                 consumer.restarts += u32::from(response.epoch == -2);
@@ -184,7 +183,7 @@ impl World {
                         .iter()
                         .any(|it| !consumer.partitions(now).contains(it))
                     {
-                        consumer.revoked_in = Some(epoch);
+                        consumer.revoked_in = Some(response.epoch);
                     }
                 }
                 if response.epoch == -1 && self.kind.parameters.group == Some(GroupProtocol::Mixed)

@@ -535,7 +535,13 @@ impl Kind for CommitLog {
     }
 
     fn max_step_bytes(&self) -> usize {
-        1 << 20
+        // A coordinator loads its partition in one step, and each read allocates 4 KiB more than
+        // its chunk.
+        if self.parameters.tuning.replay_chunk_bytes < 4096 {
+            16 << 20
+        } else {
+            1 << 20
+        }
     }
 
     fn bugs() -> Vec<Bug> {
