@@ -20,6 +20,14 @@ impl Step<'_> {
         );
         if after.vote != before.vote {
             self.check_vote();
+        } else if let Cause::Message(from, message) = self.cause
+            && let Body::RequestVote { pre, .. } = message.body
+        {
+            // Otherwise a member that cannot win could keep all others from campaigning.
+            self.require(
+                !pre && after.vote.voted_for == Some(*from),
+                "elections: a request that gets no vote has an effect",
+            );
         }
         if after.role == before.role || after.role == Role::Follower {
             return;

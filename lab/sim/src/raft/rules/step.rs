@@ -32,6 +32,7 @@ pub(super) struct State {
     pub commit: Index,
     pub configuration_index: Index,
     pub is_transferring: bool,
+    pub deadline: Duration,
 }
 
 impl State {
@@ -44,6 +45,7 @@ impl State {
             commit: raft.commit(),
             configuration_index: raft.configuration_index(),
             is_transferring: raft.lead_transferee().is_some(),
+            deadline: raft.deadline(),
         }
     }
 }
