@@ -166,6 +166,9 @@ impl World {
         self.trace.event(now, &[6, map.version], || {
             format!("the group has map {}: {}", map.version, describe(map))
         });
+        if map.controller_epoch != before.controller_epoch {
+            self.kind.oracle.activated_at = now;
+        }
         self.check_outdated_requests();
         self.check_map_change(&before);
         let map = self.kind.map.clone();

@@ -3,13 +3,31 @@
 
 use std::time::Duration;
 
-use quorate_cache_core::cluster::Role;
+use quorate_cache_core::cluster::{ProcessId, Role};
 
 use super::state::World;
 
 impl World {
     /// Records a grant to a running process when it is sent, whether or not it arrives.
-    pub(super) fn on_grant(&mut self, at: usize, sent: u64, shard: u32, epoch: u64) {
+    pub(super) fn on_grant(
+        &mut self,
+        from: &ProcessId,
+        at: usize,
+        sent: u64,
+        shard: u32,
+        epoch: u64,
+    ) {
+        let is_active = self
+            .kind
+            .map
+            .controller
+            .as_ref()
+            .is_some_and(|it| it.id == *from);
+        let sent_at = self.nodes[at].clock.time_of(Duration::from_micros(sent));
+        assert!(
+            is_active || sent_at <= self.kind.oracle.activated_at,
+            "leases: {from} grants a renewal that was sent after it was deposed"
+        );
         let lease = self.kind.parameters.settings.lease;
         let end = self.nodes[at]
             .clock

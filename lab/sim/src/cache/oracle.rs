@@ -64,6 +64,8 @@ pub struct Oracle {
     pub(super) floors: BTreeMap<(u8, Time), u64>,
     /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
+    /// When the current controller epoch was committed.
+    pub activated_at: Time,
     /// When a Raft voter last exited.
     pub voter_exited_at: Time,
 }

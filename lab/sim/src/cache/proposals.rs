@@ -61,7 +61,7 @@ impl World {
             }) => {
                 let is_running = self.id(target).is_some_and(|id| id.incarnation == to);
                 if is_running {
-                    self.on_grant(target, sent, shard, epoch);
+                    self.on_grant(from, target, sent, shard, epoch);
                 }
             }
             Message::ReadIndex(_) => {
