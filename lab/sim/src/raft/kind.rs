@@ -122,6 +122,7 @@ impl Kind for Raft {
                 client,
                 correlation_id,
             } => world.on_client_timeout(client, correlation_id),
+            Event::Write => world.write_new_key(),
             Event::Admin => world.administrate(),
         }
     }

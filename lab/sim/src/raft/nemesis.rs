@@ -55,6 +55,9 @@ impl World {
     pub(super) fn tear_writes(&mut self, slot: usize) {
         self.nodes[slot].disk.slow_until = self.now() + ms(200);
         self.kind.volumes[slot].tears = true;
+        for delay in 0..8 {
+            self.after(ms(delay), Event::Write);
+        }
     }
 
     pub(super) fn crash_member(&mut self, slot: usize) {

@@ -118,7 +118,8 @@ impl Parameters {
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let mix = FaultMix::draw(rng);
         let scale = if shape.is_large { 8 } else { 1 };
-        let slowness = match rng.u8(..24) {
+        let profile = rng.u8(..24);
+        let slowness = match profile {
             0 | 1 => Some(Slowness::Everything(ms(rng.u64(5..=25)))),
             2 => Some(Slowness::Syncs(ms(rng.u64(30..=ELECTION_MS)))),
             _ => None,
@@ -128,7 +129,7 @@ impl Parameters {
         let members = MEMBERS[rng.usize(..MEMBERS.len())];
         let membership = mix.enables(rng);
         let has_message_faults = rng.bool();
-        Parameters {
+        let mut parameters = Parameters {
             members,
             nodes: (members + 2 * usize::from(membership)).min(MAX_MEMBERS),
             clients: rng.usize(2..=3),
@@ -169,13 +170,29 @@ impl Parameters {
             },
             even_values: rng.bool(),
             pending_bytes: (scale as usize) << rng.u32(8..16),
-            segment_bytes: 1 << rng.u32(8..13),
+            segment_bytes: 1 << rng.u32(9..14),
             chunk_bytes: 64 * draw_size(rng, 31) * scale as usize,
             write_bursts: shape.is_large || mix.enables(rng),
             slowness,
             lag_bound: draw_size(rng, 31) as u64,
             has_small_limits: true,
+        };
+        if profile >= 21 {
+            parameters.favor_snapshots();
         }
+        parameters
+    }
+
+    /// In a short run, a member rarely falls behind the log and returns while the faults last.
+    fn favor_snapshots(&mut self) {
+        self.crashes = true;
+        self.partitions = true;
+        self.faults_for = ms(1200);
+        self.fault_interval = ms(120);
+        self.think_time = ms(15);
+        self.keep_entries = 0;
+        self.compact_after_entries = 2;
+        self.request_timeout_ms = 4000;
     }
 
     /// Sets the timeouts and limits of a node's member.

@@ -75,6 +75,8 @@ pub enum Event {
         client: usize,
         correlation_id: CorrelationId,
     },
+    /// The leader gets a write of a new key.
+    Write,
     /// The administrator checks the group.
     Admin,
 }

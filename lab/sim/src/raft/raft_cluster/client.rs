@@ -191,25 +191,25 @@ impl World {
         }
         let max_writes = if self.shape.is_large { 128 } else { 7 };
         for _ in 0..draw_size(&mut self.rng, max_writes) {
-            let key = Bytes::from(format!("burst-{}", self.next_id()));
-            let command = Command::single(
-                Vec::new(),
-                Operation::Put {
-                    ttl: None,
-                    value: key.clone(),
-                    key,
-                },
-            )
-            .encode();
-            self.send_request(
-                leader,
-                Requester::Burst,
-                Request::Write(Write {
-                    session: None,
-                    command,
-                }),
-            );
+            self.write_new_key();
         }
+    }
+
+    pub(in crate::raft) fn write_new_key(&mut self) {
+        let Some(leader) = self.group_leader() else {
+            return;
+        };
+        let key = Bytes::from(format!("burst-{}", self.next_id()));
+        let put = Operation::Put {
+            ttl: None,
+            value: key.clone(),
+            key,
+        };
+        let write = Write {
+            session: None,
+            command: Command::single(Vec::new(), put).encode(),
+        };
+        self.send_request(leader, Requester::Burst, Request::Write(write));
     }
 
     /// Fault: a recent session write arrives again, or another command with its sequence number.
