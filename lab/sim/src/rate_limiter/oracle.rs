@@ -42,6 +42,16 @@ pub struct KnownUsage {
 }
 
 impl KnownUsage {
+    /// The most hits in one window. Copies that were counted separately have each refilled.
+    fn max_hits(&self, op: &CounterOp) -> u32 {
+        let extra_copies = if self.is_merged && is_approximate(op) {
+            self.handovers
+        } else {
+            0
+        };
+        max_hits(op, op.quota.limit, self.handovers) + extra_copies * op.quota.limit
+    }
+
     /// What a replica or a checkpoint holds. Outstanding leases are left out: they are counted when they end.
     fn backup(&self) -> Self {
         Self {
@@ -196,7 +206,7 @@ impl Oracle {
             if is_allowed {
                 let count = self.count(known, now, shortest) + op.cost;
                 assert!(
-                    count <= max_hits(op, limit, known.handovers),
+                    count <= known.max_hits(op),
                     "bound: {} allowed {count} of {limit} in a window",
                     id.name
                 );
@@ -242,7 +252,7 @@ impl Oracle {
             .sum();
         let used = self.count(known, now, shortest) + unspent;
         assert!(
-            available <= max_hits(op, limit, known.handovers).saturating_sub(used),
+            available <= known.max_hits(op).saturating_sub(used),
             "bound: {} has {available} left of {:?}, of which {used} are used or lent",
             id.name,
             op.quota
@@ -376,7 +386,7 @@ impl Oracle {
         for known in self.known.values().filter(knows) {
             let count = self.count(known, now, windows(op).0);
             assert!(
-                count <= max_hits(op, limit, known.handovers),
+                count <= known.max_hits(op),
                 "bound: with a lease {count} of {limit} were allowed in a window"
             );
         }
