@@ -31,12 +31,21 @@ impl World {
             self.rng.usize(self.kind.classic_group.first..MEMBERS),
             self.kind.parameters.member_restarts,
         );
-        if restarts && self.phase == Phase::Faults && self.rng.u8(..16) == 0 {
-            if self.rng.u8(..12) == 0 {
+        // Most restarts fall between JoinGroup and SyncGroup.
+        let is_syncing = matches!(self.kind.classic_group.members[client].step, Step::Sync(_));
+        let one_in = if is_syncing { 4 } else { 24 };
+        if restarts && self.phase == Phase::Faults && self.rng.u8(..one_in) == 0 {
+            if !is_syncing && self.rng.u8(..4) == 0 {
                 self.kind.classic_group.first = 1;
-                return (0..MEMBERS).for_each(|client| self.restart_member(client, at));
+                // The static members miss the rebalance, but keep their sessions.
+                return (0..MEMBERS).for_each(|client| self.restart_member(client, at, ms(300)));
             }
-            return self.restart_member(client, at);
+            let downtime = if self.rng.u8(..4) == 0 {
+                self.rng.u64(..ms(800))
+            } else {
+                0
+            };
+            return self.restart_member(client, at, downtime);
         }
         let group = &mut self.kind.classic_group;
         let member = &mut group.members[client];
@@ -71,12 +80,7 @@ impl World {
     }
 
     /// Half of the time, the dynamic member leaves the group first.
-    fn restart_member(&mut self, client: usize, at: usize) {
-        let downtime = if self.rng.bool() {
-            self.rng.u64(..ms(800))
-        } else {
-            0
-        };
+    fn restart_member(&mut self, client: usize, at: usize, downtime: Time) {
         let new = Member {
             busy_until: self.now() + downtime,
             ..Member::default()
