@@ -84,7 +84,6 @@ impl Kind for Mvcc {
             max_downtime: ms(500),
             max_partition: ms(700),
             max_pause: ms(2000),
-            ..Nemesis::default()
         };
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
