@@ -157,7 +157,8 @@ impl Parameters {
             transfers: rng.bool(),
             full_disks: rng.u8(..4) == 0,
             skew: mix.enables(rng),
-            short_sessions: rng.u8(..3) == 0,
+            // A session that is shorter than a commit expires before its first write.
+            short_sessions: rng.u8(..3) == 0 && slowness.is_none(),
             gray_failure: GrayFailure::draw(rng).filter(|_| slowness.is_none()),
             keep_entries: draw_size(rng, 15) as u64,
             compact_after_entries: draw_size(rng, 127) as u64 * scale,
