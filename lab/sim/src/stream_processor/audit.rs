@@ -79,7 +79,7 @@ impl World {
         kind.oracle.check_group(&kind.brokers);
     }
 
-    fn check_job(&self, old: &Metadata) {
+    fn check_job(&mut self, old: &Metadata) {
         let new = &self.kind.metadata;
         assert!(
             new.assignment.level >= old.assignment.level,
@@ -95,15 +95,18 @@ impl World {
                 "slot {slot} is used again"
             );
         }
-        if new.attempt > old.attempt.max(1) && !self.kind.parameters.has_failures {
+        if new.attempt > old.attempt.max(1) && !self.kind.has_failed {
+            // Seeds with failures have a timeout so short that a healthy member can miss it.
+            let has_short_timeout = self.kind.parameters.has_failures;
             // A member that leaves does not wait for checkpoints that take several timeouts.
             let leaves = old
                 .participants()
                 .any(|it| new.assignment.groups_of(&it.name).is_empty());
             assert!(
-                leaves && self.kind.parameters.slow.is_some(),
+                leaves && (has_short_timeout || self.kind.parameters.slow.is_some()),
                 "a planned change restarted the job"
             );
+            self.kind.has_failed = has_short_timeout;
         }
     }
 
@@ -163,7 +166,7 @@ impl World {
                     || segment.files == 0
                     || kind.parameters.shared_checkpoints
                     || kind.parameters.voters == 1
-                    || kind.parameters.min_replicas == 1,
+                    || kind.fewest_replicas == 1,
                 "{} has only one copy",
                 segment.name
             );

@@ -15,6 +15,17 @@ use crate::queue::{Time, ms};
 /// Longer than a failure takes to detect.
 const MAX_FAULT: Time = ms(700);
 
+/// A fault that first sets `has_failed`, and optionally another flag of the run.
+macro_rules! failure {
+    ($fault:ident $(, $flag:ident)?) => {
+        |world: &mut World, at: usize| {
+            world.kind.has_failed = true;
+            $(world.kind.$flag = true;)?
+            world.$fault(at);
+        }
+    };
+}
+
 pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamProcessor> {
     let interval = ms(rng.u64(80..300));
     let duration = draw_run_length(rng, ms(1200));
@@ -43,22 +54,30 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
                 parameters.restores_savepoint || draw(true),
                 World::request_savepoint,
             ),
-            (2, draw(has_failures), World::edit_script),
-            (4, draw(has_failures) || draw(has_failures), World::crash),
-            (4, draw(has_failures), World::fail_next_barrier),
-            (1, draw(has_failures), World::outage),
-            (4, draw(has_silence), World::pause),
-            (2, draw(has_silence), World::partition),
-            (1, draw(has_silence), World::cut_one_way),
-            (2, draw(has_silence), World::delay_one_way),
-            (1, draw(has_failures), World::slow_disk),
-            (1, draw(has_failures), World::fill_volume),
-            (1, draw(has_failures), World::hide_checkpoints),
-            (2, parameters.faulty_volume.is_some(), World::damage_volume),
-            (3, draw(has_failures), World::fail_broker),
-            (3, draw(has_failures), World::delay_calls),
-            (2, draw(has_failures), World::expire_transactions),
-            (1, draw(has_failures), World::outlast_producers),
+            (2, draw(has_failures), failure!(edit_script)),
+            (4, draw(has_failures) || draw(has_failures), failure!(crash)),
+            (4, draw(has_failures), failure!(fail_next_barrier)),
+            (1, draw(has_failures), failure!(outage)),
+            (4, draw(has_silence), failure!(pause, has_been_silent)),
+            (2, draw(has_silence), failure!(partition, has_been_silent)),
+            (1, draw(has_silence), failure!(cut_one_way, has_been_silent)),
+            (
+                2,
+                draw(has_silence),
+                failure!(delay_one_way, has_been_silent),
+            ),
+            (1, draw(has_failures), failure!(slow_disk)),
+            (1, draw(has_failures), failure!(fill_volume)),
+            (1, draw(has_failures), failure!(hide_checkpoints)),
+            (
+                2,
+                parameters.faulty_volume.is_some(),
+                failure!(damage_volume),
+            ),
+            (3, draw(has_failures), failure!(fail_broker)),
+            (3, draw(has_failures), failure!(delay_calls)),
+            (2, draw(has_failures), failure!(expire_transactions)),
+            (1, draw(has_failures), failure!(outlast_producers)),
         ],
         start: ms(300),
         duration,
@@ -78,6 +97,7 @@ impl World {
     /// Either way, the member is replaced.
     pub(super) fn crash_or_freeze(&mut self, at: usize) {
         if self.kind.parameters.has_silence && self.rng.bool() {
+            self.kind.has_been_silent = true;
             self.pause_for(MAX_FAULT, at);
         } else {
             self.crash(at);

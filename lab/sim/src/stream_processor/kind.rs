@@ -112,6 +112,9 @@ impl Kind for StreamProcessor {
         let kind = Self {
             oracle: Oracle::new(&parameters),
             call_loss: rng.u32(..40) * u32::from(parameters.has_failures && rng.bool()),
+            has_failed: false,
+            has_been_silent: false,
+            fewest_replicas: job.replicas,
             parameters,
             job,
             metadata: Default::default(),

@@ -61,6 +61,8 @@ impl World {
                 .is_some_and(|it| it.is_draining && it.worker.status().is_drained)
             {
                 self.counters.add("planned restarts");
+                // In these seeds, scaling or a short failure timeout can cut a drain short.
+                self.kind.has_failed |= self.kind.parameters.has_failures;
                 self.kill(at);
                 self.restart_later(at);
             }
@@ -77,6 +79,7 @@ impl World {
         if self.kind.parameters.has_failures || !self.is_restarting() {
             self.kind.job.generation += 1;
             self.kind.job.replicas = self.kind.parameters.draw_replicas(&mut self.rng);
+            self.kind.fewest_replicas = self.kind.fewest_replicas.min(self.kind.job.replicas);
             self.kind.job.standby_copies = self.rng.u32(..3);
         }
     }

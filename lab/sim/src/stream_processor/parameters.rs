@@ -45,7 +45,7 @@ pub struct Parameters {
     pub has_late_events: bool,
     /// The size of the metadata group.
     pub voters: usize,
-    pub min_replicas: u32,
+    min_replicas: u32,
     max_replicas: u32,
     pub partitions: i32,
     pub output_partitions: i32,

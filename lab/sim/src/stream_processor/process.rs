@@ -142,11 +142,13 @@ impl World {
     pub(super) fn run_stream_task(&mut self, at: usize, task: Task) {
         let failing_call = self.rng.i32(0..32);
         let access = self.file_access(at);
-        if self.kind.parameters.has_file_errors && self.phase == Phase::Faults {
+        let may_fail = self.kind.parameters.has_file_errors && self.phase == Phase::Faults;
+        if may_fail {
             access.calls_before_error.set(failing_call);
         }
         let state = &self.kind.volumes.state[at];
         let result = task.run(state, &access);
+        self.kind.has_failed |= may_fail && access.calls_before_error.get() < 0;
         if self.rng.u8(..8) == 0 {
             state.flush().expect("the store is in memory");
         }

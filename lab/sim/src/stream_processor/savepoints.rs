@@ -67,7 +67,7 @@ impl World {
         };
         let parameters = &self.kind.parameters;
         // A coordinator forgets the pin of a silent member, and does not wait for one that leaves.
-        if !parameters.has_silence && at < parameters.min_replicas as usize {
+        if !self.kind.has_been_silent && at < self.kind.fewest_replicas as usize {
             self.kind
                 .volumes
                 .assert_stored(&metadata.segments, "savepoint");

@@ -49,6 +49,12 @@ pub struct StreamProcessor {
     pub(super) call_loss: u32,
     pub(super) calls_delayed_until: [Time; NODES],
     pub(super) fails_next_barrier: bool,
+    /// Whether anything has happened that may start a new attempt.
+    pub(super) has_failed: bool,
+    /// Whether a member has been paused or cut off.
+    pub(super) has_been_silent: bool,
+    /// The smallest size that the job has had.
+    pub(super) fewest_replicas: u32,
     /// Whether the producer has started.
     pub(super) is_producing: bool,
     /// How far the members' and the brokers' wall clocks have been set forward.
