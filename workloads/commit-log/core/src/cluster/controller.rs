@@ -63,7 +63,8 @@ pub struct Controller {
     state: Arc<ClusterMetadata>,
     /// Since when all replicas are in sync, or the last preferred election round. `None` while a partition is under-replicated.
     stable_since: Option<Duration>,
-    last_heartbeats: BTreeMap<i32, (i64, Duration)>,
+    /// By broker and session, so that a late message of a dead process cannot fence its successor.
+    last_heartbeats: BTreeMap<(i32, i64), Duration>,
     waiting: BTreeMap<Requester, Vec<Command>>,
     /// Commands that need no response.
     one_way_commands: Vec<Command>,
@@ -157,6 +158,9 @@ impl Controller {
         }
         self.allow_for_new_logs(&state, now);
         self.state = state;
+        self.last_heartbeats.retain(|&(broker, session), at| {
+            self.state.is_registered(broker, session) || now <= *at + self.session_timeout
+        });
         let is_healthy = self.state.is_fully_replicated();
         self.stable_since = is_healthy.then(|| self.stable_since.unwrap_or(now));
         if self.is_active() {
@@ -199,7 +203,7 @@ impl Controller {
         }
         match message {
             Message::Heartbeat(broker_heartbeat) => {
-                self.last_heartbeats.insert(from, (session, now));
+                self.last_heartbeats.insert((from, session), now);
                 send(
                     from,
                     Message::ControllerHint(ControllerHint {
@@ -231,15 +235,8 @@ impl Controller {
                 number: 0,
                 commands,
             }) => {
-                let leaves = |command: &Command| matches!(command, Command::Fence(whom) if whom.broker == from);
-                // A late request of an earlier process must not end its successor's session.
-                let is_own = self
-                    .last_heartbeats
-                    .get(&from)
-                    .is_some_and(|it| it.0 == session);
-                if is_own && commands.iter().any(leaves) {
-                    // Otherwise its last heartbeat would unfence it again.
-                    self.last_heartbeats.remove(&from);
+                for command in &commands {
+                    self.track_sessions(command, now);
                 }
                 self.one_way_commands.extend(commands);
             }
@@ -253,6 +250,23 @@ impl Controller {
                 if !is_known && self.waiting.len() < MAX_QUEUED_REQUESTS {
                     self.waiting.insert(requester, commands);
                 }
+            }
+            _ => {}
+        }
+    }
+
+    /// Notes the sessions that a broker's command begins or ends.
+    fn track_sessions(&mut self, command: &Command, now: Duration) {
+        match command {
+            // Otherwise its last heartbeat would unfence it again.
+            Command::Fence(it) => {
+                self.last_heartbeats.remove(&(it.broker, it.session));
+            }
+            // The first heartbeat may have been lost, or have gone to another controller.
+            Command::Register(it) => {
+                self.last_heartbeats.remove(&(it.broker, it.replaces));
+                self.last_heartbeats
+                    .insert((it.broker, it.registration.session), now);
             }
             _ => {}
         }
@@ -333,10 +347,8 @@ impl Controller {
     fn fencing_commands(&self, now: Duration) -> Vec<Command> {
         let changed = self.state.brokers.iter().filter_map(|(broker, member)| {
             let (broker, session) = (*broker, member.session);
-            let last_heartbeat = self.last_heartbeats.get(&broker);
-            let last_heartbeat =
-                last_heartbeat.filter(|last_heartbeat| last_heartbeat.0 == session);
-            let since = last_heartbeat.map_or(self.since, |last_heartbeat| last_heartbeat.1);
+            let last_heartbeat = self.last_heartbeats.get(&(broker, session));
+            let since = last_heartbeat.copied().unwrap_or(self.since);
             let is_silent = now > since + self.session_timeout;
             let presence = BrokerSession { broker, session };
             match (is_silent, member.is_fenced) {

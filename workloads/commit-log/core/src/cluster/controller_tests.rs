@@ -137,6 +137,42 @@ fn a_new_controller_grants_a_full_session_that_no_other_process_renews() {
 }
 
 #[test]
+fn a_late_heartbeat_of_a_dead_process_does_not_fence_its_successor() {
+    let mut it = Fixture::new(one_broker());
+    assert_eq!(it.step(900, heartbeat(0, 1)).0, []);
+    assert_eq!(it.step(1100, heartbeat(9, 1)).0, []);
+    assert_eq!(it.step(1900, Input::Tick).0, []);
+    assert!(matches!(
+        it.step(1901, Input::Tick).0[..],
+        [Command::Fence(_)]
+    ));
+}
+
+#[test]
+fn a_registration_begins_a_full_session() {
+    let mut it = Fixture::new(ClusterMetadata::default());
+    let commands = vec![Command::Register(Register {
+        broker: 1,
+        ..Default::default()
+    })];
+    let request = ControllerRequest {
+        number: 0,
+        commands,
+    };
+    it.step(5000, from_broker(0, Message::Request(request)));
+    let registered = ClusterMetadata {
+        version: 2,
+        ..one_broker()
+    };
+    it.step(5001, Input::State(Arc::new(registered)));
+    assert_eq!(it.step(6000, ended(1)).0, []);
+    assert!(matches!(
+        it.step(6001, Input::Tick).0[..],
+        [Command::Fence(_)]
+    ));
+}
+
+#[test]
 fn only_the_active_controller_sends_metadata_and_only_if_it_is_newer() {
     let mut it = Fixture::new(one_broker());
     let state = |version| {
