@@ -70,9 +70,9 @@ impl Load {
             })
             .collect();
         tokio::time::sleep_until(start.into()).await;
-        let cpu_before = usage::cpu(pids)?;
+        let cpu_before = cpu(pids).await?;
         tokio::time::sleep_until(end.into()).await;
-        let mut used = usage::cpu(pids)?.saturating_sub(cpu_before);
+        let mut used = cpu(pids).await?.saturating_sub(cpu_before);
         let mut latency_us = Histogram::new(3)?;
         let mut failed = 0;
         for task in tasks {
@@ -83,7 +83,7 @@ impl Load {
         let mut elapsed = self.time;
         // An overloaded system answers the scheduled requests long after the end.
         if matches!(self.pace, Pace::Open { .. }) {
-            used = usage::cpu(pids)?.saturating_sub(cpu_before);
+            used = cpu(pids).await?.saturating_sub(cpu_before);
             elapsed = start.elapsed();
         }
         Ok(Report {
@@ -98,6 +98,12 @@ impl Load {
             },
         })
     }
+}
+
+/// The servers' CPU time. Reading a JVM's many threads on the runtime would delay the clients.
+async fn cpu(pids: &[i32]) -> Result<Duration> {
+    let pids = pids.to_vec();
+    tokio::task::spawn_blocking(move || usage::cpu_without_jit(&pids)).await?
 }
 
 /// One client's part in a run.

@@ -12,6 +12,25 @@ pub fn cpu(pids: &[i32]) -> Result<Duration> {
         .sum()
 }
 
+/// Like [`cpu`], without the time of a JVM's JIT compiler, which a long run stops spending.
+///
+/// A JVM needs `-XX:-UseDynamicNumberOfCompilerThreads`, so that those threads never exit.
+pub fn cpu_without_jit(pids: &[i32]) -> Result<Duration> {
+    let mut compiling = Duration::ZERO;
+    for pid in pids {
+        let threads = std::fs::read_dir(format!("/proc/{pid}/task"));
+        for thread in threads.context("the member has exited")? {
+            // Other threads can end meanwhile.
+            if let Ok(stat) = std::fs::read_to_string(thread?.path().join("stat"))
+                && stat.contains("CompilerThre")
+            {
+                compiling += cpu_in(&stat)?;
+            }
+        }
+    }
+    Ok(cpu(pids)?.saturating_sub(compiling))
+}
+
 /// The CPU time in the `stat` file of a process or a thread.
 pub(crate) fn cpu_in(stat: &str) -> Result<Duration> {
     let (_, fields) = stat.rsplit_once(") ").context("malformed stat")?;

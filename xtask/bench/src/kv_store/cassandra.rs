@@ -177,6 +177,7 @@ fn start_node(libraries: &Path, folder: &Path, number: usize) -> Result<Process>
     java.args([
         "-Xmx2G",
         "-XX:+ExitOnOutOfMemoryError",
+        "-XX:-UseDynamicNumberOfCompilerThreads",
         "-Dlogback.configurationFile=logback.xml",
         "-Dcassandra.storagedir=data",
         "-Dcassandra-foreground=yes",

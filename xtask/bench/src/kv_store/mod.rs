@@ -153,7 +153,7 @@ impl Bench {
         let mut peer = None;
         if !self.no_peer {
             out.line(&format!(
-                "Cassandra {}, fsync per batch, Paxos v2",
+                "Cassandra {}, fsync per batch, Paxos v2; its CPU time excludes the JIT compiler",
                 cassandra::VERSION
             ))?;
             peer = Some(Cassandra::start(folder, records).await?);
