@@ -38,9 +38,15 @@ pub struct Bench {
     /// Multiplies the keys and the memory of every scenario.
     #[arg(long, default_value_t = 1)]
     scale: u64,
-    /// Run only the scenarios whose name contains this text.
-    #[arg(long, default_value = "")]
-    only: String,
+    /// Run only the scenarios whose name contains this text. It can be repeated.
+    #[arg(long)]
+    only: Vec<String>,
+    /// Skip the scenarios whose name contains this text. It can be repeated.
+    #[arg(long)]
+    skip: Vec<String>,
+    /// Run without memcached.
+    #[arg(long)]
+    no_memcached: bool,
     /// Use `quorate`, `quorate-cache` and `load` from this folder instead of building them, for example to measure another version.
     #[arg(long)]
     bin_dir: Option<PathBuf>,
@@ -62,7 +68,7 @@ struct Scenario {
     bytes: u64,
     /// Extra arguments for the load generator.
     clients: &'static [&'static str],
-    /// Whether it runs an open loop at half the slowest server's throughput in the first scenario.
+    /// Whether it runs an open loop at half the slowest server's closed-loop throughput.
     is_open_loop: bool,
     third: Third,
     fsync: Option<Fsync>,
@@ -217,6 +223,12 @@ struct Row {
 impl Bench {
     /// Runs the benchmark.
     pub fn run(&self, root: &Path) -> Result<()> {
+        let scenarios = Vec::from_iter(SCENARIOS.iter().filter(|it| self.selects(it.name)));
+        ensure!(
+            !scenarios.is_empty(),
+            "--only and --skip leave none of the scenarios {:?}",
+            SCENARIOS.map(|it| it.name)
+        );
         let (release, clients) = match &self.bin_dir {
             Some(folder) => (folder.clone(), folder.join(CLIENTS)),
             None => (build_release()?, clients(root)?),
@@ -239,9 +251,8 @@ impl Bench {
             "RSS MB"
         ))?;
         let mut ratios = Vec::new();
-        let mut rate = None;
         let tier = tempfile::tempdir_in(&release)?;
-        for scenario in SCENARIOS.iter().filter(|it| it.name.contains(&self.only)) {
+        for scenario in scenarios {
             let megabytes = scenario.megabytes * self.scale;
             let scenario = &Scenario {
                 keys: scenario.keys * self.scale,
@@ -255,6 +266,7 @@ impl Bench {
             ];
             match scenario.third {
                 Third::None => {}
+                Third::Memcached if self.no_memcached => {}
                 Third::Memcached => systems.push(System::memcached(megabytes)?),
                 Third::OursWithTier => {
                     systems.push(System::ours(&release, megabytes, Some(tier.path()), None)?)
@@ -277,7 +289,7 @@ impl Bench {
                 ratios.push(format_ratios(&what, &seconds, |it| *it, " s"));
                 continue;
             }
-            if rate.is_none() {
+            if ratios.is_empty() {
                 ratios.push(format_ratios(
                     &format!("memory of an entry of {} B", scenario.bytes),
                     &entries,
@@ -285,10 +297,11 @@ impl Bench {
                     " B",
                 ));
             }
-            let open = scenario.is_open_loop.then_some(rate).flatten();
-            let rows = self.measure(scenario, &clients, &systems, open, &mut out)?;
-            let min = rows.iter().map(|row| row.per_second).reduce(f64::min);
-            rate = rate.or(min.map(|min| min / 2.0));
+            let mut rate = None;
+            if scenario.is_open_loop {
+                rate = Some(lowest_peak(scenario, &clients, &systems)? / 2.0);
+            }
+            let rows = self.measure(scenario, &clients, &systems, rate, &mut out)?;
             ratios.push(format_ratios(
                 &format!("{}: CPU", scenario.name),
                 &rows,
@@ -307,6 +320,11 @@ impl Bench {
             out.line(&line)?;
         }
         out.save(self.output.as_deref())
+    }
+
+    fn selects(&self, scenario: &str) -> bool {
+        let matches = |texts: &[String]| texts.iter().any(|text| scenario.contains(text.as_str()));
+        (self.only.is_empty() || matches(&self.only)) && !matches(&self.skip)
     }
 
     /// Each server's median time from its start until it serves all keys, in seconds.
@@ -388,6 +406,16 @@ impl Bench {
         }
         Ok(rows)
     }
+}
+
+/// The closed-loop requests per second of the slowest server.
+fn lowest_peak(scenario: &Scenario, clients: &Path, systems: &[System]) -> Result<f64> {
+    let arguments = [scenario.clients, &["--seconds", "1"]].concat();
+    let mut lowest = f64::INFINITY;
+    for system in systems {
+        lowest = lowest.min(load(scenario, clients, system, &arguments)?.per_second);
+    }
+    Ok(lowest)
 }
 
 /// Runs the load generator against a server.
