@@ -1,5 +1,6 @@
-"""Runs `true` as separate HyperQueue jobs, and prints the elapsed seconds and the CPU seconds."""
+"""Runs `true` as separate HyperQueue jobs, and prints the measurements as JSON."""
 
+import json
 import os
 import signal
 import sys
@@ -30,13 +31,21 @@ def main(jobs: int, workers: int, slots: int, distinct: int, timeout: int) -> No
         client = cluster.client()
         started, cpu = time.monotonic(), cpu_seconds()
         submitted = []
+        submit_seconds = []
         for number in range(jobs):
             job = Job()
             request = distinct_request(number) if distinct else None
             job.program(["true"], stdout=None, stderr=None, resources=request)
+            sent = time.monotonic()
             submitted.append(client.submit(job))
+            submit_seconds.append(time.monotonic() - sent)
         client.wait_for_jobs(submitted)
-        print("\nresult", time.monotonic() - started, cpu_seconds() - cpu)
+        result = {
+            "seconds": time.monotonic() - started,
+            "cpu_seconds": cpu_seconds() - cpu,
+            "submit_seconds": submit_seconds,
+        }
+        print("\nresult", json.dumps(result))
 
 
 if __name__ == "__main__":

@@ -4,19 +4,21 @@
 
 mod process_tree;
 
+use std::num::NonZeroUsize;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, anyhow, ensure};
-use clap::Args;
+use clap::{Args, ValueEnum};
 use quorate_devtools::say::say;
 use quorate_devtools::shipped::build_release;
 use quorate_devtools::{root, target_folder, tool};
 use quorate_testkit::Up;
 use quorate_testkit::job_queue::Client;
 use rustix::process::Signal;
+use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::usage;
@@ -33,35 +35,46 @@ const DEADLINE: Duration = Duration::from_secs(600);
     after_help = "It needs pip, to install HyperQueue. Example:\n  cargo xtask bench job-queue"
 )]
 pub struct Bench {
-    /// The number of jobs in the small end-to-end runs. The large ones have ten times as many.
-    #[arg(long, default_value_t = 1000)]
-    jobs: usize,
+    /// The number of jobs in each end-to-end run.
+    #[arg(long, value_delimiter = ',', default_value = "1000,10000")]
+    jobs: Vec<NonZeroUsize>,
+    /// The resource requests of those jobs.
+    #[arg(long, value_delimiter = ',', default_value = "equal,distinct")]
+    requests: Vec<Requests>,
     /// Give up on a run of HyperQueue after this many seconds.
     #[arg(long, default_value_t = 120)]
     hyperqueue_timeout: usize,
     /// Skip the benchmarks of the scheduler alone, which need a release build.
     #[arg(long)]
     end_to_end_only: bool,
-    /// A folder with `quorate` and `quorate-job-queue` for the end-to-end runs, instead of building them.
-    #[arg(long, value_name = "FOLDER")]
-    binaries: Option<PathBuf>,
+    /// A folder with `quorate` and `quorate-job-queue`, to use instead of building them. It implies
+    /// `--end-to-end-only`.
+    #[arg(long, alias = "binaries")]
+    bin_dir: Option<PathBuf>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, ValueEnum)]
+enum Requests {
+    Equal,
+    Distinct,
 }
 
 impl Bench {
-    /// Runs all scenarios.
+    /// Runs the selected scenarios.
     pub fn run(&self) -> Result<()> {
-        let binaries = self.binaries.clone().map_or_else(build_release, Ok)?;
-        for (factor, is_distinct) in [(1, false), (10, false), (1, true), (10, true)] {
-            let run = Run {
-                jobs: factor * self.jobs,
-                is_distinct,
-            };
-            let requests = if is_distinct { "distinct" } else { "equal" };
-            say(format!("{} jobs with {requests} requests", run.jobs))?;
-            // The target folder is on a real disk; the system's temporary folder may be a tmpfs.
-            let folder = tempfile::tempdir_in(target_folder()?)?;
-            run.ours(&binaries, folder.path())?;
-            run.hyperqueue(folder.path(), self.hyperqueue_timeout)?;
+        let binaries = self.bin_dir.clone().map_or_else(build_release, Ok)?;
+        for &requests in &self.requests {
+            for jobs in &self.jobs {
+                let run = Run {
+                    jobs: jobs.get(),
+                    is_distinct: requests == Requests::Distinct,
+                };
+                say(format!("{requests:?} requests, {jobs} jobs"))?;
+                // The target folder is on a real disk; the temporary folder may be a tmpfs.
+                let folder = tempfile::tempdir_in(target_folder()?)?;
+                run.ours(&binaries, folder.path())?;
+                run.hyperqueue(folder.path(), self.hyperqueue_timeout)?;
+            }
         }
         let arguments = [
             "run",
@@ -72,11 +85,22 @@ impl Bench {
             "job-queue-bench",
         ];
         ensure!(
-            self.end_to_end_only || tool::cargo(&root()?).args(arguments).status()?.success(),
+            self.end_to_end_only
+                || self.bin_dir.is_some()
+                || tool::cargo(&root()?).args(arguments).status()?.success(),
             "the scheduler's benchmark failed"
         );
         say(format!("load average {}", usage::load_average()?))
     }
+}
+
+/// One system's results. HyperQueue's script prints them as JSON.
+#[derive(Deserialize)]
+struct Measurement {
+    seconds: f64,
+    cpu_seconds: f64,
+    /// The latency of each submission.
+    submit_seconds: Vec<f64>,
 }
 
 /// One end-to-end scenario.
@@ -96,12 +120,19 @@ impl Run {
         spec
     }
 
-    fn report(&self, name: &str, seconds: f64, cpu_seconds: f64) -> Result<()> {
+    fn report(&self, name: &str, measurement: Measurement) -> Result<()> {
+        let mut latencies = measurement.submit_seconds;
+        ensure!(latencies.len() == self.jobs, "{name}: jobs are missing");
+        latencies.sort_by(f64::total_cmp);
+        let percentile_ms = |percent: usize| 1000.0 * latencies[self.jobs * percent / 100];
         let jobs = self.jobs as f64;
         say(format!(
-            "  {name}: {:.0} jobs a minute, {:.2} ms of CPU per job",
-            jobs * 60.0 / seconds,
-            cpu_seconds * 1000.0 / jobs
+            "  {name}: {:.0} jobs a minute, {:.2} ms of CPU per job, \
+             submission p50 {:.1} ms, p99 {:.1} ms",
+            jobs * 60.0 / measurement.seconds,
+            measurement.cpu_seconds * 1000.0 / jobs,
+            percentile_ms(50),
+            percentile_ms(99)
         ))
     }
 
@@ -128,7 +159,7 @@ impl Run {
             let started = Instant::now();
             clients[number % clients.len()]
                 .post("jobs", &self.spec(number), Some(&number.to_string()))
-                .map(|_| started.elapsed())
+                .map(|_| started.elapsed().as_secs_f64())
         };
         let latencies = std::thread::scope(|scope| {
             let threads = Vec::from_iter((0..CLIENTS).map(|first| {
@@ -139,7 +170,7 @@ impl Run {
                 .map(|thread| thread.join().map_err(|_| anyhow!("a client panicked"))?)
                 .collect::<Result<Vec<Vec<_>>>>()
         });
-        let mut latencies = latencies?.concat();
+        let submit_seconds = latencies?.concat();
         up.wait("all jobs have run once", DEADLINE, || {
             Ok(clients[0].get("usage")?["items"][0]["attempts"] == self.jobs)
         })?;
@@ -148,9 +179,12 @@ impl Run {
             .map(|(after, before)| after.saturating_sub(before))
             .collect();
         self.report(
-            "JobQueue, three schedulers with fsync",
-            started.elapsed().as_secs_f64(),
-            cpu.iter().sum::<Duration>().as_secs_f64(),
+            &format!("JobQueue, three schedulers with fsync, {CLIENTS} clients"),
+            Measurement {
+                seconds: started.elapsed().as_secs_f64(),
+                cpu_seconds: cpu.iter().sum::<Duration>().as_secs_f64(),
+                submit_seconds,
+            },
         )?;
         ensure!(
             clients[0].get("jobs?state=Failed")?["items"] == json!([]),
@@ -160,18 +194,11 @@ impl Run {
             say(format!(
                 "    {}: {:.2?}",
                 member.name,
-                cpu / self.jobs.max(1) as u32
+                cpu / self.jobs as u32
             ))?;
         }
-        latencies.sort();
-        let [p50, p99] = [50, 99].map(|percent| {
-            latencies
-                .get(latencies.len() * percent / 100)
-                .copied()
-                .unwrap_or_default()
-        });
         say(format!(
-            "    submission p50 {p50:.1?}, p99 {p99:.1?}; largest process {} MB",
+            "    largest process {} MB",
             usage::rss_max(&pids)? / 1_000_000
         ))
     }
@@ -207,9 +234,9 @@ impl Run {
             return say(format!("  HyperQueue: not finished after {timeout} s"));
         }
         let printed = String::from_utf8(output.stdout)?;
-        let (seconds, cpu) = printed
+        let result = printed
             .lines()
-            .find_map(|line| line.strip_prefix("result ")?.split_once(' '))
+            .find_map(|line| line.strip_prefix("result "))
             .with_context(|| {
                 format!(
                     "HyperQueue failed: {}",
@@ -217,9 +244,8 @@ impl Run {
                 )
             })?;
         self.report(
-            "HyperQueue, one server without a journal",
-            seconds.parse()?,
-            cpu.parse()?,
+            "HyperQueue, one server without a journal, one client",
+            serde_json::from_str(result)?,
         )
     }
 }

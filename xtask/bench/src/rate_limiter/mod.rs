@@ -39,9 +39,13 @@ pub struct Bench {
     /// Run only the server benchmarks.
     #[arg(long)]
     servers: bool,
-    /// Only compare the decisions of three members with an ideal counter.
+    /// Instead, compare the decisions of three members with an ideal counter.
     #[arg(long)]
     agreement: bool,
+    /// A folder with `quorate` and `quorate-rate-limiter`, to use instead of building them. It
+    /// implies `--servers`.
+    #[arg(long)]
+    bin_dir: Option<PathBuf>,
     /// Also write the report to this file.
     #[arg(long, global = true)]
     output: Option<PathBuf>,
@@ -99,14 +103,14 @@ impl Bench {
             bench.run(root, &mut out)?;
             return out.save(self.output.as_deref());
         }
-        if !self.servers && !self.agreement {
+        if !self.servers && !self.agreement && self.bin_dir.is_none() {
             let mut cargo = tool::cargo(root);
             cargo.args(["bench", "--quiet", "--locked", "--workspace"]);
             cargo.args(["--bench", "decide"]);
             let ended = cargo.status().context("cannot run cargo")?;
             ensure!(ended.success(), "the bench failed: see above");
         }
-        let release = build_release()?;
+        let release = self.bin_dir.clone().map_or_else(build_release, Ok)?;
         let folder = tempfile::Builder::new()
             .prefix("bench-")
             .tempdir_in(&release)?;
@@ -235,21 +239,25 @@ impl Bench {
             let stdout = tool::run("taskset", &[&load[..], &what, &limit].concat())?;
             let used = usage::cpu(&pids)?.saturating_sub(before).as_secs_f64();
             let row = stdout.lines().last().context("no row")?;
-            let rate = row.rsplit("\",\"").nth(6).context("no rate")?;
-            found.push((rate.parse::<f64>()?, used * 1e6 / f64::from(REQUESTS)));
+            // The columns are the command, the rate, and avg, min, p50, p95, p99 and max in ms.
+            let column = |index: usize| -> Result<f64> {
+                let text = row.split(',').nth(index).context("a column is missing")?;
+                Ok(text.trim_matches('"').parse()?)
+            };
+            let cpu = used * 1e6 / f64::from(REQUESTS);
+            found.push([column(1)?, cpu, 1e3 * column(4)?, 1e3 * column(6)?]);
         }
-        let rate = median(found.iter().map(|(rate, _)| *rate));
-        let cpu = median(found.iter().map(|(_, cpu)| *cpu));
+        let [rate, cpu, p50, p99] =
+            [0_usize, 1, 2, 3].map(|index| median(found.iter().map(|round| round[index])));
         out.line(&format!(
-            "{:<26} {:<10} {rate:>10.0} {cpu:>12.2}",
-            "Redis' protocol, 16 at once", "ours"
+            "{:<26} {:<10} {rate:>10.0} {cpu:>12.2} {p50:>7.0} {p99:>7.0}",
+            "Redis protocol, 16 at once", "ours"
         ))
     }
 
     /// Three members that share a limit, round-robin.
     fn three_members(&self, programs: &Programs, out: &mut Output) -> Result<()> {
         let (_up, members) = cluster(&programs.release, &programs.folder)?;
-        agree(&members, out)?;
         let addresses = members.iter().map(|it| format!("{}:8081", it.address));
         for member in &members {
             tool::run("taskset", &["-a", "-c", "-p", "0", &member.pid.to_string()])?;

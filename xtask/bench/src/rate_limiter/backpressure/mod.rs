@@ -49,8 +49,8 @@ pub struct Bench {
     #[arg(long, value_name = "RATE", conflicts_with_all = ["scenarios", "systems", "services"], value_parser = clap::value_parser!(u32).range(1..))]
     overhead: Option<u32>,
     /// Use the binaries in this folder instead of building them.
-    #[arg(long)]
-    binaries: Option<PathBuf>,
+    #[arg(long, alias = "binaries")]
+    bin_dir: Option<PathBuf>,
 }
 
 fn parse_service(text: &str) -> Result<(u64, usize)> {
@@ -70,9 +70,9 @@ fn runtime() -> Result<Runtime> {
 impl Bench {
     /// Runs the benchmark.
     pub fn run(&self, root: &Path, out: &mut Output) -> Result<()> {
-        let binaries = &self.binaries.clone().map_or_else(build_release, Ok)?;
+        let binaries = &self.bin_dir.clone().map_or_else(build_release, Ok)?;
         if let Some(rate) = self.overhead {
-            if self.binaries.is_none() {
+            if self.bin_dir.is_none() {
                 let build = "build --quiet --release --locked --workspace --example empty-ext-proc";
                 ensure!(
                     Profile::Release

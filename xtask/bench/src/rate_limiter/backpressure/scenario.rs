@@ -14,6 +14,7 @@ use rustix::process::Signal;
 
 use super::system::{Limiter, System, TOP};
 use crate::statistics::median;
+use crate::usage;
 
 /// The second at which the healthy load ends.
 const CALM: u32 = 15;
@@ -153,11 +154,22 @@ impl Run {
                 1
             },
         };
+        let mut pids: Vec<i32> = gateways.iter().map(|(envoy, _)| envoy.pid()).collect();
+        if let Some(limiter) = &limiter {
+            pids.extend(limiter.members.iter().map(|it| it.pid));
+        }
+        let cpu_before = usage::cpu(&pids)?;
         let (samples, seconds) = tokio::join!(
             load.run(),
             self.inject_and_observe(&service, limiter.as_ref())
         );
-        self.report(&samples, &seconds?)
+        // The CPU time of a killed member cannot be read.
+        let cpu = if self.scenario.has_member_fault() {
+            None
+        } else {
+            Some(usage::cpu(&pids)?.saturating_sub(cpu_before))
+        };
+        self.report(&samples, &seconds?, cpu)
     }
 
     async fn inject_and_observe(
@@ -226,7 +238,12 @@ impl Run {
         Ok(seconds)
     }
 
-    fn report(&self, samples: &[Sample], seconds: &[Observation]) -> Result<String> {
+    fn report(
+        &self,
+        samples: &[Sample],
+        seconds: &[Observation],
+        cpu: Option<Duration>,
+    ) -> Result<String> {
         let end = self.shape().0;
         let of = |range: Range<u32>, path| {
             Summary::of(samples, range.start.into()..range.end.into(), path)
@@ -299,6 +316,10 @@ impl Run {
         };
         if self.system == System::Ours {
             write!(report, "; {limits}")?;
+        }
+        if let Some(cpu) = cpu {
+            let cpu_us = cpu.as_secs_f64() * 1e6 / samples.len() as f64;
+            write!(report, "; {cpu_us:.0} us of CPU per request, with Envoy's")?;
         }
         for (second, seen) in (0..).zip(seconds).filter(|_| self.has_trace) {
             let (all, top) = (of(second..second + 1, ""), of(second..second + 1, TOP));
