@@ -67,7 +67,7 @@ impl World {
         }
         let input = Input::Request(id, request.clone());
         let quorum_id = self.quorum_id(region);
-        let sent_ms = self.unix_ms();
+        let min_clock_ms = self.min_clock_ms();
         let overwrites = request.operations().any(|it| {
             matches!(
                 it,
@@ -86,7 +86,7 @@ impl World {
                 quorum_id,
                 ticks: 0,
                 caught_up_id,
-                sent_ms,
+                min_clock_ms,
                 stable_tags,
             },
         );
@@ -221,10 +221,11 @@ impl World {
         if let Some((_, token)) = &mut state.session {
             *token = response.session.expect("a session's response has a token");
         }
-        let changed_expiry = self
-            .kind
-            .expiring
-            .record(&request.command, &response.outcomes);
+        let max_skewed_ms = self.max_skewed_ms();
+        let changed_expiry =
+            self.kind
+                .expiring
+                .record(&request.command, &response.outcomes, max_skewed_ms);
         // Random partitions rarely begin between a key's creation and its renewal.
         if changed_expiry && self.phase == Phase::Faults && self.kind.parameters.partitions {
             self.cut_off_region(*at);
@@ -248,11 +249,9 @@ impl World {
         operation.outcome = history::Outcome::Ok(end);
         if let Some(Outcome::Value(item)) = response.outcomes.first() {
             operation.read = Some(key.tags(item.as_ref()));
-            if let Some(expiry) = item.as_ref().and_then(|it| it.description.expires_at_ms)
-                && !self.kind.parameters.skew
-            {
+            if let Some(expiry) = item.as_ref().and_then(|it| it.description.expires_at_ms) {
                 assert!(
-                    expiry >= pending.sent_ms,
+                    expiry >= pending.min_clock_ms,
                     "expiry: operation {index} reads an expired key"
                 );
                 self.counters.add("reads of keys with an expiry");

@@ -23,11 +23,15 @@ enum Change {
     Sent,
     /// It took effect on a replica that had the first element.
     Applied,
+    /// The same, but a wrong clock had already passed the expiry, so the set may have been deleted.
+    AppliedLate,
 }
 
 struct ExpiringSet {
     name: Bytes,
     is_renewed: bool,
+    /// The expiry with which it was created.
+    first_expiry_ms: u64,
     change: Change,
 }
 
@@ -39,9 +43,8 @@ impl ExpiringSets {
     /// Draws the next request.
     pub fn draw(&mut self, now_ms: u64, rng: &mut Rng) -> Command {
         let short_ms = rng.u64(100..600);
-        let expire = |is_long| {
-            Operation::Expire(Some(now_ms + if is_long { LONG_TTL_MS } else { short_ms }))
-        };
+        let expiry_ms = |is_long: bool| now_ms + if is_long { LONG_TTL_MS } else { short_ms };
+        let expire = |is_long| Operation::Expire(Some(expiry_ms(is_long)));
         let add = |element| Operation::Add {
             data_type: None,
             elements: vec![text(element)],
@@ -52,6 +55,7 @@ impl ExpiringSets {
             self.0.push(ExpiringSet {
                 name,
                 is_renewed,
+                first_expiry_ms: expiry_ms(!is_renewed),
                 change: Change::Unsent,
             });
             return self.0[count].command(vec![add(FIRST), expire(!is_renewed)]);
@@ -72,13 +76,22 @@ impl ExpiringSets {
     }
 
     /// Notes a successful request, whichever key it has. Returns whether it changed an expiry.
-    pub fn record(&mut self, command: &Command, outcomes: &[Outcome]) -> bool {
+    pub fn record(
+        &mut self,
+        command: &Command,
+        outcomes: &[Outcome],
+        max_skewed_ms: Option<u64>,
+    ) -> bool {
         if let (Command::Key { key, .. }, [Outcome::Value(item), Outcome::Count(1)]) =
             (command, outcomes)
             && has_first(item.as_ref())
             && let Some(set) = self.0.iter_mut().find(|set| set.name == key)
         {
-            set.change = Change::Applied;
+            set.change = if max_skewed_ms.is_some_and(|it| it >= set.first_expiry_ms) {
+                Change::AppliedLate
+            } else {
+                Change::Applied
+            };
             return true;
         }
         false

@@ -61,7 +61,8 @@ impl World {
     pub(super) fn step_clock(&mut self, at: usize) {
         let max = if self.rng.bool() { 1000 } else { HOUR_MS };
         let offset = self.rng.i64(-max..=max);
-        let old = std::mem::replace(&mut self.kind.machines[at].clock_offset_ms, offset);
+        let old = self.kind.machines[at].clock_offset_ms;
+        self.set_clock_offset(at, offset);
         self.counters.add_if("clocks stepped back", offset < old);
         self.log(&[6, at as u64], || {
             format!("the clock of n-{at} is off by {offset} ms")

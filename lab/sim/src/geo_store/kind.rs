@@ -214,11 +214,10 @@ impl Kind for GeoStore {
         for at in 0..world.nodes.len() {
             world.check_repair_bytes(at);
             world.set_disk_full(at, false);
-            let machine = &mut world.kind.machines[at];
-            machine.crash_point = None;
+            world.kind.machines[at].crash_point = None;
             // Keys expire only once the clocks are right.
             if world.phase == Phase::Draining {
-                machine.clock_offset_ms = 0;
+                world.set_clock_offset(at, 0);
             }
         }
     }

@@ -178,9 +178,9 @@ impl World {
 
     /// A renewal keeps a key, and no concurrent write undoes a shortened expiry.
     fn check_expiries(&mut self, replicas: &[Vec<usize>]) {
-        let (parameters, now_ms) = (&self.kind.parameters, self.unix_ms());
-        // A clock that steps back can renew a deleted key, and so can a member on an old disk.
-        if parameters.skew || self.kind.has_old_disk {
+        let now_ms = self.unix_ms();
+        // A member on an old disk can renew a deleted key.
+        if self.kind.has_old_disk {
             return;
         }
         for (key, is_renewed) in self.kind.expiring.expected() {

@@ -177,8 +177,7 @@ impl Target for GeoStore {
         match *action {
             FaultAction::DiskFull => world.set_disk_full(at, is_on),
             FaultAction::ClockSkew { offset_ms } | FaultAction::ClockJump { offset_ms, .. } => {
-                world.kind.parameters.skew = true;
-                world.kind.machines[at].clock_offset_ms = if is_on { offset_ms } else { 0 };
+                world.set_clock_offset(at, if is_on { offset_ms } else { 0 });
             }
             _ => {}
         }

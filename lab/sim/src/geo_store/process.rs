@@ -16,12 +16,42 @@ impl World {
         self.nodes[0].clock.wall(self.now()).as_millis() as u64
     }
 
+    fn wall_clock_ms(&self, at: usize) -> u64 {
+        let offset = self.kind.machines[at].clock_offset_ms;
+        self.unix_ms().saturating_add_signed(offset)
+    }
+
+    /// The lowest current reading of the wall clocks.
+    pub(super) fn min_clock_ms(&self) -> u64 {
+        let readings = (0..self.nodes.len()).map(|at| self.wall_clock_ms(at));
+        readings.min().expect("a store has nodes")
+    }
+
+    /// The highest reading that a wall clock has ever had. `None` if all have always been right.
+    pub(super) fn max_skewed_ms(&self) -> Option<u64> {
+        let readings = (0..self.nodes.len()).map(|at| self.wall_clock_ms(at));
+        Some(readings.fold(self.kind.max_stepped_ms?, u64::max))
+    }
+
+    /// Steps a wall clock, and notes its readings for the checks of expiry.
+    pub(super) fn set_clock_offset(&mut self, at: usize, offset_ms: i64) {
+        if self.kind.machines[at].clock_offset_ms == offset_ms {
+            return;
+        }
+        let old_ms = self.wall_clock_ms(at);
+        self.kind.max_stepped_ms = self.kind.max_stepped_ms.max(Some(old_ms));
+        self.kind.machines[at].clock_offset_ms = offset_ms;
+        let new_ms = self.wall_clock_ms(at);
+        for pending in self.kind.pending.values_mut() {
+            pending.min_clock_ms = pending.min_clock_ms.min(new_ms);
+        }
+    }
+
     /// The readings of a node's clocks.
     pub(super) fn now_on(&self, at: usize) -> Now {
-        let offset = self.kind.machines[at].clock_offset_ms;
         Now {
             monotonic: self.clock(at),
-            unix_ms: self.unix_ms().saturating_add_signed(offset),
+            unix_ms: self.wall_clock_ms(at),
         }
     }
 

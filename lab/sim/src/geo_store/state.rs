@@ -48,6 +48,8 @@ pub struct GeoStore {
     pub(super) has_replaced_disk: bool,
     /// Whether a disk has been restored, or a region has left with its disks.
     pub(super) has_old_disk: bool,
+    /// The highest reading from which a wall clock was stepped. `None` until the first step.
+    pub(super) max_stepped_ms: Option<u64>,
     /// The largest size that any replica has had.
     pub(super) max_stored_bytes: u64,
     /// A node, and what a corruption will leave of its store.
@@ -123,8 +125,8 @@ pub struct Pending {
     pub quorum_id: Option<u64>,
     /// The number of ticks that its node has had since it arrived.
     pub ticks: u32,
-    /// The true time at which it was sent, in Unix milliseconds.
-    pub sent_ms: u64,
+    /// The lowest reading of any wall clock since it was sent, in Unix milliseconds.
+    pub min_clock_ms: u64,
     /// For an overwrite: the region's [`super::World::caught_up_id`] when it was sent.
     pub caught_up_id: Option<u64>,
     /// See [`World::stable_tags`], as of when it was sent.
@@ -253,6 +255,7 @@ impl GeoStore {
             entries: Entries::default(),
             has_replaced_disk: false,
             has_old_disk: false,
+            max_stepped_ms: None,
             corruption: None,
             repair: None,
             updates: vec![updates; partitions],
