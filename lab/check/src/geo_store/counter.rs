@@ -24,13 +24,20 @@ impl CounterAmounts {
 
     /// The increments that add up to `value`. `None` if there are none, as when one was applied or subtracted twice.
     #[must_use]
-    pub fn tags(self, mut value: i128) -> Option<Tags> {
+    pub fn tags(self, value: i128) -> Option<Tags> {
+        self.tags_with_repeats(value, &Tags::new())
+    }
+
+    /// Like [`Self::tags`], if some increments may have been applied twice.
+    #[must_use]
+    pub fn tags_with_repeats(self, mut value: i128, may_repeat: &Tags) -> Option<Tags> {
         let mut tags = Tags::new();
         for tag in 0..MAX_INCREMENTS {
             let digit = value.rem_euclid(4);
             match digit {
                 0 => {}
                 1 => tags.extend([tag]),
+                2 if may_repeat.contains(&tag) => tags.extend([tag]),
                 _ => return None,
             }
             value = (value - digit) / i128::from(self.base());

@@ -49,8 +49,9 @@ impl World {
             return self.schedule_client(client);
         }
         self.counters.add_if("increments retried", retry.is_some());
+        let retried = retry.as_ref().map(|(_, index)| *index);
         let (mut request, index) = match retry {
-            Some(request) => (request, None),
+            Some((request, _)) => (request, None),
             None => self.draw_request(client),
         };
         let session = self.kind.clients[client].session.as_ref();
@@ -58,6 +59,7 @@ impl World {
             .filter(|_| !matches!(request.command, Command::Redis(_)))
             .map(|(_, token)| token.clone());
         let id = self.kind.next_number();
+        self.kind.sent_retries.extend(retried.map(|it| (id, it)));
         self.log(&[1, id, at as u64], || {
             format!("client {client} -> n-{at}: request {id}, operation {index:?}: {request:?}")
         });
@@ -196,6 +198,9 @@ impl World {
         let pending = self.kind.pending.remove(&id).filter(|it| it.at == at);
         let pending =
             pending.unwrap_or_else(|| panic!("n-{at} responds to {id}, which is not pending"));
+        if !matches!(result, Err(Error::Timeout(_))) {
+            self.kind.sent_retries.remove(&id);
+        }
         match result {
             Ok(response) => self.on_success(&pending, response),
             Err(error) => self.on_error(&pending, &error),
@@ -225,7 +230,12 @@ impl World {
         let changed_expiry =
             self.kind
                 .expiring
-                .record(&request.command, &response.outcomes, max_skewed_ms);
+                .record(&request.command, &response.outcomes, max_skewed_ms, || {
+                    self.kind.updates.iter().map(|it| it.all.clone()).collect()
+                });
+        if changed_expiry && self.is_unlisted(*at) {
+            self.kind.exempt_expiries();
+        }
         // Random partitions rarely begin between a key's creation and its renewal.
         if changed_expiry && self.phase == Phase::Faults && self.kind.parameters.partitions {
             self.cut_off_region(*at);
@@ -290,32 +300,10 @@ impl World {
         if request.is_write() && self.rng.u8(..3) == 0 {
             self.kind.clients[*client].reads_back = Some(operation.key as usize);
         }
-        let only_grows = key.only_grows();
-        let has_quorum = operation.write_quorum.is_some();
         if quorum_id.is_some() {
             self.check_durability(region, index, request.write);
         }
-        // A retry counts once if it is certain to see the first attempt: through the session, or through a quorum.
-        let parameters = &self.kind.parameters;
-        let is_visible =
-            request.session.is_some() || has_quorum && !parameters.scaling && !parameters.removals;
-        let is_idempotent = |it: &Operation| {
-            matches!(
-                it,
-                Operation::Increment {
-                    idempotency_key: Some(_),
-                    ..
-                }
-            )
-        };
-        if is_visible
-            && only_grows
-            && !parameters.lost_disks
-            && !parameters.old_disks
-            && request.operations().any(is_idempotent)
-        {
-            self.kind.clients[*client].retry = Some(request.clone());
-        }
+        self.kind.schedule_retry(*client, index, request);
     }
 
     fn on_error(&mut self, pending: &Pending, error: &Error) {

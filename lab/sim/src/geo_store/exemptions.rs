@@ -6,9 +6,35 @@
 
 use quorate_geo_store_core::causal::{Dot, Partition};
 
-use super::state::World;
+use super::state::{GeoStore, World};
+
+impl GeoStore {
+    /// A key is deleted once the listed replicas confirm that they have no renewal. That misses one
+    /// which a restored disk has forgotten, or which an unlisted region has.
+    pub(super) fn exempt_expiries(&mut self) {
+        self.expiring.exempt_unstable(|versions| {
+            let mut partitions = self.updates.iter().zip(versions);
+            partitions.all(|(updates, version)| updates.stable.dominates(version))
+        });
+    }
+}
 
 impl World {
+    /// Whether a node's region has no members in a topology that some member has or has yet to load.
+    pub(super) fn is_unlisted(&self, at: usize) -> bool {
+        let region = self.kind.parameters.region_of(at);
+        let nodes = self.nodes.iter().zip(&self.kind.machines);
+        let loaded = nodes
+            .filter(|(node, _)| node.is_wanted)
+            .map(|(node, machine)| {
+                node.process
+                    .as_ref()
+                    .map_or(machine.revision, |it| it.revision)
+            });
+        let mut revisions = self.kind.revisions.iter().skip(loaded.min().unwrap_or(0));
+        revisions.any(|rings| rings[region].is_none_or(|it| it.members == 0))
+    }
+
     /// Notes the partitions that a process recovers without another replica. Runs at every tick.
     pub(super) fn record_recovery(&mut self, at: usize) {
         let Some(process) = &self.nodes[at].process else {
@@ -48,6 +74,10 @@ impl World {
     /// Exempts a region's pending operations on the partitions that one of its members has recovered alone.
     pub(super) fn exempt_sessions(&mut self, region: usize) {
         let nodes = self.kind.parameters.nodes_of(region);
+        let mut running = self.nodes[nodes.clone()].iter().flat_map(|it| &it.process);
+        if running.any(|it| !it.recovered_alone.is_empty()) {
+            self.kind.exempt_retries(true);
+        }
         let pending = self
             .kind
             .pending

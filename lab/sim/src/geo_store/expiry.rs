@@ -7,6 +7,7 @@
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_geo_store_core::api::{Command, Item, Operation, Outcome, Value};
+use quorate_geo_store_core::causal::VersionVector;
 
 use super::keys::{get, key_name, step, text};
 
@@ -33,6 +34,9 @@ struct ExpiringSet {
     /// The expiry with which it was created.
     first_expiry_ms: u64,
     change: Change,
+    /// The updates of each partition when the change was acknowledged.
+    changed_at: Option<Vec<VersionVector>>,
+    is_exempt: bool,
 }
 
 /// The sets of one run.
@@ -57,6 +61,8 @@ impl ExpiringSets {
                 is_renewed,
                 first_expiry_ms: expiry_ms(!is_renewed),
                 change: Change::Unsent,
+                changed_at: None,
+                is_exempt: false,
             });
             return self.0[count].command(vec![add(FIRST), expire(!is_renewed)]);
         }
@@ -81,6 +87,7 @@ impl ExpiringSets {
         command: &Command,
         outcomes: &[Outcome],
         max_skewed_ms: Option<u64>,
+        versions: impl FnOnce() -> Vec<VersionVector>,
     ) -> bool {
         if let (Command::Key { key, .. }, [Outcome::Value(item), Outcome::Count(1)]) =
             (command, outcomes)
@@ -92,14 +99,25 @@ impl ExpiringSets {
             } else {
                 Change::Applied
             };
+            set.changed_at = Some(versions());
             return true;
         }
         false
     }
 
+    /// Gives up on the existing sets whose change has not reached every replica.
+    pub fn exempt_unstable(&mut self, is_stable: impl Fn(&[VersionVector]) -> bool) {
+        for set in &mut self.0 {
+            set.is_exempt |= !set.changed_at.as_deref().is_some_and(&is_stable);
+        }
+    }
+
     /// The sets with a known outcome, and whether each must keep its first element.
     pub fn expected(&self) -> Vec<(Bytes, bool)> {
-        let applied = self.0.iter().filter(|set| set.change == Change::Applied);
+        let applied = self
+            .0
+            .iter()
+            .filter(|set| set.change == Change::Applied && !set.is_exempt);
         applied
             .map(|set| (set.name.clone(), set.is_renewed))
             .collect()

@@ -107,6 +107,7 @@ impl World {
                 self.counters.add("old disks restored");
                 self.kind.has_old_disk = true;
                 let disk = backup.backup();
+                self.kind.exempt_expiries();
                 self.replace_disk(at, disk);
             }
             None => {
@@ -132,6 +133,7 @@ impl World {
         self.kind.has_replaced_disk = true;
         self.record_losses();
         self.kind.note_lost_disk();
+        self.kind.exempt_retries(true);
         self.restart_later(at);
     }
 

@@ -28,6 +28,8 @@ pub const UNTYPED_KEYS: [&str; 2] = ["any-0", "{any-0}-1"];
 /// A key whose operations are in the history.
 pub struct Key {
     pub name: Bytes,
+    /// The increments whose retry may have counted too.
+    pub may_repeat: Tags,
     /// The path and type of each field. The fields of a JSON register share their path.
     fields: Vec<(Vec<Bytes>, DataType)>,
     has_removals: bool,
@@ -59,6 +61,7 @@ impl Key {
         unused.truncate(rng.usize(4..=unused.len()));
         Key {
             name: key_name("key", number),
+            may_repeat: Tags::new(),
             fields,
             has_removals: rng.u8(..3) > 0,
             has_expiry: rng.u8(..8) == 0,
@@ -163,7 +166,7 @@ impl Key {
             |value: &Bytes| serde_json::from_slice::<Tag>(value).expect("clients write numbers");
         match &item.value {
             Value::Counter(value) => {
-                let tags = amounts(data_type).tags(*value);
+                let tags = amounts(data_type).tags_with_repeats(*value, &self.may_repeat);
                 tags.unwrap_or_else(|| {
                     panic!("counter: {name:?} is {value}, which is no sum of distinct increments")
                 })

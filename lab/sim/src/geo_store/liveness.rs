@@ -179,10 +179,6 @@ impl World {
     /// A renewal keeps a key, and no concurrent write undoes a shortened expiry.
     fn check_expiries(&mut self, replicas: &[Vec<usize>]) {
         let now_ms = self.unix_ms();
-        // A member on an old disk can renew a deleted key.
-        if self.kind.has_old_disk {
-            return;
-        }
         for (key, is_renewed) in self.kind.expiring.expected() {
             let command = Command::Key {
                 key: key.clone(),

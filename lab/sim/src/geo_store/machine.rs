@@ -9,6 +9,8 @@ pub struct Disk {
     pub store: MapStore,
     /// The version vector of each partition, as of the last fsync.
     pub versions: Vec<VersionVector>,
+    /// Whether its member has seen the migration to hash tags complete.
+    pub is_migrated: bool,
 }
 
 impl Disk {
@@ -17,6 +19,7 @@ impl Disk {
         Disk {
             store: MapStore::default(),
             versions: vec![VersionVector::default(); partitions],
+            is_migrated: false,
         }
     }
 
@@ -39,6 +42,7 @@ impl Disk {
         let backup = Disk {
             store: MapStore::default(),
             versions: self.versions.clone(),
+            is_migrated: self.is_migrated,
         };
         backup.commit(batch);
         backup

@@ -4,6 +4,7 @@
 use quorate_geo_store_core::api::Command;
 use quorate_geo_store_core::node::PartitionSet;
 
+use super::machine::Disk;
 use super::state::{GeoStore, World};
 
 impl GeoStore {
@@ -19,13 +20,20 @@ impl GeoStore {
         let layout = self.parameters.layout;
         let source = usize::from(layout.locate(command, PartitionSet::default()).0);
         let partition = self.final_partition(command);
-        // A member that returns with an old disk may serve the key from its source again.
-        let has_old_disks = self.parameters.old_disks || self.parameters.removals;
-        if partition == source || self.migration.is_complete && !has_old_disks {
+        if partition == source || self.migration.is_complete && !self.has_unmigrated_disk() {
             return partition;
         }
         self.migration.early.push(self.history.len());
         source
+    }
+
+    /// Whether a member can return with an old disk, and serve a key from its source again.
+    fn has_unmigrated_disk(&self) -> bool {
+        let is_old =
+            |disk: &Disk| !disk.is_migrated && disk.versions.iter().any(|it| !it.is_empty());
+        self.machines.iter().any(|machine| {
+            machine.backups.iter().any(is_old) || self.has_old_disk && is_old(&machine.disk)
+        })
     }
 
     /// Whether the updates of an operation may be in another partition than it has noted.
@@ -67,16 +75,17 @@ impl World {
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
-        if self.kind.migration.is_complete
+        if self.kind.machines[at].disk.is_migrated
             || process.node.replica().moved() == PartitionSet::default()
         {
             return;
         }
         self.kind.migration.has_started = true;
-        if self
+        let is_migrated = self
             .status(at)
-            .is_some_and(|it| it.unmigrated_partitions == 0)
-        {
+            .is_some_and(|it| it.unmigrated_partitions == 0);
+        self.kind.machines[at].disk.is_migrated = is_migrated;
+        if is_migrated && !self.kind.migration.is_complete {
             self.kind.migration.is_complete = true;
             self.counters.add("migrations to hash tags");
             let early = self.kind.migration.early.len();

@@ -10,6 +10,7 @@
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
 //! | `entries`, `stability` | version vectors, pruning and handoffs against the disks |
 //! | `expiry` | keys whose expiry is renewed or shortened during writes |
+//! | `retries` | increments that are sent twice |
 //! | `migration` | keys with hash tags, and their move |
 //! | `liveness` | convergence after the faults end |
 //! | `repair` | the repair of a corrupt store |
@@ -31,6 +32,7 @@ mod plan;
 mod process;
 mod redis;
 mod repair;
+mod retries;
 mod stability;
 mod state;
 #[cfg(test)]

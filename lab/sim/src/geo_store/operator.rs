@@ -183,7 +183,11 @@ impl World {
         });
         let mut rings = self.kind.revisions[revision - 1].clone();
         rings[region] = ring;
-        self.kind.has_old_disk |= ring.is_none_or(|it| it.members == 0);
+        if ring.is_none_or(|it| it.members == 0) {
+            self.kind.has_old_disk = true;
+            self.kind.exempt_expiries();
+        }
+        self.kind.exempt_retries(false);
         self.kind.revisions.push(rings);
         self.kind.regions[region].changed_in = revision;
         self.kind.regions[region].is_settled = false;

@@ -38,6 +38,8 @@ pub struct GeoStore {
     pub(super) active_keys: Vec<usize>,
     /// The requests without a response.
     pub(super) pending: BTreeMap<RequestId, Pending>,
+    /// The retries that may still take effect, each with the index of its first attempt.
+    pub(super) sent_retries: BTreeMap<RequestId, usize>,
     pub(super) history: Vec<Operation>,
     /// For each operation, its partition and the part of [`Updates::dots`] that was created while it ran.
     pub(super) dots_of: Vec<(usize, Range<usize>)>,
@@ -106,8 +108,9 @@ pub struct Client {
     pub region: usize,
     /// The session's ID and token.
     pub session: Option<(u64, Dependencies)>,
-    /// An acknowledged increment that it sends again, as if the response had been lost.
-    pub retry: Option<Request>,
+    /// An acknowledged increment that it sends again, as if the response had been lost, with
+    /// its index in the history.
+    pub retry: Option<(Request, usize)>,
     /// The key that it has just written, and reads next.
     pub reads_back: Option<usize>,
     /// Its successful requests in the current phase.
@@ -246,6 +249,7 @@ impl GeoStore {
             active_keys: (0..parameters.active_keys).collect(),
             pending: BTreeMap::new(),
             plan_sessions: BTreeMap::new(),
+            sent_retries: BTreeMap::new(),
             history: Vec::new(),
             expiring: ExpiringSets::default(),
             redis_tags: RedisTags::default(),
