@@ -38,6 +38,11 @@ pub trait FileSystem: Send + Sync + 'static {
 pub trait File: Send {
     /// Reads at an offset; the number of bytes read is smaller than requested only at the end of the file.
     fn read_at(&self, offset: u64, buf: &mut [u8]) -> io::Result<usize>;
+    /// Like [`Self::read_at`], into a new buffer. A real file does not zero the buffer first, which
+    /// costs almost as much as a read from the page cache.
+    fn read_vec(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        read_zeroed(self, offset, len)
+    }
     /// Writes all of `data` at an offset.
     fn write_at(&mut self, offset: u64, data: &[u8]) -> io::Result<()>;
     /// Makes everything written so far durable (data and length: fdatasync).
@@ -50,6 +55,18 @@ pub trait File: Send {
     }
     /// Truncates the file, or extends it with zeros.
     fn set_len(&mut self, len: u64) -> io::Result<()>;
+}
+
+/// Implements [`File::read_vec`] with [`File::read_at`].
+pub(crate) fn read_zeroed(
+    file: &(impl File + ?Sized),
+    offset: u64,
+    len: usize,
+) -> io::Result<Vec<u8>> {
+    let mut buf = vec![0; len];
+    let read = file.read_at(offset, &mut buf)?;
+    buf.truncate(read);
+    Ok(buf)
 }
 
 /// A shared disk.

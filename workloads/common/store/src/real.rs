@@ -7,7 +7,7 @@ use std::path::{Component, Path, PathBuf};
 use std::sync::Arc;
 use std::time::Instant;
 
-use crate::fs::{File, FileSystem};
+use crate::fs::{File, FileSystem, read_zeroed};
 use crate::read_throttle::{ReadThrottle, WriteActivity};
 
 /// A file system rooted at a directory.
@@ -203,6 +203,24 @@ impl File for RealFile {
         }
     }
 
+    fn read_vec(&self, offset: u64, len: usize) -> io::Result<Vec<u8>> {
+        if self.is_throttled {
+            return read_zeroed(self, offset, len);
+        }
+        let mut buf: Vec<u8> = Vec::with_capacity(len);
+        while buf.len() < len {
+            let at = offset + buf.len() as u64;
+            match rustix::io::pread(&self.file, rustix::buffer::spare_capacity(&mut buf), at) {
+                Ok(0) => break,
+                Ok(_) | Err(rustix::io::Errno::INTR) => {}
+                Err(error) => return Err(error.into()),
+            }
+        }
+        // The capacity may be larger than requested.
+        buf.truncate(len);
+        Ok(buf)
+    }
+
     fn write_at(&mut self, offset: u64, data: &[u8]) -> io::Result<()> {
         self.writes.record(data.len(), Instant::now());
         self.file.write_all_at(data, offset)
@@ -252,21 +270,22 @@ mod tests {
     }
 
     #[test]
-    fn a_throttled_read_returns_every_byte_up_to_the_end_of_the_file() {
+    fn a_read_returns_every_byte_up_to_the_end_of_the_file() {
         let (folder, path) = (tempfile::tempdir().unwrap(), Path::new("a"));
         let disk = RealFs::open(folder.path()).unwrap();
         let data: Vec<_> = (0..500_000).map(|at| (at % 251) as u8).collect();
         let before = Instant::now();
         disk.create(path).unwrap().write_at(0, &data).unwrap();
         assert!(disk.writes.is_recent(before));
-        let file = disk.open_throttled(path).unwrap();
+        let files = [disk.open(path).unwrap(), disk.open_throttled(path).unwrap()];
         for (offset, length) in [(0, 0), (7, 300_000), (1, 600_000), (500_000, 1)] {
-            let mut buf = vec![0; length];
-            let read = file.read_at(offset as u64, &mut buf).unwrap();
-            assert!(
-                buf[..read] == data[offset..data.len().min(offset + length)],
-                "{length} bytes at {offset}"
-            );
+            for file in &files {
+                let read = file.read_vec(offset as u64, length).unwrap();
+                assert!(
+                    read[..] == data[offset..data.len().min(offset + length)],
+                    "{length} bytes at {offset}"
+                );
+            }
         }
     }
 

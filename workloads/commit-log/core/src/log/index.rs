@@ -49,6 +49,11 @@ impl Index {
         self.last(|mark| mark.offset <= offset)
     }
 
+    /// The last entry at or before a byte position.
+    pub fn before_position(&self, position: u64) -> Option<&IndexEntry> {
+        self.last(|mark| mark.position as u64 <= position)
+    }
+
     /// The last entry before which all records are older than `time`.
     pub fn before_time(&self, time: Millis) -> Option<&IndexEntry> {
         self.last(|mark| mark.max_timestamp_before < time)

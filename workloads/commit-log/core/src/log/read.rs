@@ -13,6 +13,9 @@ use super::{Log, LogReader, MAX_DECOMPRESSED_BYTES, corrupt};
 use crate::planted::planted;
 use crate::{Millis, Offset};
 
+/// A smaller read would lose too much of its size by ending at an index entry.
+const MIN_ALIGNED_BYTES: u64 = 4 * INDEX_INTERVAL_BYTES;
+
 /// The result of a timestamp lookup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimestampAndOffset {
@@ -45,7 +48,7 @@ impl LogReader<'_> {
         };
         let path = segment::path(self.dir, segment.base);
         let (mut position, mut expected) = (mark.position as u64, mark.offset);
-        let room = INDEX_INTERVAL_BYTES as usize + max_bytes.max(BatchHeader::BYTES);
+        let room = read_length(segment, position, max_bytes);
         let mut bytes = self.bytes_at(segment, position, room)?;
         let mut begin = 0;
         // Walk the headers to the batch that contains the offset. Consecutive offsets validate them.
@@ -120,11 +123,11 @@ impl LogReader<'_> {
 
     fn bytes_at(&self, segment: &Segment, at: u64, max_bytes: usize) -> Result<Vec<u8>, LogError> {
         let length = (segment.bytes - at).min(max_bytes as u64);
-        let mut bytes = vec![0; length as usize];
-        let read = self.with_file(segment, |file| file.read_at(at, &mut bytes))?;
-        if read < bytes.len() {
+        let bytes = self.with_file(segment, |file| file.read_vec(at, length as usize))?;
+        let read = bytes.len() as u64;
+        if read < length {
             let path = segment::path(self.dir, segment.base);
-            return Err(corrupt(&path, at + read as u64, "unexpected end of file"));
+            return Err(corrupt(&path, at + read, "unexpected end of file"));
         }
         Ok(bytes)
     }
@@ -177,6 +180,19 @@ impl Log {
         }
         Ok(None)
     }
+}
+
+/// How many bytes to read from the index entry at `position`. A large read ends at another entry.
+/// It then holds no partial batch, and the next read has no batches to skip.
+fn read_length(segment: &Segment, position: u64, max_bytes: usize) -> usize {
+    let unaligned = INDEX_INTERVAL_BYTES as usize + max_bytes.max(BatchHeader::BYTES);
+    if segment.bytes - position <= unaligned as u64 {
+        return unaligned;
+    }
+    let last = segment.index.before_position(position + max_bytes as u64);
+    last.map(|mark| mark.position as u64 - position)
+        .filter(|aligned| *aligned >= MIN_ALIGNED_BYTES)
+        .map_or(unaligned, |aligned| aligned as usize)
 }
 
 /// The first record of a batch that is not older than `time`, nor before `start`.

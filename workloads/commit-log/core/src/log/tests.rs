@@ -111,6 +111,20 @@ fn every_read_is_contiguous_from_the_requested_offset() {
 }
 
 #[test]
+fn a_large_read_ends_at_an_index_entry() {
+    let mut log = create(&MemFs::default(), 1 << 30);
+    // Every seventh batch has an index entry, and 39 fit in a read.
+    for _ in 0..100 {
+        append(&mut log, 1, 10_000).unwrap();
+    }
+    for (from, end) in [(0, 35), (3, 35), (35, 70), (70, 100)] {
+        let read = log.reader().read(from, 100, 400_000, false).unwrap();
+        let expected: Vec<_> = (from..end).map(|offset| (offset, offset)).collect();
+        assert_eq!(batches(&read), expected);
+    }
+}
+
+#[test]
 fn a_crash_keeps_flushed_records_and_no_partial_batch() {
     let mut cut = 0;
     for seed in 0..300 {
