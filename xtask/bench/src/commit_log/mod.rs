@@ -31,6 +31,12 @@ pub struct Bench {
     /// Percentage of each scenario's records to send.
     #[arg(long, default_value_t = 100)]
     percent: u64,
+    /// Percentage of the 3 GB of a replayed topic to write.
+    #[arg(long, default_value_t = 100)]
+    replay_percent: u64,
+    /// Skip the scenarios whose names contain one of these words.
+    #[arg(long, value_delimiter = ',')]
+    skip: Vec<String>,
     /// Run only these suites.
     #[arg(long, value_delimiter = ',', value_parser = SUITES.map(|(name, _)| name))]
     suites: Vec<String>,
@@ -122,6 +128,10 @@ impl Bench {
         for (number, scenario) in scenarios.iter().enumerate() {
             // A consumer scenario reads the topic that was produced last.
             let number = number - usize::from(scenario.settings.is_none());
+            let is_skipped = |name: &str| self.skip.iter().any(|word| name.contains(word.as_str()));
+            if is_skipped(scenario.name) || is_skipped(scenarios[number].name) {
+                continue;
+            }
             let topic = |row: &Row<'_>| format!("bench-{number}-{}", row.syncs);
             let rows: Vec<_> = rows
                 .iter()
@@ -138,7 +148,12 @@ impl Bench {
                     ))?;
                 }
                 if let Some(partitions) = scenario.replay.filter(|_| row.syncs) {
-                    replay::prepare(clients, &row.system.address, partitions)?;
+                    replay::prepare(
+                        clients,
+                        &row.system.address,
+                        partitions,
+                        self.replay_percent,
+                    )?;
                 }
             }
             let mut rounds: Vec<Vec<_>> = rows.iter().map(|_| Vec::new()).collect();
@@ -173,7 +188,7 @@ impl Bench {
                     millis.unwrap_or_else(|| "-".to_owned())
                 });
                 out.line(&format!(
-                    "{:<22} {:<15} {:>10.0} {p50:>7} {p99:>7} {p999:>9} {:>11.2} {:>9.2} {:>7.0}{note}",
+                    "{:<22} {:<15} {:>10.0} {p50:>7} {p99:>7} {p999:>9} {:>11.3} {:>9.2} {:>7.0}{note}",
                     scenario.name,
                     row.name,
                     median(found.iter().map(|(one, _)| one.per_second)),

@@ -21,8 +21,8 @@ fn topic(partitions: i64) -> String {
     format!("cold-{partitions}")
 }
 
-/// Writes the topic.
-pub fn prepare(clients: &Clients, address: &str, partitions: i64) -> Result<()> {
+/// Writes this percentage of the topic.
+pub fn prepare(clients: &Clients, address: &str, partitions: i64, percent: u64) -> Result<()> {
     let scenario = Scenario {
         partitions,
         settings: Some(&["sticky.partitioning.linger.ms=0"]),
@@ -30,7 +30,12 @@ pub fn prepare(clients: &Clients, address: &str, partitions: i64) -> Result<()> 
     };
     clients.create(&scenario, address, &topic(partitions), true)?;
     clients
-        .run(&scenario, address, &topic(partitions), RECORDS)
+        .run(
+            &scenario,
+            address,
+            &topic(partitions),
+            RECORDS * percent / 100,
+        )
         .map(drop)
 }
 
@@ -53,7 +58,7 @@ pub fn beside(
     let output = consumer.wait_with_output()?;
     ensure!(
         output.status.success(),
-        "the replay ended before the producer; if it ran out of records, lower --percent"
+        "the replay ended before the producer; if it ran out of records, lower --percent or raise --replay-percent"
     );
     let records = String::from_utf8(output.stdout)?.trim().parse()?;
     Ok(Measurement {
