@@ -102,12 +102,17 @@ pub struct ConsumerRead {
     waiting: DelayedFetch,
     plan: FetchPlan,
     logs: BTreeMap<PartitionId, LogSnapshot>,
+    pub is_throttled: bool,
 }
 
 impl ConsumerRead {
     pub fn run(&mut self) {
-        self.plan
-            .read(|id| self.logs.get(&id).map(LogSnapshot::throttled_reader));
+        let reader: fn(&LogSnapshot) -> LogReader<'_> = if self.is_throttled {
+            LogSnapshot::throttled_reader
+        } else {
+            LogSnapshot::reader
+        };
+        self.plan.read(|id| self.logs.get(&id).map(reader));
     }
 }
 
@@ -190,6 +195,7 @@ impl ReplicaManager {
             .filter_map(|read| Some((read.id, self.log(read.id)?.snapshot())));
         Some(ConsumerRead {
             logs: logs.collect(),
+            is_throttled: false,
             waiting,
             plan,
         })

@@ -14,6 +14,18 @@ enum Read {
 }
 
 impl ReadJob {
+    /// Whether it reads for a consumer, and not for a follower.
+    pub fn is_for_consumer(&self) -> bool {
+        matches!(self.0, Read::Consumer(_))
+    }
+
+    /// Makes a consumer's read give way to writes. Followers are exempt: the ISR waits for them.
+    pub fn throttle(&mut self) {
+        if let Read::Consumer(read) = &mut self.0 {
+            read.is_throttled = true;
+        }
+    }
+
     /// Reads and verifies the batches. Blocks.
     pub fn run(&mut self) {
         match &mut self.0 {

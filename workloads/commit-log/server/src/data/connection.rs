@@ -8,10 +8,11 @@ use bytes::{Buf, Bytes, BytesMut};
 use quorate_commit_log_core::{BadRequest, Broker, ClientId};
 use quorate_server_base::conn::Conn;
 use quorate_server_base::write_timeout::WriteTimeout;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, ReadHalf, WriteHalf};
+use tokio::io::{AsyncReadExt, ReadHalf, WriteHalf};
 use tokio_util::sync::CancellationToken;
 
 use super::now;
+use super::response_writer::write_chunks;
 use super::shard::{Outbox, Shard};
 
 /// A client that reads nothing for this long is disconnected.
@@ -38,11 +39,6 @@ const IDLE_BUFFER_BYTES: usize = 1 << 10;
 const MIN_READ_BYTES: usize = 64 << 10;
 /// The next growth, which fits a producer's full batch. Each growth copies the buffer.
 const FULL_BATCH_BYTES: usize = 1 << 20;
-/// Chunks up to this size are coalesced into one write.
-const COALESCE_BYTES: usize = 16 << 10;
-/// Other connections run after each write of this size. A fast consumer's socket never blocks, so it would hold the event loop for
-/// its whole response.
-const YIELD_BYTES: usize = 256 << 10;
 
 /// Serves a client until either side ends the connection.
 pub async fn serve(
@@ -177,33 +173,9 @@ fn take_frame(input: &mut BytesMut, max_bytes: usize) -> io::Result<Result<Bytes
 }
 
 async fn send(mut writer: WriteHalf<WriteTimeout<Conn>>, outbox: &Outbox) -> io::Result<()> {
-    let mut small = Vec::new();
     loop {
         outbox.filled.notified().await;
-        let (mut bytes, mut since_yield) = (0, 0);
-        for chunk in outbox.take().into_iter().flatten() {
-            bytes += chunk.len();
-            if chunk.len() <= COALESCE_BYTES {
-                small.extend_from_slice(&chunk);
-            }
-            if chunk.len() > COALESCE_BYTES || small.len() > COALESCE_BYTES {
-                writer.write_all(&small).await?;
-                small.clear();
-            }
-            if chunk.len() > COALESCE_BYTES {
-                for part in chunk.chunks(YIELD_BYTES) {
-                    if since_yield >= YIELD_BYTES {
-                        since_yield = 0;
-                        tokio::task::yield_now().await;
-                    }
-                    writer.write_all(part).await?;
-                    since_yield += part.len();
-                }
-            }
-        }
-        writer.write_all(&small).await?;
-        writer.flush().await?;
-        small = Vec::new();
-        outbox.sent(bytes);
+        let chunks = outbox.take().into_iter().flatten();
+        outbox.sent(write_chunks(&mut writer, chunks).await?);
     }
 }

@@ -10,6 +10,7 @@ use quorate_commit_log_core::Flushes;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::now;
 use super::shard::Shard;
 
 /// Parallel fsyncs per round. The file system commits them in one journal write.
@@ -45,7 +46,7 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
 }
 
 async fn round(shard: Rc<RefCell<Shard>>, flushes: Flushes) -> io::Result<()> {
-    let _timer = shard.borrow().metrics.flush_seconds.start_timer();
+    let timer = shard.borrow().metrics.flush_seconds.start_timer();
     let (mut workers, count) = (JoinSet::new(), flushes.len().min(PARALLELISM));
     let queue = Arc::new(Mutex::new(flushes));
     let (done, results) = mpsc::channel();
@@ -66,5 +67,10 @@ async fn round(shard: Rc<RefCell<Shard>>, flushes: Flushes) -> io::Result<()> {
         timeout(SLOW_ROUND, all).await.unwrap_or(Ok(()))?;
         shard.borrow_mut().end_flush(results.try_iter().collect());
     }
+    let elapsed = Duration::from_secs_f64(timer.stop_and_record());
+    shard
+        .borrow_mut()
+        .replay_throttle
+        .record_flush(elapsed, now());
     Ok(())
 }

@@ -26,6 +26,8 @@ pub struct Metrics {
     pub authentication_failures: IntCounter,
     /// Requests after which a quota muted the connection.
     pub throttled: IntCounter,
+    /// Consumers' cold reads that gave way to producers.
+    pub throttled_reads: IntCounter,
     /// Connections beyond the limit.
     pub refused: IntCounter,
     /// Stalled connections that were closed to free memory.
@@ -100,6 +102,10 @@ impl Metrics {
             throttled: add.counter(
                 "throttled_requests_total",
                 "Requests that exceeded a byte-rate quota",
+            )?,
+            throttled_reads: add.counter(
+                "throttled_reads_total",
+                "Fetches of old data that were throttled because such reads delayed fsyncs",
             )?,
             refused: add.counter(
                 "refused_connections_total",

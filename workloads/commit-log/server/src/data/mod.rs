@@ -11,6 +11,8 @@ mod offset_metrics;
 mod peers;
 mod principal;
 mod read;
+mod replay_throttle;
+mod response_writer;
 mod scrub;
 mod shard;
 #[cfg(test)]

@@ -17,6 +17,7 @@ use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
 use super::memory_budget::{MemoryBudget, Reservation};
+use super::replay_throttle::ReplayThrottle;
 use super::transport::Transport;
 use super::{Metrics, Report, now};
 
@@ -92,6 +93,7 @@ pub struct Shard {
     pub read_started: Rc<Notify>,
     pub new_reads: Vec<ReadJob>,
     reads_in_flight: usize,
+    pub replay_throttle: ReplayThrottle,
     /// Wakes the tick task before its deadline.
     pub wake_tick: Rc<Notify>,
     /// When the next tick is due.
@@ -114,6 +116,7 @@ impl Shard {
             read_started: Rc::default(),
             new_reads: Vec::new(),
             reads_in_flight: 0,
+            replay_throttle: ReplayThrottle::default(),
             wake_tick: Rc::default(),
             next_tick: 0,
             reported: 0,
@@ -345,8 +348,12 @@ impl Shard {
         self.metrics
             .record_produces(&self.broker.take_produce_outcomes(), now());
         while self.reads_in_flight < MAX_READS
-            && let Some(job) = self.broker.begin_read(now())
+            && let Some(mut job) = self.broker.begin_read(now())
         {
+            if job.is_for_consumer() && self.replay_throttle.begin_read(now()) {
+                job.throttle();
+                self.metrics.throttled_reads.inc();
+            }
             self.reads_in_flight += 1;
             self.new_reads.push(job);
             self.read_started.notify_one();
