@@ -6,7 +6,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use quorate_commit_log_core::log::Log;
-use quorate_commit_log_core::{Offset, PartitionId};
+use quorate_commit_log_core::{Millis, Offset, PartitionId};
 use quorate_kafka::apis::AbortedTransaction;
 use quorate_kafka::{AbortedFilter, Batch, BatchHeader, Marker, NO_PRODUCER};
 
@@ -28,6 +28,8 @@ pub struct CommittedLog {
     pub deletable_below: Offset,
     /// The highest low watermark that DeleteRecords has acknowledged.
     pub deleted_below: Offset,
+    /// A tombstone from before this time may have a delete horizon from another clock.
+    pub clock_changed_at: Time,
     /// The offsets of each open transaction, by producer id.
     pub open: BTreeMap<i64, Vec<Offset>>,
     /// The epoch and the next sequence number of each producer.
@@ -40,6 +42,8 @@ pub struct Entry {
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
     pub committed_at: Time,
+    /// The highest timestamp of its batch.
+    pub timestamp: Millis,
     /// Its own offset, or that of its transaction's commit marker.
     visible_from: Option<Offset>,
 }
@@ -130,6 +134,7 @@ impl CommittedLog {
                 key: record.key.map(|it| buffer.slice_ref(it)),
                 value: record.value.map(|it| buffer.slice_ref(it)),
                 committed_at: now,
+                timestamp: header.max_timestamp,
                 visible_from: (!header.is_transactional()).then_some(record.offset),
             });
         }
@@ -189,6 +194,7 @@ impl CommittedLog {
             } else if entry.is_visible(end) {
                 let mut later = self.entries[offset as usize + 1..].iter();
                 let may_be_removed = compacted.is_some_and(|expired| {
+                    let expired = expired.max(self.clock_changed_at);
                     let hides_value = key.is_some_and(|key| kept_keys.contains(key));
                     entry.value.is_none() && entry.committed_at <= expired && !hides_value
                         || later.any(|it| it.key == entry.key && it.is_visible(end))

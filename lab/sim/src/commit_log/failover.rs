@@ -62,7 +62,7 @@ impl World {
             return false;
         };
         let mut delay = self.rng.u64(ms(20)..ms(100));
-        // A controller that knew the old process would fence it as soon as the new one sends a heartbeat, so it restarts too.
+        // A controller that knew the old process would fence it as soon as the new one registers, so it restarts too.
         // The follower must keep its session.
         if let Some(controller) = self.group_leader().filter(|one| *one != follower)
             && self.rng.bool()

@@ -11,6 +11,7 @@ use super::files::{active_segments, content, log_dir};
 use super::state::{
     BACKUP, COMPACTION, Damaged, Event, REBALANCE, RECORD_DELETION, TRANSACTION_END, World,
 };
+use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
@@ -39,10 +40,6 @@ impl World {
         let (parameters, faults) = (&self.kind.parameters, &self.kind.faults);
         if faults.replaced.is_some() || self.now() < faults.repaired_at {
             return;
-        }
-        if parameters.full_volumes && self.kind.metadata.topics.is_empty() {
-            // The first logs are about to be created.
-            return self.fill_volume(at);
         }
         let is_settled = (faults.last_exit_at == 0
             || self.now() > faults.last_exit_at + SETTLE_TIME)
@@ -91,17 +88,39 @@ impl World {
 
     /// A volume fills up to the broker's reserve, or completely and in the middle of a write.
     pub(super) fn fill_volume(&mut self, at: usize) {
+        let room = (self.rng.u8(..3) == 0).then(|| self.rng.u64(..500));
+        self.limit_volume(at, room);
+    }
+
+    /// Sometimes leaves a replica of a new topic without room for its log or its manifest.
+    pub(super) fn fail_log_creation(&mut self, replicas: &[i32]) {
+        let parameters = &self.kind.parameters;
+        // Without fsync, a topic survives a power loss only once its minimum ISR is in effect.
+        if parameters.full_volumes
+            && !parameters.is_unflushed
+            && self.phase == Phase::Faults
+            && !self.is_scripted()
+            && self.rng.u8(..3) == 0
+        {
+            self.counters.add("volumes filled before a log is created");
+            let at = replicas[self.rng.usize(..replicas.len())] as usize;
+            let room = self.rng.u64(..60);
+            self.limit_volume(at, Some(room));
+        }
+    }
+
+    /// Writes fail after `room` bytes. With `None`, the broker keeps its reserve.
+    fn limit_volume(&mut self, at: usize, room: Option<u64>) {
         self.counters.add("full volumes");
         let duration = self.rng.u64(..self.nemesis.max_pause);
         self.trace.event(self.now(), &[12, at as u64], || {
             format!("the volume of n-{at} is full for {} ms", duration / 1000)
         });
-        match self.rng.bool() {
-            true => self.nodes[at].disk.fs.set_available(0),
-            false => {
-                self.kind.faults.lost_reserves.insert(at);
-                self.nodes[at].disk.fs.fail_after(Some(self.rng.u64(..500)));
-            }
+        if room.is_some() {
+            self.kind.faults.lost_reserves.insert(at);
+            self.nodes[at].disk.fs.fail_after(room);
+        } else {
+            self.nodes[at].disk.fs.set_available(0);
         }
         self.after(duration, Event::FreeSpace { at });
     }

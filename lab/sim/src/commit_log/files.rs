@@ -4,11 +4,20 @@ use std::path::{Path, PathBuf};
 
 use quorate_commit_log_core::PartitionId;
 use quorate_kafka::Batch;
-use quorate_store::{FileSystem, MemFs};
+use quorate_store::{FileSystem, MemFs, atomic_file};
+
+use super::codec::decode_value;
 
 /// The directory of a partition's log.
 pub fn log_dir(PartitionId { topic, index }: PartitionId) -> PathBuf {
     format!("topics/{topic:032x}/{index}").into()
+}
+
+/// Whether the manifest of a partition's topic lists it.
+pub fn is_in_manifest(disk: &MemFs, id: PartitionId) -> bool {
+    let manifest = atomic_file::read(disk, &log_dir(id).with_file_name("kept"));
+    let manifest = manifest.expect("no fault damages a manifest");
+    manifest.is_some_and(|(_, content)| decode_value::<Vec<i32>>(&content).contains(&id.index))
 }
 
 /// A file's bytes, synced or not.

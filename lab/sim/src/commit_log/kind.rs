@@ -83,6 +83,7 @@ impl Kind for CommitLog {
         "preferred leader elections",
         "static member restarts",
         "starts on a full volume",
+        "volumes filled before a log is created",
         "backups restored",
         "responses to a mixed group",
         "commits with a stale member epoch",
@@ -263,7 +264,7 @@ impl Kind for CommitLog {
                     (2, parameters.partitioned, World::partition),
                     (1, parameters.one_way, World::cut_one_way),
                     (2, parameters.one_way, World::delay_one_way),
-                    (1, parameters.full_volumes, World::fill_volume),
+                    (2, parameters.full_volumes, World::fill_volume),
                     (2, parameters.pauses, World::pause),
                     (1, parameters.leader_changes, World::transfer_leadership),
                     (1, parameters.slow_disks, World::stall_disk),
@@ -329,6 +330,8 @@ impl Kind for CommitLog {
             }
         }
         if world.kind.parameters.bulk_client {
+            world.kind.bulk.allows_unclean_election =
+                world.kind.parameters.administration && world.rng.bool();
             world.after(start, Event::Bulk);
         }
         if !world.is_scripted() {
@@ -467,15 +470,7 @@ impl Kind for CommitLog {
         if let GroupEvent::Committed(applied) = event {
             world.replay_committed(applied);
         }
-        let now = world.now();
-        if let Some(process) = &mut world.nodes[at].process
-            && process
-                .controller
-                .as_ref()
-                .is_some_and(|it| !it.controller().is_active())
-        {
-            process.inactive_at = now;
-        }
+        world.observe_controller(at, &event);
         world.notify_controller(at, event);
     }
 

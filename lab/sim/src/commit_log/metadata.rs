@@ -26,9 +26,8 @@ impl MetadataKind for CommitLog {
 
     fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
         if let Request::VersionedWrite { write, .. } = &request {
-            for command in MetadataMachine::commands(write.command.clone()).expect("it is valid") {
-                world.check_proposal(at, &command);
-            }
+            let commands = MetadataMachine::commands(write.command.clone()).expect("it is valid");
+            world.check_proposal(at, id, &commands);
         }
         world.group_request(at, id, request);
     }
@@ -95,6 +94,10 @@ impl World {
                         log.deletable_below = Offset::MAX;
                     }
                     self.kind.logs.insert(id, log);
+                    self.kind.faults.partition_added_at = self.now();
+                    if index == 0 {
+                        self.fail_log_creation(&new.replicas);
+                    }
                     continue;
                 };
                 Transition {

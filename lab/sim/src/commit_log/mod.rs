@@ -25,6 +25,7 @@
 //! | `oracle` | checks of what the clients observe |
 //! | `replicas` | checks of the replicas after every step |
 //! | `transitions`, `fencing` | checks of every metadata change, and of the session timeout |
+//! | `clock_skew` | the records that may expire early or late |
 //! | `liveness` | the recovery check after faults end |
 //! | `maintenance` | changes of the replication factor, and the expiry of transactional IDs |
 
@@ -34,6 +35,7 @@ mod bulk;
 mod classic_consumer;
 mod classic_group;
 mod client;
+mod clock_skew;
 mod codec;
 mod committed_log;
 mod failover;

@@ -154,7 +154,8 @@ impl Parameters {
             5 => Some(GroupProtocol::Mixed),
             _ => None,
         };
-        let administration = !is_slow && (focus == 6 || rng.u8(..8) == 0);
+        let administration =
+            !is_slow && (focus == 6 || rng.u8(..if brokers > 3 { 3 } else { 8 }) == 0);
         let think_time = ms(if focus < 6 {
             rng.u64(25..80)
         } else {
@@ -190,7 +191,7 @@ impl Parameters {
             leader_changes: mix.enables(rng),
             new_disks,
             damaged_tails,
-            damaged_sole_replica: variant == 7,
+            damaged_sole_replica: variant == 7 || brokers <= 2 && variant < 4,
             compacts: focus == 9 || rng.u8(..4) == 0,
             delayed_isr_expansions,
             is_unflushed,

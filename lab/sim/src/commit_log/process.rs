@@ -1,7 +1,7 @@
 //! A broker process in the CommitLog simulation: drives its timers, flushes, compactions and scrubs, and sends its messages and
 //! responses.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -18,8 +18,8 @@ use quorate_store::LogError;
 
 use super::bulk;
 use super::state::{
-    COMPACTION, Event, ISR_CHANGE, QUERY_CONNECTION, REPLICA_COPY, ReplicaView, TRANSACTION_END,
-    TRUNCATION, World,
+    COMPACTION, ControllerHistory, Event, ISR_CHANGE, QUERY_CONNECTION, REPLICA_COPY, ReplicaView,
+    TRANSACTION_END, TRUNCATION, World,
 };
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
@@ -36,12 +36,7 @@ pub struct Process {
     is_cleaning: bool,
     /// Its replicas as they were last checked.
     pub views: Vec<Option<ReplicaView>>,
-    /// By broker, the session and time of the last heartbeat that reached its controller.
-    pub heartbeats: BTreeMap<i32, (i64, Time)>,
-    /// The sessions that have asked its controller to fence them.
-    pub leaving: BTreeSet<i64>,
-    /// When its controller was last seen inactive.
-    pub inactive_at: Time,
+    pub controller_history: ControllerHistory,
 }
 
 impl World {
@@ -84,6 +79,7 @@ impl World {
     /// Opens a broker on the node's disk.
     pub(super) fn start_broker(&mut self, at: usize) -> Process {
         let settings = self.broker_settings(at);
+        self.note_new_clock();
         let parameters = &self.kind.parameters;
         let disk = &self.nodes[at].disk;
         // A clean shutdown excuses only the power losses until this start.
@@ -116,9 +112,10 @@ impl World {
             is_flushing: false,
             is_cleaning: false,
             views: Vec::new(),
-            heartbeats: BTreeMap::new(),
-            leaving: BTreeSet::new(),
-            inactive_at: self.now(),
+            controller_history: ControllerHistory {
+                inactive_at: self.now(),
+                ..Default::default()
+            },
         }
     }
 
@@ -324,6 +321,13 @@ impl World {
         }
         if let Message::ReplicaFetchResponse(response) = &envelope.message {
             for data in &response.partitions {
+                if let ReplicaAction::Append(batches) = &data.action {
+                    let id = PartitionId {
+                        topic: data.topic,
+                        index: data.index,
+                    };
+                    self.note_copied_horizons(id, batches);
+                }
                 self.counters.add(match data.action {
                     ReplicaAction::Append(_) => "replica appends sent",
                     ReplicaAction::Truncate(_) => "follower truncations",

@@ -204,8 +204,9 @@ impl World {
         Some(())
     }
 
-    /// A group's offset for partition 0, and whether an open transaction has a later one.
-    pub(super) fn group_offset(&self, group: &str, topic: &str) -> Option<(i64, bool)> {
+    /// A group's offset for partition 0, its timestamp, and whether an open transaction has a
+    /// later one.
+    pub(super) fn group_offset(&self, group: &str, topic: &str) -> Option<(i64, i64, bool)> {
         let log = self.committed_log("__consumer_offsets", coordinator_partition(group))?;
         let key = encode_value(&OffsetKey {
             group: group.into(),
@@ -218,7 +219,12 @@ impl World {
         let value = last.and_then(|it| entry(it).value.as_ref());
         // The offset follows the schema version.
         let offset = value.map_or(-1, |it| decode_value::<i64>(&it[2..]));
-        Some((offset, log.open.values().flatten().any(|it| has_key(*it))))
+        let timestamp = last.map_or(0, |it| entry(it).timestamp);
+        Some((
+            offset,
+            timestamp,
+            log.open.values().flatten().any(|it| has_key(*it)),
+        ))
     }
 
     /// A coordinator serves the last committed offset, and no stable one during a transaction.
@@ -239,9 +245,11 @@ impl World {
             .pop()?
             .partitions
             .pop()?;
-        let (offset, is_pending) = self.group_offset(group, topic)?;
+        let (offset, timestamp, is_pending) = self.group_offset(group, topic)?;
         // An expiry takes effect before its tombstone is committed.
-        let may_expire = self.kind.parameters.offsets_retention.is_some();
+        let retention = self.kind.parameters.offsets_retention;
+        let age = self.broker_time(at) - timestamp;
+        let may_expire = retention.is_some_and(|it| age >= (it / ms(1)) as i64);
         if response.error == ErrorCode::NONE && (response.offset >= 0 || !may_expire) {
             assert!(
                 response.offset == offset && !(is_pending && request.is_stable),

@@ -6,7 +6,7 @@ use quorate_commit_log_core::{Offset, PartitionId};
 use quorate_kafka::Batch;
 
 use super::committed_log::LogSlice;
-use super::files::{durable_end, log_dir};
+use super::files::{durable_end, is_in_manifest, log_dir};
 use super::state::{ReplicaView, World};
 use crate::queue::{Time, ms};
 
@@ -47,11 +47,14 @@ impl World {
                 led: partition.epoch().ok().zip(partition.high_watermark().ok()),
             };
             if *last != Some(view) {
-                *last = Some(view);
-                changed.push(view);
+                let is_new = last.replace(view).is_none_or(|it| it.id != *id);
+                changed.push((view, is_new));
             }
         }
-        for view in changed {
+        for (view, is_new) in changed {
+            if is_new {
+                self.check_manifest(at, view.id);
+            }
             if self
                 .kind
                 .logs
@@ -133,6 +136,14 @@ impl World {
                 "recovery point: broker {at} is the only ISR member of {id:?}, without a checkpoint at {committed}"
             );
         }
+    }
+
+    /// The next start would replace an unlisted log with an empty one.
+    fn check_manifest(&self, at: usize, id: PartitionId) {
+        assert!(
+            self.log(at, id).is_none() || is_in_manifest(&self.nodes[at].disk.fs, id),
+            "manifest: broker {at} uses {id:?} without listing it"
+        );
     }
 
     fn check_view(&self, at: usize, view: ReplicaView) {
@@ -232,6 +243,7 @@ impl World {
         process.broker.audit();
         for id in self.kind.logs.keys() {
             self.check_records(at, *id);
+            self.check_manifest(at, *id);
         }
         self.counters.add("replicas checked");
     }
@@ -259,8 +271,7 @@ impl World {
     /// In a seed with compaction, the commit time up to which tombstones may have been removed.
     pub(super) fn tombstone_expiry(&self) -> Option<Time> {
         let parameters = &self.kind.parameters;
-        let has_one_clock = !parameters.clock_skew && self.kind.skipped_ms == 0;
-        let retention = if has_one_clock {
+        let retention = if self.kind.skipped_ms == 0 {
             parameters.delete_retention
         } else {
             0

@@ -134,8 +134,8 @@ pub(crate) enum Event {
 pub struct FaultState {
     /// When a process last exited.
     pub last_exit_at: Time,
-    /// The Raft leader's term, and when it was first seen.
-    pub term: (u64, Time),
+    /// When the metadata last gained a partition.
+    pub partition_added_at: Time,
     /// The broker whose new disk is not registered yet, and the old incarnation.
     pub(super) replaced: Option<(i32, i64)>,
     /// No new fault is injected before this time.
@@ -148,6 +148,30 @@ pub struct FaultState {
     pub known_power_losses: BTreeMap<usize, u64>,
     /// Set while an ISR expansion is delayed.
     pub blocked_replication: Option<BlockedReplication>,
+}
+
+/// What has reached a controller, and what has held it up.
+#[derive(Default)]
+pub struct ControllerHistory {
+    /// The time of each broker session's last heartbeat or registration.
+    pub heartbeats: BTreeMap<i64, Time>,
+    /// The sessions that have asked to be fenced, or that a registration replaces.
+    pub ended_sessions: BTreeSet<i64>,
+    /// When it was last seen inactive.
+    pub inactive_at: Time,
+    pub ticked_at: Time,
+    /// When it was last paused, or its group did not commit promptly.
+    pub delayed_at: Time,
+    /// The id and the start of the proposal in flight.
+    pub proposal: Option<(u64, Time)>,
+    pub first_slow_proposal_at: Option<Time>,
+}
+
+impl ControllerHistory {
+    pub fn silent_since(&self, session: i64) -> Time {
+        let heard_at = self.heartbeats.get(&session).copied().unwrap_or(0);
+        heard_at.max(self.inactive_at)
+    }
 }
 
 /// A file with a corrupted tail, and its contents after the corruption.
@@ -193,7 +217,7 @@ pub struct Consumer {
     pub(super) busy_until: Time,
     /// The heartbeats since the last successful one.
     pub(super) attempts: u32,
-    /// The epoch in which it was last told to give up partitions.
+    /// The epoch in which it was last told to revoke partitions.
     pub(super) revoked_in: Option<i32>,
     /// Set while it uses the classic protocol.
     pub(super) classic: Option<ClassicConsumer>,

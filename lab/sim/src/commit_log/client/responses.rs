@@ -1,6 +1,7 @@
 //! How the CommitLog simulation's clients handle Kafka responses, and the invariants that responses must satisfy.
 
 use bytes::Bytes;
+use quorate_commit_log_core::coordinator_partition;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode};
 
@@ -221,7 +222,8 @@ impl World {
         if error == ErrorCode::NONE {
             let stored = self.group_offset(GROUP, TOPIC).map(|it| it.0);
             // A commit that was delayed for long may already have expired.
-            let may_expire = self.kind.parameters.offsets_retention.is_some();
+            let retention = self.kind.parameters.offsets_retention;
+            let may_expire = retention.is_some_and(|it| self.now() >= offset.sent_at + it);
             assert!(
                 stored.is_none_or(|it| it == offset.offset || it < 0 && may_expire),
                 "offsets: {offset:?} is acknowledged, but the log has {stored:?}"
@@ -243,6 +245,9 @@ impl World {
         let retention = self.kind.parameters.offsets_retention;
         let may_have_expired =
             retention.is_some_and(|retention| self.now() >= floor.sent_at + retention);
+        // The timestamp of a clock that was ahead delays the expiry.
+        let expires = retention.is_some()
+            && !self.has_future_timestamp("__consumer_offsets", coordinator_partition(GROUP));
         let state = &mut self.kind.clients[client];
         let Role::Member { coordinator, .. } = &mut state.role else {
             return;
@@ -262,8 +267,7 @@ impl World {
             "expired offsets read",
             is_leader && offset < 0 && floor.offset > 0,
         );
-        // The timestamp of a clock that was ahead delays the expiry.
-        let must_expire = retention.is_some() && offset >= 0 && !self.kind.parameters.clock_skew;
+        let must_expire = expires && offset >= 0;
         state.is_done = is_leader && !must_expire && self.phase >= Phase::Draining;
         if !is_leader {
             *coordinator = None;

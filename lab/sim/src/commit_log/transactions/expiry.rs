@@ -67,11 +67,11 @@ impl World {
     /// The liveness condition: retention has emptied every replica.
     pub(super) fn unexpired_records(&self) -> Option<String> {
         let parameters = &self.kind.parameters;
-        let mut ranges = (0..parameters.partitions).flat_map(|index| self.replica_ranges(index));
         // A marker has its broker's timestamp, which can be hours ahead.
-        let kept = ranges.find(|range| {
-            parameters.expires_transactions && !parameters.clock_skew && !range.is_empty()
-        })?;
+        let kept = (0..parameters.partitions)
+            .filter(|it| parameters.expires_transactions && !self.has_future_timestamp(TOPIC, *it))
+            .flat_map(|index| self.replica_ranges(index))
+            .find(|range| !range.is_empty())?;
         Some(format!("retention keeps the offsets {kept:?}"))
     }
 

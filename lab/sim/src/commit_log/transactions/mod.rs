@@ -127,9 +127,13 @@ impl World {
             state.on_fetch(found, id.and_then(|id| self.kind.logs.get(&id)));
         }
         let after = self.next_connection(client);
-        let stalls = self.phase == Phase::Faults && self.rng.u8(..80) == 0;
+        // A commit after the timeout races with the coordinator's abort.
+        let producer = self.kind.transactions.producers.get(client);
+        let commits = producer.is_some_and(|it| it.steps.front() == Some(&Step::End(true)));
+        let one_in = if commits { 8 } else { 120 };
+        let stalls = self.phase == Phase::Faults && self.rng.u8(..one_in) == 0;
         let pause = if stalls {
-            self.kind.parameters.transaction_timeout
+            self.kind.parameters.transaction_timeout + self.rng.u64(..ms(150))
         } else {
             self.rng.u64(..ms(12))
         };
