@@ -7,7 +7,7 @@ use quorate_kv_store_core::range;
 
 use super::state::{BACKUP, Event, RunningBackup, World};
 use crate::harness::Phase;
-use crate::queue::ms;
+use crate::queue::{micros, ms};
 
 impl World {
     pub(super) fn schedule_backup(&mut self) {
@@ -25,6 +25,7 @@ impl World {
         self.continue_backup(RunningBackup {
             at,
             export: Export::default(),
+            started_at: self.now(),
             since: self.kind.timeline.position(),
             page: Page::default(),
         });
@@ -39,13 +40,20 @@ impl World {
                     .filter_map(|it| it.record.into_item(it.key)),
             ),
             Ok(Err(error)) => {
+                let parameters = &self.kind.parameters;
+                let age = self.now() - backup.started_at + parameters.max_skew;
+                let may_have_expired = age >= micros(parameters.backup_timeout());
                 assert!(
-                    self.kind.parameters.has_failures,
+                    parameters.has_failures
+                        && (may_have_expired || self.kind.has_stray_backup_request),
                     "availability: a backup fails: {error}"
                 );
                 return self.schedule_backup();
             }
-            Err(_) => self.counters.add("requests of a backup repeated"),
+            Err(_) => {
+                self.kind.has_stray_backup_request = true;
+                self.counters.add("requests of a backup repeated");
+            }
         }
         self.continue_backup(backup);
     }

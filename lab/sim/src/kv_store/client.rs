@@ -168,6 +168,14 @@ impl World {
                 format!("n-{at} -> client {token}: {result:?}")
             });
         self.check_result(&open, &result);
+        if let Err(error) = &result {
+            assert!(
+                matches!(error, Error::ConditionFailed { .. }) || self.may_fail(&open, error),
+                "availability: request {token} gets {error:?} after {} microseconds: {:?}",
+                now - open.sent_at,
+                open.request
+            );
+        }
         let OpenRequest {
             requester, request, ..
         } = open;
@@ -177,13 +185,10 @@ impl World {
         } else if !matches!(result, Err(Error::Busy(_))) {
             self.kind.served_in_a_row = 0;
         }
-        if !self.kind.parameters.has_failures {
-            assert!(
-                is_served,
-                "availability: nothing has failed, but request {token} gets {result:?}: {request:?}"
-            );
-            self.counters.add("requests during planned changes");
-        }
+        self.counters.add_if(
+            "requests during planned changes",
+            !self.kind.parameters.has_failures,
+        );
         let (mut open, place) = match requester {
             Requester::Random { client } => {
                 return match self

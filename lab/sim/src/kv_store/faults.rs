@@ -120,6 +120,7 @@ impl World {
 
     fn fill_disk(&mut self, at: usize) {
         self.counters.add("full disks");
+        self.kind.has_had_full_disk = true;
         self.set_disk_full(at, true);
         let delay = self.rng.u64(..self.nemesis.max_pause);
         self.after(delay, Event::FreeSpace(at));
@@ -144,5 +145,6 @@ impl World {
         self.crash(at);
         self.nodes[at].disk.raft = Default::default();
         self.kind.machines[at].pending = Default::default();
+        self.kind.machines[at].has_lost_disk = true;
     }
 }

@@ -120,7 +120,7 @@ impl Kind for KvStore {
         }
         if world.kind.parameters.has_strong_requests {
             world.draw_workloads();
-            world.kind.stream = (world.rng.u8(..5) == 0).then(Default::default);
+            world.kind.stream = world.kind.parameters.has_stream.then(Default::default);
         }
         (0..world.nodes.len()).for_each(|at| world.step_clock(at));
         (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));
@@ -199,6 +199,7 @@ impl Kind for KvStore {
         world.count_repairs(&process);
         world.reset_connections(at);
         if world.kind.backup.take_if(|it| it.at == at).is_some() {
+            world.kind.has_stray_backup_request = true;
             world.schedule_backup();
         }
     }

@@ -9,11 +9,13 @@
 //! | `oracle`, `pending_writes` | check the values and stamps in responses, and on the members' disks |
 //! | `stream`, `stream_history` | a table with a stream, and the check of its records against the writes |
 //! | `commands`, `audit` | check the ranges' logs and stored state |
+//! | `availability` | the causes that a failed request may have |
 //! | `backup`, `liveness` | backups under load, and convergence |
 //! | `slow_commits` | tests of progress while every Raft commit is slow |
 //! | `plan` | the chaos lab's plans |
 
 mod audit;
+mod availability;
 mod backup;
 mod calls;
 mod client;

@@ -27,6 +27,7 @@ pub(super) struct Parameters {
     pub has_failures: bool,
     pub has_backups: bool,
     pub has_strong_requests: bool,
+    pub has_stream: bool,
     /// Whether each process draws its own queue sizes and retry intervals.
     pub has_small_limits: bool,
     /// Convergence takes longer than the faults, and the safety checks do not need it.
@@ -85,6 +86,7 @@ impl Parameters {
             has_failures,
             has_backups: rng.bool(),
             has_strong_requests: true,
+            has_stream: false,
             has_small_limits: false,
             awaits_convergence: true,
             slowness: 0,
@@ -138,11 +140,21 @@ impl Parameters {
         }
         drawn.awaits_convergence = rng.u8(..3) == 0;
         drawn.placement.merge_delay = millis(one_of(rng, [20, 100, 400]));
+        drawn.has_stream = rng.u8(..3) == 0;
         if rng.u8(..16) == 0 {
             return drawn.slow(ms(rng.u64(8..=20)));
         }
         drawn.batch_bytes = draw_size(rng, 16 << 10);
         drawn.has_small_limits = drawn.has_failures && rng.bool();
+        if drawn.has_failures && !drawn.has_small_limits && rng.u8(..3) == 0 {
+            // These requests outlast the faults, and must then succeed.
+            drawn.request_timeout = millis(5000);
+        }
+        if drawn.has_failures && drawn.has_stream && rng.bool() {
+            // The next write of an item then meets an append that is committed but not resolved.
+            let [_, _, decision, _] = COMMIT_STEPS;
+            drawn.fatal_step = Some(decision);
+        }
         drawn.tombstone_lifetime =
             Duration::from_micros(drawn.max_skew) + millis(one_of(rng, [300, 1300]));
         if drawn.replaces_members() {
@@ -180,6 +192,10 @@ impl Parameters {
             hint_lifetime: Duration::from_millis(if self.has_failures { 100 } else { 2000 }),
             ..self
         }
+    }
+
+    pub fn backup_timeout(&self) -> Duration {
+        self.tombstone_lifetime + self.request_timeout
     }
 
     pub fn majority(&self) -> usize {
@@ -221,7 +237,7 @@ impl Parameters {
             transaction: transaction::Config {
                 transaction_timeout: self.transaction_timeout,
                 maintenance_interval: millis(20),
-                backup_timeout: self.tombstone_lifetime + self.request_timeout,
+                backup_timeout: self.backup_timeout(),
                 ..defaults.transaction
             },
             eventual: EventualConfig {

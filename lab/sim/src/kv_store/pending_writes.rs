@@ -130,7 +130,7 @@ impl World {
     pub(super) fn check_synced_writes(&self, at: usize) {
         // A member without the range may have handed the write off.
         if self.nodes.len() > self.kind.parameters.replication_factor
-            || self.kind.lost_member.is_some()
+            || self.kind.machines[at].has_lost_disk
         {
             return;
         }

@@ -57,6 +57,9 @@ pub struct KvStore {
     pub(super) timeline: Timeline,
     /// The member whose disk was lost.
     pub(super) lost_member: Option<MemberId>,
+    pub(super) has_had_full_disk: bool,
+    /// Whether a request of a backup was given up. It may still arrive and start a newer backup.
+    pub(super) has_stray_backup_request: bool,
     last_token: u64,
 }
 
@@ -83,6 +86,8 @@ impl KvStore {
             model: Model::default(),
             timeline: Timeline::default(),
             lost_member: None,
+            has_had_full_disk: false,
+            has_stray_backup_request: false,
             last_token: 0,
             parameters,
         }
@@ -105,6 +110,7 @@ pub(super) struct Machine {
     pub power_losses: u64,
     pub clock_offset_ms: i64,
     pub is_disk_full: bool,
+    pub has_lost_disk: bool,
 }
 
 pub struct Process {
@@ -167,6 +173,7 @@ pub(super) enum Requester {
 pub(super) struct RunningBackup {
     pub at: usize,
     pub export: Export,
+    pub started_at: Time,
     pub since: Position,
     pub page: Page,
 }

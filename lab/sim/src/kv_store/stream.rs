@@ -58,6 +58,11 @@ fn item_key(item: u8) -> Bytes {
     Class::DynamoDb.key(&[dynamodb::DATA, item])
 }
 
+/// Low numbers are hot, so that their writes overlap.
+fn draw_item(rng: &mut Rng) -> u8 {
+    rng.u8(..ITEMS) >> rng.u8(..4)
+}
+
 fn write_of(item: &Item) -> WriteId {
     serde_json::from_slice(&item.value).expect("an item has a write's ID")
 }
@@ -85,7 +90,7 @@ impl StreamedTable {
             );
         }
         if rng.u8(..3) > 0 {
-            let items: BTreeSet<_> = (0..rng.u8(1..=3)).map(|_| rng.u8(..ITEMS)).collect();
+            let items: BTreeSet<_> = (0..rng.u8(1..=3)).map(|_| draw_item(rng)).collect();
             let keys = items.iter().copied().map(item_key).collect();
             return (Step::Read(items), Request::GetMany(keys));
         }
@@ -181,7 +186,8 @@ impl StreamedTable {
         for (item, old) in items.into_iter().zip(found) {
             let record = format!("[{item},{},{id}]", old.as_ref().map_or(0, write_of));
             operations.push(log(shard_of(item, &closed)).append(&[item], record.into(), None));
-            let put = Operation::put(item_key(item), id.to_string().into());
+            // The padding makes ranges split between the items and their logs.
+            let put = Operation::put(item_key(item), format!("{id:<120}").into());
             operations.push(put.when(old.map_or(ABSENT, |old| old.version)));
         }
         (Step::Write(id), batch(operations))

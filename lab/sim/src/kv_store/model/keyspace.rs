@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use quorate_kv_store_core::api::{ABSENT, Batch, Operation, Stamp, Version};
-use quorate_kv_store_core::changelog::is_in_tail;
+use quorate_kv_store_core::changelog::{Changelog, is_in_tail, is_slot};
 use quorate_kv_store_core::keys::{is_in_changelog, is_mixed};
 use quorate_kv_store_core::range::{Commit, ConditionFailed, Entry, Outcome, RangeState, Record};
 use quorate_multi_raft_core::GroupId;
@@ -37,6 +37,13 @@ pub struct Transaction {
     pub(super) commit: Commit,
     /// `None` while it is undecided.
     pub has_committed: Option<bool>,
+}
+
+/// The log and the item of an append. The item is read from the record, and not from the slot.
+fn subject_of(key: &[u8], value: Option<&[u8]>) -> Option<(Changelog, u64)> {
+    let record = value.filter(|_| is_slot(key))?;
+    let [item, _, _]: [u64; 3] = serde_json::from_slice(record).expect("a record is JSON");
+    Some((Changelog::of(key)?, item))
 }
 
 impl Model {
@@ -89,6 +96,7 @@ impl Model {
                 "condition: {key:?} passes for {if_version:?} at version {current}"
             );
             let Some(mutation) = mutation else { continue };
+            self.check_append_order(key, mutation.value.as_deref());
             let mut stamp = Stamp::default();
             if is_mixed(key) {
                 let superseded = self.stamp(group, key).max(context.unwrap_or_default());
@@ -106,6 +114,23 @@ impl Model {
             });
         }
         writes
+    }
+
+    /// Intents are resolved in any order, so a log may hold only one pending append for an item.
+    fn check_append_order(&self, key: &[u8], value: Option<&[u8]>) {
+        let Some(subject) = subject_of(key, value) else {
+            return;
+        };
+        for (locked, nonce) in &self.locks {
+            let mut writes = self.transactions[nonce].writes.iter();
+            let pending = writes.find(|it| it.key == *locked);
+            assert!(
+                pending.and_then(|it| subject_of(locked, it.record.value.as_deref()))
+                    != Some(subject),
+                "stream: an append for item {} can overtake {pending:?}",
+                subject.1
+            );
+        }
     }
 
     pub(super) fn check_failure(&self, batch: &Batch, failed: &ConditionFailed) {
