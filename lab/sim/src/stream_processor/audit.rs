@@ -43,6 +43,7 @@ impl World {
         self.kind.oracle.has_restarted = new.attempt > 1;
         new.validate().expect("the metadata is valid");
         self.check_job(&old);
+        self.check_attempt(&old);
         self.check_owners(&old);
         let offsets = self.kind.oracle.checkpointed.clone();
         self.check_segments(&old);
@@ -79,7 +80,7 @@ impl World {
         kind.oracle.check_group(&kind.brokers);
     }
 
-    fn check_job(&mut self, old: &Metadata) {
+    fn check_job(&self, old: &Metadata) {
         let new = &self.kind.metadata;
         assert!(
             new.assignment.level >= old.assignment.level,
@@ -94,19 +95,6 @@ impl World {
                 *slot > old.last_slot || old.slots.values().any(|it| it == slot),
                 "slot {slot} is used again"
             );
-        }
-        if new.attempt > old.attempt.max(1) && !self.kind.has_failed {
-            // Seeds with failures have a timeout so short that a healthy member can miss it.
-            let has_short_timeout = self.kind.parameters.has_failures;
-            // A member that leaves does not wait for checkpoints that take several timeouts.
-            let leaves = old
-                .participants()
-                .any(|it| new.assignment.groups_of(&it.name).is_empty());
-            assert!(
-                leaves && (has_short_timeout || self.kind.parameters.slow.is_some()),
-                "a planned change restarted the job"
-            );
-            self.kind.has_failed = has_short_timeout;
         }
     }
 
@@ -184,6 +172,9 @@ impl World {
         if new.checkpoint != old.checkpoint {
             assert_eq!(new.checkpoint.epoch, old.checkpoint.epoch + 1);
             self.counters.add("checkpoints");
+            if old.assignment.level == FEATURE_LEVEL {
+                kind.upgraded_epoch.get_or_insert(new.checkpoint.epoch);
+            }
             kind.oracle
                 .on_checkpoint(&kind.state, old.assignment.level == FEATURE_LEVEL);
         }

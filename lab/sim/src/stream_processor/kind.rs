@@ -32,6 +32,7 @@ impl Kind for StreamProcessor {
         "members removed",
         "planned restarts",
         "feature levels raised in a running job",
+        "transaction sizes checked after an upgrade",
         "refused edits",
         "full volumes",
         "corrupt checkpoint files",
@@ -112,6 +113,8 @@ impl Kind for StreamProcessor {
         let kind = Self {
             oracle: Oracle::new(&parameters),
             call_loss: rng.u32(..40) * u32::from(parameters.has_failures && rng.bool()),
+            checkpointed_at: 0,
+            upgraded_epoch: None,
             has_failed: false,
             has_been_silent: false,
             fewest_replicas: job.replicas,
@@ -265,9 +268,12 @@ impl MetadataKind for StreamProcessor {
                     .expect("the process runs")
                     .status = status
             }
-            Output::Restarting(reason) => world
-                .trace
-                .event(world.now(), &[3], || format!("-- restart: {reason}")),
+            Output::Restarting(reason) => {
+                world.note_missed_heartbeats(at);
+                world
+                    .trace
+                    .event(world.now(), &[3], || format!("-- restart: {reason}"));
+            }
         }
     }
 }

@@ -18,6 +18,7 @@
 //! | `checkpoint` | reads checkpoint files for the checks |
 //! | `oracle` | compares the checkpoints and the committed output with the input |
 //! | `audit` | checks the metadata, the files and the local copies |
+//! | `restarts` | checks the cause of each new attempt |
 
 mod audit;
 mod brokers;
@@ -33,6 +34,7 @@ mod parameters;
 mod process;
 mod producer;
 mod queries;
+mod restarts;
 mod savepoints;
 mod script;
 mod state;

@@ -61,8 +61,12 @@ impl World {
                 .is_some_and(|it| it.is_draining && it.worker.status().is_drained)
             {
                 self.counters.add("planned restarts");
-                // In these seeds, scaling or a short failure timeout can cut a drain short.
-                self.kind.has_failed |= self.kind.parameters.has_failures;
+                // A member also stops once it has missed its coordinator for a failure timeout.
+                let is_cut_off = node
+                    .process
+                    .iter()
+                    .any(|it| it.worker.status().job.is_none());
+                self.kind.has_failed |= is_cut_off && self.kind.parameters.has_failures;
                 self.kill(at);
                 self.restart_later(at);
             }
@@ -77,6 +81,8 @@ impl World {
 
     pub(super) fn scale_job(&mut self, _: usize) {
         if self.kind.parameters.has_failures || !self.is_restarting() {
+            // A draining member can be left without a successor.
+            self.kind.has_failed |= self.is_restarting();
             self.kind.job.generation += 1;
             self.kind.job.replicas = self.kind.parameters.draw_replicas(&mut self.rng);
             self.kind.fewest_replicas = self.kind.fewest_replicas.min(self.kind.job.replicas);

@@ -11,6 +11,7 @@ use crate::harness::{DataShape, draw_size};
 
 pub const NODES: usize = 5;
 const VOTERS: usize = 3;
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 pub const JOB_NAME: &str = "sim.job";
 
 /// What stays slow for a whole run. The job must still make progress.
@@ -140,11 +141,15 @@ impl Parameters {
         first.max(second.min(3))
     }
 
+    pub fn failure_timeout(&self) -> Duration {
+        HEARTBEAT_INTERVAL * self.failure_heartbeats
+    }
+
     pub fn member_config(&self, name: &str, incarnation: u64) -> Config {
         Config {
             shared_checkpoints: self.shared_checkpoints,
             state_buffer_bytes: self.state_buffer_bytes,
-            heartbeat_interval: Duration::from_millis(50),
+            heartbeat_interval: HEARTBEAT_INTERVAL,
             failure_heartbeats: self.failure_heartbeats,
             file_bytes: self.file_bytes,
             output_bytes: self.output_bytes,

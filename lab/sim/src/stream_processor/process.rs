@@ -31,6 +31,8 @@ impl World {
             status: None,
             savepoint: None,
             is_draining: false,
+            reports: Default::default(),
+            upgraded_producers: Default::default(),
         }
     }
 
@@ -69,6 +71,7 @@ impl World {
             match effect {
                 Effect::Send(to, message) => self.send_named(at, &to, message),
                 Effect::Report(report) => {
+                    self.observe_report(at, &report);
                     self.controller_event(at, coordinator::Event::Report(report))
                 }
                 Effect::Kafka(call) => self.send_call(at, call),

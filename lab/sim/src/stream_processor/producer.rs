@@ -139,7 +139,7 @@ impl World {
                     self.counters.add("undecodable records");
                     (at, key, time, Class::Undecodable)
                 }
-                (1..4, Some([key, time, _])) if self.kind.parameters.has_late_events => {
+                (1..7, Some([key, time, _])) if self.kind.parameters.has_late_events => {
                     self.counters.add("late events");
                     (at, key, time, Class::Late)
                 }

@@ -75,7 +75,7 @@ impl World {
         let job = Job {
             replicas: self.rng.u32(1..=3),
             checkpoint_interval_ms: 100,
-            reset: if self.rng.u8(..4) > 0 { "restored" } else { "" }.into(),
+            reset: if self.rng.bool() { "restored" } else { "" }.into(),
             ..metadata.parse_job()
         };
         let config = Config {

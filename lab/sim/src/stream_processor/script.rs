@@ -36,7 +36,8 @@ pub struct Script {
 
 impl Script {
     pub fn draw(rng: &mut Rng) -> Self {
-        let mut queries = Vec::new();
+        // Only a tumbling window on its own gets late events.
+        let mut queries = Vec::from_iter((rng.u8(..10) == 0).then_some(Query::Tumble));
         while queries.is_empty() {
             for choices in [
                 &[Query::Projection, Query::Count][..],

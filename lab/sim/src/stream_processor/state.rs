@@ -55,6 +55,10 @@ pub struct StreamProcessor {
     pub(super) has_been_silent: bool,
     /// The smallest size that the job has had.
     pub(super) fewest_replicas: u32,
+    /// When the last checkpoint completed.
+    pub(super) checkpointed_at: Time,
+    /// The first epoch that ran at the highest feature level.
+    pub(super) upgraded_epoch: Option<u64>,
     /// Whether the producer has started.
     pub(super) is_producing: bool,
     /// How far the members' and the brokers' wall clocks have been set forward.
@@ -74,6 +78,10 @@ pub(crate) struct Process {
     /// A savepoint that is not exported yet, and the metadata at which it was taken.
     pub(super) savepoint: Option<(Savepoint, Arc<Metadata>)>,
     pub(super) is_draining: bool,
+    /// By incarnation, the sequence number and arrival of the newest report to its coordinator.
+    pub(super) reports: BTreeMap<u64, (u64, Time)>,
+    /// The transactional IDs that can have no transaction from before the upgrade any more.
+    pub(super) upgraded_producers: BTreeSet<Vec<u8>>,
 }
 
 pub(crate) enum Event {
