@@ -155,7 +155,7 @@ impl Kind for RateLimiter {
             admission,
             ring: Ring::default(),
             old_rings: Vec::new(),
-            oracle: Oracle::new(parameters.has_room(), parameters.has_room()),
+            oracle: Oracle::new(true, parameters.has_room()),
             last_number: 0,
             plan_limits: Vec::new(),
             full_restart: FullRestart::default(),

@@ -156,6 +156,11 @@ impl World {
             len <= self.kind.parameters.max_counters,
             "memory: {len} counters"
         );
+        assert!(
+            len == self.kind.parameters.max_counters
+                || !decision.results.iter().any(|it| it.is_out_of_capacity),
+            "early refusal: a table is out of capacity with {len} counters"
+        );
         self.check_owner(at, &ring, ops[0].shard_key);
         let details = (ring.version, mode, ops, &decision);
         self.kind
@@ -210,10 +215,9 @@ impl World {
                 false => "allowed by local fallback",
             });
             let id = process.ownership().id();
-            let ring = Some(&ring).filter(|_| self.kind.parameters.has_room());
             self.kind
                 .oracle
-                .on_gossip_allowed(id, ring, (op, op_result, members), now);
+                .on_gossip_allowed(id, &ring, (op, op_result, members), now);
             self.trace.event(now, &[4, at as u64], || {
                 format!("{} allows a request by gossip", id.name)
             });
@@ -388,6 +392,7 @@ impl World {
         let Ok(message) = message else {
             panic!("codec: {message:?}")
         };
+        let keys: Vec<u128> = carried.iter().map(|(key, _)| *key).collect();
         self.kind
             .oracle
             .on_received(process.ownership().id(), carried);
@@ -474,6 +479,11 @@ impl World {
                 let amounts = process.gossip.receive(gossip_messages);
                 assert!(amounts.len() <= new, "gossip: n-{at} counts a batch twice");
                 for amount in amounts {
+                    if process.counters.len() == self.kind.parameters.max_counters {
+                        self.kind
+                            .oracle
+                            .on_gossip_to_full_table(process.id(), amount.key, now);
+                    }
                     process.counters.add_usage(&amount, time);
                 }
             }
@@ -482,6 +492,9 @@ impl World {
                 self.counters.add_if("handed over to a full table", is_full);
                 let taken = process.counters.take_over(&chunk, time);
                 assert!(taken.is_ok(), "codec: {taken:?}");
+                if !process.counters.is_complete() {
+                    self.kind.oracle.on_overflow(&keys);
+                }
             }
             Message::Notification(Notification::RingAck(id, version, completion)) => {
                 process

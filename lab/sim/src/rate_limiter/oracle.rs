@@ -3,15 +3,14 @@
 //! checks usage that is lost in a crash.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
 use quorate_rate_limiter_core::gossip::{GossipMessage, MAX_LAG};
 use quorate_rate_limiter_core::ring::{
     ProcessId, Ring, RingChange, is_gossip_key, is_replicated_key,
 };
 use quorate_rate_limiter_core::{
-    CounterOp, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY, Micros, OnPartition, OpResult,
-    Source, Usage,
+    Algorithm, CounterOp, Decision, DecisionMode, LEASE_DURATION, LEASE_EXPIRY, Micros,
+    OnPartition, OpResult, Source, Usage,
 };
 
 use super::algorithms::{DRIFT_PERCENT, RetryChecker, is_approximate, max_hits};
@@ -81,6 +80,10 @@ pub type UsageInFlight = Vec<(u128, KnownUsage)>;
 pub struct Oracle {
     is_exact: bool,
     has_room: bool,
+    /// The counters that were handed to a table that overflowed. Their usage may be gone.
+    overflowed: BTreeSet<u128>,
+    /// By member and counter: when gossiped usage last reached a full table, which may drop it.
+    gossip_dropped_at: BTreeMap<(u64, u128), Time>,
     number: u64,
     /// By member and counter.
     known: BTreeMap<(u64, u128), KnownUsage>,
@@ -117,14 +120,29 @@ fn windows(op: &CounterOp) -> (Micros, Micros) {
 }
 
 impl Oracle {
-    /// `is_exact`: early refusals are checked. The sliding logs must not reach their entry limit.
-    /// `has_room`: the counter table fits every key.
+    /// `is_exact`: early refusals are checked.
+    /// `has_room`: the sliding logs never reach their entry limit.
     pub fn new(is_exact: bool, has_room: bool) -> Self {
         Self {
             is_exact,
             has_room,
             ..Self::default()
         }
+    }
+
+    /// Whether hits can outlast their window: a full sliding log keeps postponing its last entry.
+    fn may_postpone(&self, op: &CounterOp) -> bool {
+        !self.has_room && op.quota.algorithm == Algorithm::SlidingLog
+    }
+
+    /// These counters were handed to a table that has overflowed.
+    pub fn on_overflow(&mut self, keys: &[u128]) {
+        self.overflowed.extend(keys);
+    }
+
+    /// Gossiped usage of a counter has reached a member whose table is full.
+    pub fn on_gossip_to_full_table(&mut self, id: &ProcessId, key: u128, now: Time) {
+        self.gossip_dropped_at.insert((id.incarnation, key), now);
     }
 
     fn count(&self, known: &KnownUsage, now: Time, length: Micros) -> u32 {
@@ -161,19 +179,21 @@ impl Oracle {
                 "hand-over: {} decided on a counter that it handed over at ring {given:?}",
                 id.name
             );
+            let may_postpone = self.may_postpone(op);
             let known = self.known.entry(usage_key).or_default();
             known.shard_key = op.shard_key;
             let (shortest, longest) = windows(op);
             // Hits of the previous window can still count against an approximate limit.
             let longest = longest * (1 + u64::from(is_approximate(op)));
             let oldest = longest + MAX_HANDOVER_DELAY;
-            known.taken.retain(|_, (at, _)| *at + oldest > now);
+            known
+                .taken
+                .retain(|_, (at, _)| may_postpone || *at + oldest > now);
             let known = &self.known[&usage_key];
             self.losses.check_doubt(result);
             let is_in_doubt = matches!(result.source, Source::InDoubt(_));
             self.losses.check_unmoved(id, op, is_in_doubt);
-            // The oracle does not know which counters a full table has dropped.
-            if !is_in_doubt && self.has_room {
+            if !is_in_doubt && self.is_tracked(op, result) {
                 let count = self.count(known, now, shortest);
                 self.losses.check_complete(op.key, count, shortest, now);
                 // Reserved and leased hits can return at any time, so their results predict nothing.
@@ -223,6 +243,11 @@ impl Oracle {
         }
     }
 
+    /// Whether a result comes from a counter that no full table has refused or dropped.
+    fn is_tracked(&self, op: &CounterOp, result: &OpResult) -> bool {
+        !result.is_out_of_capacity && !self.overflowed.contains(&op.key)
+    }
+
     /// Checks the hits that an owner says are left, from both sides. A miscount thus shows at the
     /// next request, and not only when the counter reaches its limit.
     fn check_remaining(
@@ -259,10 +284,15 @@ impl Oracle {
         );
 
         // Each handover counts a lease again.
-        if !self.is_exact || known.is_inherited && !grants.is_empty() {
+        if !self.is_exact
+            || !self.is_tracked(op, result)
+            || known.is_inherited && !grants.is_empty()
+        {
             return;
         }
-        let late = if known.is_inherited {
+        let late = if self.may_postpone(op) {
+            now
+        } else if known.is_inherited {
             MAX_HANDOVER_DELAY
         } else {
             0
@@ -403,7 +433,7 @@ impl Oracle {
         let mut given = Vec::new();
         for ((_, key), known) in self.known.range(own) {
             // A counter that overflowed the table was refused here, and cannot be passed on.
-            let may_be_gone = known.is_inherited && !self.has_room;
+            let may_be_gone = known.is_inherited && self.overflowed.contains(key);
             for recipient in change.recipients(*key, known.shard_key) {
                 let known = match may_be_gone {
                     true => KnownUsage {
@@ -538,7 +568,7 @@ impl Oracle {
     pub fn on_gossip_allowed(
         &mut self,
         id: &ProcessId,
-        ring: Option<&Arc<Ring>>,
+        ring: &Ring,
         (op, result, members): (&CounterOp, &OpResult, u32),
         now: Time,
     ) {
@@ -555,6 +585,7 @@ impl Oracle {
         let (own, length) = (id.incarnation, windows(op).0);
         let taken = self.gossip_usage.entry(op.key).or_default();
         taken.retain(|(_, at, _)| at + length > now);
+        let dropped_at = self.gossip_dropped_at.get(&(own, op.key)).copied();
         let since = |other: u64| {
             let both = [(own, other), (other, own)].map(|met| self.peers_since.get(&met).copied());
             Some(both[0]?.max(both[1]?))
@@ -564,9 +595,12 @@ impl Oracle {
         let is_known = |(by, at, _): &&(u64, Time, u32)| match *by == own {
             true => true,
             false => {
-                let mut others = ring.iter().flat_map(|ring| ring.members.values());
+                let mut others = ring.members.values();
                 let is_there = has_heard && others.any(|it| it == by);
-                is_there && *at <= until && since(*by).is_some_and(|since| *at > since)
+                is_there
+                    && dropped_at.is_none_or(|it| *at > it)
+                    && *at <= until
+                    && since(*by).is_some_and(|since| *at > since)
             }
         };
         let known = taken.iter().filter(is_known);

@@ -169,7 +169,7 @@ impl Parameters {
         }
     }
 
-    /// Whether the table fits every key. If not, gossiped usage can be dropped.
+    /// Whether the table fits every key, and every entry of the sliding logs.
     pub fn has_room(&self) -> bool {
         self.max_counters > 100
     }
