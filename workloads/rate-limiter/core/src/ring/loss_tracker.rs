@@ -7,11 +7,12 @@
 //! that assumption.
 //!
 //! Nothing is assumed lost in a ring that no member has ever left, so a new cluster starts with full limits in any join order.
+//! A member that joins such a ring doubts a counter only while its handover may still arrive.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use super::{ProcessId, Ring, RingChange, SLOTS, TAKEOVER_DELAY, is_gossip_key, slot};
@@ -21,6 +22,10 @@ use crate::{CounterOp, Decision, Micros, OnPartition, Quota, Source};
 
 /// The longest window that can be in doubt. Counters of longer windows are replicated.
 const MAX_WINDOW: Duration = Duration::from_micros(LONG_WINDOW);
+
+/// How long an old owner waits for a connection to a joining member, whose DNS name may not resolve
+/// yet.
+pub const HANDOVER_CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Confirms a complete handover. Each value is how long previously lost usage may still count in the longest window.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,6 +43,15 @@ struct SlotState {
     complete_at: Duration,
 }
 
+/// The join of a ring that has only grown.
+#[derive(Debug)]
+struct Join {
+    /// The ring that names the old owners.
+    before: Ring,
+    /// From this time on, a missing handover has failed.
+    deadline: Duration,
+}
+
 /// The in-doubt state of one member. Times are on its own clock, like those of the ownership lease.
 #[derive(Debug)]
 pub struct LossTracker {
@@ -49,6 +63,9 @@ pub struct LossTracker {
     gossip: (SlotState, usize),
     /// The same from the completion notices so far, and their number.
     gossip_completions: (SlotState, usize),
+    join: Option<Join>,
+    /// The peers that have finished a handover to this member, with or without a completion notice.
+    acked: BTreeSet<String>,
 }
 
 /// When usage that is assumed lost now stops counting. The old owner and its quota leases may be active for the takeover delay.
@@ -83,6 +100,8 @@ impl LossTracker {
             slots: vec![SlotState::default(); slots.into()],
             gossip: Default::default(),
             gossip_completions: Default::default(),
+            join: None,
+            acked: BTreeSet::new(),
         }
     }
 
@@ -113,6 +132,10 @@ impl LossTracker {
             }
         }
         if !before.has(&self.id) {
+            self.join = after.has_only_grown().then(|| Join {
+                before: before.clone(),
+                deadline: now + TAKEOVER_DELAY + HANDOVER_CONNECT_TIMEOUT,
+            });
             self.gossip = (
                 SlotState {
                     version,
@@ -190,6 +213,18 @@ impl LossTracker {
         }
     }
 
+    /// Records a peer's acknowledgement of a ring with this member. It follows the peer's counters.
+    pub fn on_ring_ack(&mut self, peer: &ProcessId) {
+        self.acked.insert(peer.name.clone());
+    }
+
+    /// How long the counter may still arrive from its owner before this member's join.
+    fn handover_pending_for(&self, shard_key: u64, now: Duration) -> Option<Duration> {
+        let join = self.join.as_ref()?;
+        let rest = join.deadline.checked_sub(now)?;
+        (!self.acked.contains(join.before.owner(shard_key)?)).then_some(rest)
+    }
+
     fn check_gossip_completions(&mut self) {
         let (own, completion) = (self.gossip, self.gossip_completions);
         if (own.0.version, own.1) == (completion.0.version, completion.1) {
@@ -209,8 +244,13 @@ impl LossTracker {
             true => self.gossip.0,
             false => self.slots[usize::from(slot(shard_key))],
         };
-        let shorter = MAX_WINDOW.checked_sub(Duration::from_micros(quota.length()))?;
-        let rest = state.complete_at.checked_sub(now + shorter)?;
+        let shorter = MAX_WINDOW.checked_sub(Duration::from_micros(quota.length()));
+        let lost_for = shorter.and_then(|shorter| state.complete_at.checked_sub(now + shorter));
+        // Gossip counters are in use at once, and their lag covers a silent peer.
+        let pending_for = self
+            .handover_pending_for(shard_key, now)
+            .filter(|_| !is_gossip_key(key));
+        let rest = lost_for.max(pending_for)?;
         Some(rest.as_micros() as Micros).filter(|rest| *rest > 0)
     }
 

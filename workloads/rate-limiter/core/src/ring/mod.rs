@@ -42,7 +42,7 @@ pub use crate::codec::Malformed;
 use crate::overrides::Change;
 pub use change::{RingChange, is_gossip_key, is_replicated_key};
 pub use forward::{FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, is_voter};
-pub use loss_tracker::{HandoverComplete, LossTracker};
+pub use loss_tracker::{HANDOVER_CONNECT_TIMEOUT, HandoverComplete, LossTracker};
 pub use machine::{Machine, Metadata};
 pub use membership::Membership;
 pub use message::{DecideRequest, DecideResponse};

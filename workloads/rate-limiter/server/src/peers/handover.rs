@@ -3,19 +3,15 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures::future::join_all;
 use quorate_rate_limiter_core::notification::Notification;
-use quorate_rate_limiter_core::ring::RingChange;
+use quorate_rate_limiter_core::ring::{HANDOVER_CONNECT_TIMEOUT, RingChange};
 use tokio::time::timeout;
 
 use super::connection::PeerConnection;
 use super::{Peers, lock};
 use crate::errors::Operation;
-
-/// How long to wait for a connection to a joining member, whose DNS name may not resolve yet.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Processes ring changes forever, and calls `is_done` after each handover.
 pub async fn hand_over(peers: Arc<Peers>, is_done: impl Fn()) {
@@ -68,7 +64,7 @@ impl Peers {
         if self.has_joined() && change.joining().all(|name| name != id.name) {
             let new = change.joining().filter_map(|name| lines.get(name));
             let found = join_all(new.map(|line| line.opened(line.generation())));
-            let _ = timeout(CONNECT_TIMEOUT, found).await;
+            let _ = timeout(HANDOVER_CONNECT_TIMEOUT, found).await;
         }
         let connections: Vec<_> = lines.values().map(PeerConnection::generation).collect();
         self.store.close_leases(change);

@@ -54,7 +54,9 @@ impl Peers {
             }
             Notification::RingAck(id, version, completion) => {
                 let must_read = self.update(|membership, now| {
-                    lock(&self.losses).on_completion_notice(version, &completion, now);
+                    let mut losses = lock(&self.losses);
+                    losses.on_completion_notice(version, &completion, now);
+                    losses.on_ring_ack(&id);
                     membership.on_ring_ack(id, version, now)
                 });
                 if must_read {

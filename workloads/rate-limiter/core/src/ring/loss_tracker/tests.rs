@@ -24,6 +24,7 @@ impl World {
         for name in ["a", "b", "c"] {
             // The first ring has no earlier owner, so its notices are not delivered.
             world.start(name);
+            world.acknowledge_to(name);
         }
         world
     }
@@ -62,6 +63,13 @@ impl World {
             if let Some(tracker) = self.members.get_mut(&recipient) {
                 tracker.on_completion_notice(version, &completion, self.now);
             }
+        }
+    }
+
+    fn acknowledge_to(&mut self, name: &str) {
+        let tracker = self.members.get_mut(name).unwrap();
+        for peer in self.ring.ids() {
+            tracker.on_ring_ack(&peer);
         }
     }
 
@@ -104,6 +112,24 @@ fn first_start_and_graceful_restart_lose_nothing() {
         assert!(world.doubted(Unit::Hour).is_empty());
         assert_eq!(world.gossip_in_doubt(), 0);
         world.restart(name);
+    }
+}
+
+#[test]
+fn first_scale_out_doubts_counters_while_their_handover_may_arrive() {
+    for arrives in [true, false] {
+        let mut world = World::of_three();
+        world.start("d");
+        assert!(!world.own("d").is_empty());
+        world.now += TAKEOVER_DELAY;
+        assert_eq!(world.doubted(Unit::Second), world.own("d"));
+        assert_eq!(world.doubted(Unit::Day), world.own("d"));
+        if arrives {
+            world.acknowledge_to("d");
+        } else {
+            world.now += HANDOVER_CONNECT_TIMEOUT;
+        }
+        assert!(world.doubted(Unit::Hour).is_empty());
     }
 }
 
