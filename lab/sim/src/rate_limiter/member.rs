@@ -152,6 +152,9 @@ impl World {
             .losses
             .decide(ops, members, clock, |ops| counters.decide(ops, mode, time));
         let (id, len) = (process.id().clone(), process.counters.len());
+        if decision.is_allowed && process.counters.has_full_logs() {
+            self.kind.oracle.on_full_logs(&id, ops, now);
+        }
         assert!(
             len <= self.kind.parameters.max_counters,
             "memory: {len} counters"
@@ -509,6 +512,7 @@ impl World {
                             .iter()
                             .any(|(slot, _)| u64::from(*slot) == shard_key % u64::from(SLOTS))
                     });
+                process.losses.on_ring_ack(&id);
                 process.ring_acks.insert(id.incarnation, version);
                 let must_read = process.membership.on_ring_ack(id, version, clock);
                 self.check_takeovers(at);

@@ -82,6 +82,8 @@ pub struct Oracle {
     has_room: bool,
     /// The counters that were handed to a table that overflowed. Their usage may be gone.
     overflowed: BTreeSet<u128>,
+    /// By member and counter: the last hit that may have postponed earlier ones in a full log.
+    postponed_at: BTreeMap<(u64, u128), Time>,
     /// By member and counter: when gossiped usage last reached a full table, which may drop it.
     gossip_dropped_at: BTreeMap<(u64, u128), Time>,
     number: u64,
@@ -133,6 +135,12 @@ impl Oracle {
     /// Whether hits can outlast their window: a full sliding log keeps postponing its last entry.
     fn may_postpone(&self, op: &CounterOp) -> bool {
         !self.has_room && op.quota.algorithm == Algorithm::SlidingLog
+    }
+
+    /// A member has allowed a request while its sliding logs were at their entry limit.
+    pub fn on_full_logs(&mut self, id: &ProcessId, ops: &[CounterOp], now: Time) {
+        self.postponed_at
+            .extend(ops.iter().map(|op| ((id.incarnation, op.key), now)));
     }
 
     /// These counters were handed to a table that has overflowed.
@@ -290,7 +298,12 @@ impl Oracle {
         {
             return;
         }
-        let late = if self.may_postpone(op) {
+        let postponed_at = self.postponed_at.get(&(id.incarnation, op.key));
+        // Handovers and leases also add to a log, at times that the oracle does not see.
+        let is_postponed = known.is_inherited
+            || self.grants.contains_key(&op.key)
+            || postponed_at.is_some_and(|at| now < at + longest);
+        let late = if self.may_postpone(op) && is_postponed {
             now
         } else if known.is_inherited {
             MAX_HANDOVER_DELAY

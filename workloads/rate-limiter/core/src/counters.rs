@@ -110,6 +110,12 @@ impl Counters {
         self.entries.is_empty()
     }
 
+    /// Whether the sliding logs are at their entry limit, where a hit postpones the one before it.
+    #[must_use]
+    pub fn has_full_logs(&self) -> bool {
+        self.sliding_log_capacity.is_full()
+    }
+
     /// Decides all operations of a request atomically.
     pub fn decide(&mut self, ops: &[CounterOp], mode: DecisionMode, now: Micros) -> Decision {
         self.advance(now);

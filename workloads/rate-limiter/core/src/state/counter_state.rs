@@ -40,6 +40,10 @@ impl SlidingLogCapacity {
         Self { used: 0, max }
     }
 
+    pub fn is_full(&self) -> bool {
+        self.used >= self.max
+    }
+
     pub fn is_empty(&self) -> bool {
         self.used == 0
     }

@@ -138,7 +138,7 @@ impl CounterState for SlidingLog {
             return;
         }
         self.used += cost;
-        let is_full = log_capacity.used >= log_capacity.max;
+        let is_full = log_capacity.is_full();
         match self.entries.back_mut() {
             // At the entry limit, move the last entry to now, which can only refuse more.
             Some((at, taken)) if *at == now || is_full => (*at, *taken) = (now, *taken + cost),
