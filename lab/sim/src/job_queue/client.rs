@@ -74,12 +74,16 @@ impl World {
             return self.release_holds();
         }
         if self.kind.load != Load::Mixed {
-            let (cpu, replicas) = (self.rng.u32(1..=3), self.rng.u32(4..=6));
+            let cpu = self.rng.u32(1..=3);
+            let replicas = match self.kind.load {
+                Load::BlockedGang(_) => 6,
+                _ => self.rng.u32(4..=6),
+            };
             self.probe(SINGLE_TENANT, 1, cpu);
             self.probe(GANG_TENANT, replicas, 1);
         }
         let has_room = self.backlog() < self.kind.max_backlog;
-        if self.kind.load == Load::Oversubscribed {
+        if matches!(self.kind.load, Load::Oversubscribed | Load::BlockedGang(_)) {
             if has_room {
                 self.submit_plain("b", 1, 1);
             }

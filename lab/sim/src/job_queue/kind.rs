@@ -9,7 +9,7 @@ use quorate_job_queue_core::machine::JobMachine;
 use quorate_job_queue_core::state::Rows;
 use quorate_job_queue_core::{agent, controller};
 use quorate_multi_raft_core::metadata::Driver;
-use quorate_multi_raft_core::read_state;
+use quorate_multi_raft_core::{Request, read_state};
 use serde_json::{Value, json};
 
 use super::oracle::{CRON, LeaderClock, Oracle};
@@ -35,16 +35,22 @@ fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
     }));
     let guaranteed = |name, cpu: usize| json!({ "name": name, "quota": { "cpu": cpu }, "queues": [{ "name": "x", "quota": { "cpu": cpu } }] });
     tenants.extend([guaranteed(SINGLE_TENANT, 3), guaranteed(GANG_TENANT, 6)]);
-    if load == Load::Oversubscribed {
+    if matches!(load, Load::Oversubscribed | Load::BlockedGang(_)) {
         tenants[1] = guaranteed("b", 3 * workers);
     }
+    let starvation_seconds = match load {
+        Load::Mixed => rng.u64(1..20),
+        // A reservation binds other tenants only while the jobs in its way are younger than this.
+        Load::BlockedGang(longest) => longest.div_ceil(ms(1000)),
+        _ => rng.u64(1..3),
+    };
     json!({
     "tenants": tenants,
     "workerPools": [{ "name": "w", "minReplicas": rng.usize(1..=workers), "maxReplicas": workers, "capacity": { "cpu": 3, "gpu": 2 } }],
     "scoring": rng.choice(["BinPack", "Spread", "LeastFragmentation"]),
     "gracePeriodSeconds": rng.u64(0..2),
     "minRunSeconds": rng.u64(0..2),
-    "starvationSeconds": rng.u64(1..if load == Load::Mixed { 20 } else { 3 }),
+    "starvationSeconds": starvation_seconds,
     "maxLostAttempts": rng.choice([1, 2, 3, 10]),
     "scaleInDelaySeconds": 1,
         "webhooks": [{ "name": CRON }],
@@ -68,6 +74,7 @@ impl Kind for JobQueue {
         "gangs started",
         "dependent tasks started",
         "batches fenced",
+        "exit reports repeated",
         "takeovers",
         "workers drained",
         "submissions repeated",
@@ -130,16 +137,23 @@ impl Kind for JobQueue {
     type Event = Event;
 
     fn new(_: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
-        let (schedulers, workers) = ([1, 1, 3, 3, 3, 3, 3, 5][rng.usize(..8)], rng.usize(2..=4));
+        let schedulers = [1, 1, 3, 3, 3, 3, 3, 5][rng.usize(..8)];
         let load = match rng.u8(..16) {
             0 => Load::Oversubscribed,
             1 | 2 => Load::Guaranteed,
+            3 | 4 => Load::BlockedGang(ms(1000)),
+            5 | 6 => Load::BlockedGang(ms(6000)),
             _ => Load::Mixed,
+        };
+        let workers = match load {
+            Load::BlockedGang(_) => 2,
+            _ => rng.usize(2..=4),
         };
         let policy = random_policy(workers, load, rng);
         // A guaranteed job is late only after seconds, and only behind a backlog.
         let (duration, max_backlog) = match load {
             Load::Mixed => (draw_run_length(rng, ms(3000)), draw_size(rng, 12)),
+            Load::BlockedGang(longest) => (ms(6000), if longest > ms(1000) { 2 } else { 5 }),
             _ => (ms(rng.u64(5000..8000)), 16),
         };
         let level: u32 = [1, 2, 2, 3, 3, 3, 3, 3][rng.usize(..8)];
@@ -164,6 +178,12 @@ impl Kind for JobQueue {
                 (1, mix.enables(rng), World::stall_disk),
                 (1, mix.enables(rng), World::stall_group_leader),
                 (2, mix.enables(rng), World::transfer_leadership),
+                // The parts of one batch never overtake each other.
+                (
+                    4,
+                    load == Load::Mixed && max_part_bytes.is_none() && mix.enables(rng),
+                    |world, _| world.kind.delays_next_write = true,
+                ),
                 (2, mix.enables(rng), World::drain_worker),
                 (2, mix.enables(rng), World::break_worker),
                 (3, mix.enables(rng), World::change_worker),
@@ -214,6 +234,8 @@ impl Kind for JobQueue {
                 max_backlog,
                 max_part_bytes,
                 draws_raft_limits: max_part_bytes.is_none(),
+                delays_next_write: false,
+                drops_exit_responses: rng.bool(),
                 level,
                 upgrade_at,
                 clocks: BTreeMap::new(),
@@ -316,6 +338,7 @@ impl Kind for JobQueue {
             Event::FailStart(at, id) => world.fail_start(at, id),
             Event::Repair(at) => world.repair_worker(at),
             Event::LoadPolicy(at) => world.load_policy(at),
+            Event::Propose(at, id, request) => world.group_request(at, id, *request),
         }
     }
 
@@ -405,12 +428,26 @@ impl MetadataKind for JobQueue {
         }
     }
 
+    fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
+        if world.phase == Phase::Faults
+            && matches!(request, Request::VersionedWrite { .. })
+            && std::mem::take(&mut world.kind.delays_next_write)
+        {
+            world.transfer_leadership(at);
+            let delay = ms(world.rng.u64(20..300));
+            world.after_on(delay, at, Event::Propose(at, id, Box::new(request)));
+        } else {
+            world.group_request(at, id, request);
+        }
+    }
+
     fn on_output(world: &mut World, at: usize, output: Output<ReplyTo>) {
         match output {
             Output::Reply(ReplyTo::Agent(to, id, epoch), Ok(Reply::Agent(response))) => {
                 world.check_grant(at, to, epoch, &response);
                 world.check_taken_out(at, to, id);
-                _ = world.send(at, to, Message::Response(id, Some(response)))
+                let response = (!world.drops_response(to)).then_some(response);
+                _ = world.send(at, to, Message::Response(id, response))
             }
             Output::Reply(ReplyTo::Agent(to, id, _), _) => {
                 _ = world.send(at, to, Message::Response(id, None))

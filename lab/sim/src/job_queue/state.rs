@@ -9,6 +9,7 @@ use quorate_job_queue_core::controller::{Call, JobController};
 use quorate_job_queue_core::delivery::DeliveryResult;
 use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse, Version};
 use quorate_job_queue_core::state::State;
+use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_wire::job_queue::Policy;
 
@@ -44,6 +45,10 @@ pub struct JobQueue {
     /// `None` leaves the production value.
     pub(super) max_part_bytes: Option<usize>,
     pub(super) draws_raft_limits: bool,
+    /// The leader's next write reaches the group only after a change of leadership.
+    pub(super) delays_next_write: bool,
+    /// Agents often miss the response to a failed attempt's report, and repeat it during the retry.
+    pub(super) drops_exit_responses: bool,
     /// The final feature level. Until `upgrade_at`, the group is one level lower.
     pub(super) level: u32,
     pub(super) upgrade_at: Time,
@@ -90,6 +95,9 @@ pub(super) enum Load {
     Guaranteed,
     /// Guaranteed gangs compete with a stream of small jobs that are guaranteed too.
     Oversubscribed,
+    /// A guaranteed gang needs all workers, where guaranteed jobs run for up to this long. Short
+    /// ones keep overtaking it. Long ones leave idle capacity under its reservation.
+    BlockedGang(Time),
 }
 
 /// How long a leader has left a guaranteed job pending although it fits.
@@ -146,6 +154,7 @@ pub(crate) enum Event {
     FailStart(usize, ProcessId),
     Repair(usize),
     LoadPolicy(usize),
+    Propose(usize, u64, Box<Request>),
 }
 
 pub(super) struct Submission {
@@ -174,6 +183,8 @@ pub(crate) struct Worker {
     pub(super) lease_until: Duration,
     /// The sequence number of the latest call, and when it was sent.
     pub(super) latest_call: (u64, Duration),
+    /// Whether that call reports a process that did not succeed.
+    pub(super) reports_failure: bool,
     pub(super) processes: BTreeMap<ProcessId, JobProcess>,
 }
 

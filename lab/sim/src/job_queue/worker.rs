@@ -7,7 +7,8 @@ use quorate_job_queue_core::agent::{Agent, Effect, Input};
 use quorate_job_queue_core::proto::{Exit, Launch, ProcessId, SyncRequest, SyncResponse};
 
 use super::state::{
-    CallId, Event, Health, JobProcess, Message, Process, RemovalStep, START, STOP, Worker, World,
+    CallId, Event, Health, JobProcess, Load, Message, Process, RemovalStep, START, STOP, Worker,
+    World,
 };
 use crate::harness::{Phase, draw_size, metered};
 use crate::queue::ms;
@@ -34,6 +35,7 @@ impl World {
             open_call: None,
             lease_until: Duration::ZERO,
             latest_call: (0, Duration::ZERO),
+            reports_failure: false,
             processes: BTreeMap::new(),
         }
     }
@@ -69,6 +71,17 @@ impl World {
                 .iter()
                 .map(move |(id, process)| (at, *id, process.cpu_millis))
         })
+    }
+
+    /// Fault: whether the connection breaks before the leader's response reaches this agent.
+    pub(super) fn drops_response(&mut self, at: usize) -> bool {
+        let drops = self.kind.drops_exit_responses
+            && self.phase == Phase::Faults
+            && !self.is_scripted()
+            && self.worker(at).is_some_and(|it| it.reports_failure)
+            && self.rng.u8(..3) > 0;
+        self.counters.add_if("exit reports repeated", drops);
+        drops
     }
 
     pub(super) fn on_sync_response(
@@ -138,6 +151,11 @@ impl World {
                 let (to, sequence) = (worker.scheduler % schedulers, request.sequence);
                 worker.open_call = Some(sequence);
                 worker.latest_call = (sequence, now);
+                worker.reports_failure = request
+                    .reports
+                    .iter()
+                    .flat_map(|it| &it.exit)
+                    .any(|exit| exit.code != Some(0));
                 worker.problem_since = worker
                     .problem_since
                     .or(Some(sequence))
@@ -205,6 +223,17 @@ impl World {
                 self.phase_since = self.now();
             }
             let duration = self.rng.u64(..ms(100));
+            return self.after_on(duration, at, Event::Exit(at, id, 0));
+        }
+        if let Load::BlockedGang(longest) = self.kind.load
+            && self.phase == Phase::Faults
+        {
+            let is_rival = self.kind.oracle.jobs[&id.job].tenant == "b";
+            let duration = if is_rival {
+                self.rng.u64(longest / 2..longest)
+            } else {
+                ms(50)
+            };
             return self.after_on(duration, at, Event::Exit(at, id, 0));
         }
         let longest =
