@@ -25,6 +25,9 @@ use crate::counters::Counters;
 /// The resource's name.
 pub(super) const NAME: &str = "a";
 
+/// Annotation of a claim: the UID of the resource that has adopted it.
+pub(super) const ADOPTED_BY: &str = "quorate.dev/adopted-by";
+
 /// When a run begins. All times are in milliseconds.
 pub(super) const START: i64 = 1_000_000;
 
@@ -194,10 +197,15 @@ impl Cluster {
         uid.unwrap_or_default()
     }
 
-    /// Whether a claim was created for the current resource.
+    /// Whether a claim was created for the current resource, or adopted by it.
     pub fn is_own_claim(&self, claim: &PersistentVolumeClaim) -> bool {
         let labels = claim.metadata.labels.as_ref();
-        let owner = labels.and_then(|labels| labels.get(OWNER_UID));
+        let adopter = claim
+            .metadata
+            .annotations
+            .as_ref()
+            .and_then(|it| it.get(ADOPTED_BY));
+        let owner = adopter.or_else(|| labels?.get(OWNER_UID));
         owner.is_some_and(|uid| uid == self.resource_uid())
     }
 

@@ -2,8 +2,8 @@
 //! custom resource.
 
 use fastrand::Rng;
-use quorate_plan::ROLLOUT;
 use quorate_plan::testing::Example;
+use quorate_plan::{ADOPT_CLAIMS, ROLLOUT};
 
 use super::cluster::Cluster;
 use super::members::Members;
@@ -24,6 +24,7 @@ pub(super) fn any_user<M: Members>(example: &'static Example, rng: &mut Rng) -> 
     let mut user = User::new(example, members.collect());
     user.policy = Policy::any(rng);
     user.omits_version = rng.bool();
+    user.aborts_next_pause = rng.bool();
     if rng.u8(..) < 16 {
         user.version = BROKEN.into();
     }
@@ -46,7 +47,17 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
         return;
     }
     clear_claims(cluster);
-    let risky = members.risky_edit(cluster);
+    let may_edit = !cluster.parameters.edits.is_empty();
+    let risky = members.risky_edit(cluster).filter(|_| may_edit);
+    if let Some(risky) = risky
+        && cluster.parameters.aimed_edits > 0
+        && cluster.user.is_done()
+    {
+        cluster.parameters.aimed_edits -= 1;
+        cluster.faults.end = cluster.faults.end.max(cluster.now + 1000);
+        cluster.user.next_edit = cluster.now + cluster.parameters.max_edit_interval;
+        return edit::<M>(cluster, risky);
+    }
     let acts_early = risky.is_some() && cluster.chance(250);
     if cluster.now < cluster.user.next_edit && !acts_early {
         return;
@@ -54,12 +65,17 @@ pub(super) fn step<M: Members>(members: &mut M, cluster: &mut Cluster) {
     cluster.user.next_edit =
         cluster.now + cluster.rng.i64(800..cluster.parameters.max_edit_interval);
     let status = &cluster.api.resource["status"];
-    if let Some((what, text)) = user_response(status, &cluster.user.version) {
+    if let Some((what, text)) = user_response(
+        status,
+        &cluster.user.version,
+        cluster.user.aborts_next_pause,
+    ) {
+        cluster.user.aborts_next_pause = false;
         cluster.record(what, &text);
         cluster.api.annotate(ROLLOUT, &text);
     } else if !cluster.user.is_done() {
         revert(cluster);
-    } else if cluster.faults_allowed() {
+    } else if may_edit && cluster.faults_allowed() {
         let risky = risky.filter(|_| cluster.rng.bool());
         let drawn = weighted(&mut cluster.rng, &cluster.parameters.edits);
         edit::<M>(cluster, risky.unwrap_or(M::SCENARIOS.edits[drawn].1));
@@ -153,8 +169,11 @@ fn recreate(members: &mut impl Members, cluster: &mut Cluster) {
         return;
     }
     cluster.record("deleted and recreated", "the resource");
-    members.on_recreate();
     cluster.create_resource();
+    if cluster.user.adopts_claims {
+        return cluster.api.annotate(ADOPT_CLAIMS, "true");
+    }
+    members.on_recreate();
     let (user, rng) = (&mut cluster.user, &mut cluster.rng);
     user.relies_on_rollback = false;
     user.clears_claims = Some(cluster.now + rng.i64(1000..8000));

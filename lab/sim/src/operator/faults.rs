@@ -1,6 +1,8 @@
 //! Fault injection in the operator simulation, and the transient faults that apply to every workload.
 
-use super::cluster::{Cluster, Process};
+use quorate_statefulset_model::pod_name;
+
+use super::cluster::{Cluster, Process, replicas};
 use super::members::Members;
 use super::parameters::weighted;
 use super::rollout::RequestStats;
@@ -55,6 +57,18 @@ pub(super) fn silence<M>(_: &mut M, cluster: &mut Cluster) {
 
 pub(super) fn block_restart<M>(_: &mut M, cluster: &mut Cluster) {
     degrade(cluster, "member busy", |it| &mut it.busy_until);
+}
+
+/// Gives the highest pod of each StatefulSet a restart blocker.
+pub(super) fn block_last_pods(cluster: &mut Cluster) {
+    for (name, set) in &cluster.api.sets {
+        if let Some(process) = cluster
+            .processes
+            .get_mut(&pod_name(name, replicas(set) - 1))
+        {
+            process.busy_until = cluster.now + cluster.rng.i64(3000..9000);
+        }
+    }
 }
 
 fn degrade(cluster: &mut Cluster, what: &'static str, field: fn(&mut Process) -> &mut i64) {

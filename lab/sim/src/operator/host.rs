@@ -17,7 +17,7 @@ use serde_json::Value;
 
 use super::cluster::{Cluster, NAME, has_uid, is_owned_by, partition, replicas, set_image};
 use super::members::Members;
-use super::observation::Observation;
+use super::observation::{MAX_RESPONSE_AGE, Observation};
 use super::world::{Request, Side, World};
 use super::{marks, preconditions};
 
@@ -129,6 +129,9 @@ impl<'w, M: Members> SimHost<'w, M> {
             let old = self.world.status_responses.get(name);
             let old = old.filter(|old| match old.pod_uid == pod_uid {
                 true => M::SCENARIOS.replays && cluster.chance(cluster.parameters.replay_rate / 2),
+                false if cluster.parameters.replays_replaced_pods => {
+                    cluster.now < old.at.as_millisecond() + MAX_RESPONSE_AGE
+                }
                 false => cluster.chance(500),
             });
             let response = old.cloned().unwrap_or_else(|| {

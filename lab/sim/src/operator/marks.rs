@@ -15,6 +15,8 @@ use super::cluster::{Cluster, NAME, condition_of};
 use super::observation::Observation;
 use super::rollout::is_bad;
 
+const PEER_ADDRESS: &str = "quorate.dev/peer-address";
+
 /// Whether the identity is in the latest configuration, or in one that an election can restore.
 pub(super) fn may_be_member(group: &FakeGroup, id: Id) -> bool {
     let configurations = [group.configuration(), group.configuration_at(group.commit)];
@@ -46,6 +48,12 @@ pub(super) fn check_claim(
             ensure!(founder == id.as_str(), "the founder is {founder}");
         } else {
             ensure!(is_configured(id), "{id} is not in the group");
+            let address = marks.get(PEER_ADDRESS);
+            let mut members = seen.groups().flat_map(|(_, it)| &it.configuration.members);
+            ensure!(
+                members.any(|it| it.id == *id && Some(&it.address) == address),
+                "the group does not know {id} at {address:?}"
+            );
         }
     }
     if let Some(id) = marks.get(REMOVED) {
@@ -81,6 +89,7 @@ pub(super) fn check_status(
         new["observedGeneration"] == cluster.api.generation(),
         "the status has another generation than its spec"
     );
+    check_members(seen, &new["members"]).context("status.members")?;
     check_bootstrap(group, &old["group"], &new["group"]).context("status.group")?;
     let founder = &new["group"];
     if founder["asked"] == false && *founder != old["group"] {
@@ -94,6 +103,18 @@ pub(super) fn check_status(
     if condition_of(new, "Ready")["status"] == "True" && condition_of(new, "Unconfirmed").is_null()
     {
         check_release(cluster, seen, &seen.resource["spec"]["image"]).context("Ready")?;
+    }
+    Ok(())
+}
+
+/// A member is listed as ready only on a recent report of its current pod.
+fn check_members(seen: &Observation, members: &Value) -> Result<()> {
+    for member in members.as_array().into_iter().flatten() {
+        let pod = member["name"].as_str().context("a member has no name")?;
+        ensure!(
+            member["ready"] != true || seen.status(pod).is_some_and(|it| it.ready),
+            "{pod} has not reported that it is ready"
+        );
     }
     Ok(())
 }

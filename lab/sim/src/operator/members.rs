@@ -101,6 +101,11 @@ pub(super) trait Members: Clone + Send + 'static {
     /// The resource was deleted and created again.
     fn on_recreate(&mut self) {}
 
+    /// May begin a disaster and the user's recovery from it, once the cluster has converged.
+    fn begin_recovery(&mut self, _: &mut Cluster) -> bool {
+        false
+    }
+
     /// How the members differ from the spec, beyond their pods and the resource's conditions.
     fn divergence(&self, _: &Cluster) -> Option<String> {
         None

@@ -58,6 +58,12 @@ impl Observation {
         }
     }
 
+    /// Whether a rebuild is in progress. It stops all members and deletes data, on request.
+    pub fn is_rebuilding(&self) -> bool {
+        let phase = &self.resource["status"]["rebuild"]["phase"];
+        phase == "Stopping" || phase == "Starting"
+    }
+
     pub fn status(&self, pod: &str) -> Option<&MemberStatus> {
         self.pods.get(pod)?.status.as_ref()
     }

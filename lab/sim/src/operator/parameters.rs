@@ -14,6 +14,10 @@ pub(super) struct Parameters {
     pub fault_rate: u32,
     /// How many more faults may follow directly on an action of the operator.
     pub aimed_faults: u32,
+    /// How many more risky edits the user makes at once, even after the faults.
+    pub aimed_edits: u32,
+    /// A replaced pod's last status is shown for its successor for as long as it is recent.
+    pub replays_replaced_pods: bool,
     /// Kills of the operator per write.
     pub kill_rate: u32,
     /// Replays per observation, if the member model has them.
@@ -33,6 +37,8 @@ impl Default for Parameters {
             edits: Vec::new(),
             fault_rate: 0,
             aimed_faults: 0,
+            aimed_edits: 0,
+            replays_replaced_pods: false,
             kill_rate: 0,
             replay_rate: 0,
             max_edit_interval: 10_000,
@@ -50,6 +56,8 @@ impl Parameters {
             edits: subset(edits, rng),
             fault_rate: [30, 100, 200][rng.usize(..3)],
             aimed_faults: rng.u32(..4),
+            aimed_edits: [0, 2][rng.usize(..2)],
+            replays_replaced_pods: rng.u8(..3) == 0,
             kill_rate: [0, 20, 150][rng.usize(..3)],
             replay_rate: [0, 100, 300][rng.usize(..3)],
             max_edit_interval: [3000, 10_000][rng.usize(..2)],

@@ -67,7 +67,7 @@ pub(super) fn check_action(
             let state = seen.status(pod).map(|status| status.state);
             let is_useless = matches!(state, Some(MemberState::Damaged | MemberState::Empty));
             ensure!(
-                is_useless || !seen.pods.contains_key(pod),
+                is_useless || seen.is_rebuilding() || !seen.pods.contains_key(pod),
                 "{pod} may still use its data"
             );
         }
@@ -238,6 +238,9 @@ pub(super) fn check_apply(
         is_synced(old),
         "its controller has not observed the previous change"
     );
+    if seen.is_rebuilding() {
+        return Ok(());
+    }
     let set = old.metadata.name.as_deref().context("it has no name")?;
     for pod in (replicas(new)..replicas(old)).map(|ordinal| pod_name(set, ordinal)) {
         if let Some(id) = cluster.mark(&pod, REMOVED)

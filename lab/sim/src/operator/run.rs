@@ -19,13 +19,16 @@ impl<M: Members> World<M> {
     pub fn run(&mut self) -> Result<i64, String> {
         loop {
             self.tick()?;
-            let (members, cluster) = (&self.members, &mut self.cluster);
+            let (members, cluster) = (&mut self.members, &mut self.cluster);
             let elapsed = cluster.now - cluster.faults.end;
             if elapsed < 0 {
                 continue;
             }
             let Some(divergence) = divergence(members, cluster) else {
                 cluster.counters.add("converged");
+                if members.begin_recovery(cluster) {
+                    continue;
+                }
                 return Ok(elapsed);
             };
             if elapsed > LOST_GROUP_WATCH_TIME && members.is_lost(cluster) {

@@ -79,6 +79,8 @@ const GROUP_COVERAGE: &[&str] = &[
     "growth denied",
     "edited or deleted without a StatefulSet",
     "deleted and recreated",
+    "claims adopted",
+    "group rebuilt",
 ];
 
 const POOL_COVERAGE: &[&str] = &["all pods crashed", "late analysis", "slow drain"];

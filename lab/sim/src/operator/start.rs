@@ -38,7 +38,13 @@ impl<M: Members> World<M> {
     pub fn from_seed(kind: &'static dyn AnyKind, seed: u64, print: bool) -> Result<Self, String> {
         let mut rng = Rng::with_seed(seed);
         let user = any_user::<M>(kind.example(), &mut rng);
-        let mut world = if user.is_bad() || rng.u8(..5) == 0 {
+        // Without a Raft group to form, a new cluster is cheap.
+        let new_one_in = if kind.example().voters.is_some() {
+            5
+        } else {
+            3
+        };
+        let mut world = if user.is_bad() || rng.u8(..new_one_in) == 0 {
             Self::new(Cluster::new(kind, user.clone(), rng.fork()))
         } else {
             Self::ready(kind, &user, print)?

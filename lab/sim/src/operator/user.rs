@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::rollout::{FAULTY_SUFFIX, Policy, is_bad};
 
-const FIRST_VERSION: &str = "1.0.1";
+pub(super) const FIRST_VERSION: &str = "1.0.1";
 
 /// What a user can do to the resource.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +51,10 @@ pub(super) struct User {
     pub relies_on_rollback: bool,
     pub next_edit: i64,
     pub has_deleted: bool,
+    /// The user aborts the next paused rollout even if its version is good, and then retries it.
+    pub aborts_next_pause: bool,
+    /// The recreated resource adopts the claims of the earlier one.
+    pub adopts_claims: bool,
     /// When to delete the claims of the earlier resource.
     pub clears_claims: Option<i64>,
 }
@@ -71,6 +75,8 @@ impl User {
             relies_on_rollback: false,
             next_edit: 0,
             has_deleted: false,
+            aborts_next_pause: false,
+            adopts_claims: false,
             clears_claims: None,
         }
     }

@@ -122,7 +122,8 @@ fn isolate(group: &mut Group, cluster: &mut Cluster) {
 
 /// Sometimes isolates a learner as soon as it is added.
 pub(super) fn isolate_learner(group: &mut Group, cluster: &mut Cluster, pod: &str) {
-    if cluster.chance(200) {
+    // Most learners are added after the faults of a short run.
+    if cluster.chance(200) || cluster.parameters.aimed_edits > 1 && cluster.rng.bool() {
         let until = cluster.now + cluster.rng.i64(1000..9000);
         group.nodes.isolate(cluster, pod, until);
         cluster.record("learner cut off when it was added", pod);
@@ -249,7 +250,7 @@ fn lose_disk(group: &mut Group, cluster: &mut Cluster) {
     }
 }
 
-fn lose_node(group: &mut Group, cluster: &mut Cluster, pod: &str, claim: &str) {
+pub(super) fn lose_node(group: &mut Group, cluster: &mut Cluster, pod: &str, claim: &str) {
     cluster.record("disk lost", pod);
     group.nodes.lose_disk(claim);
     kill(group, cluster, pod, NEVER);

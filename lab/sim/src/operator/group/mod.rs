@@ -5,6 +5,7 @@ mod checker;
 mod faults;
 mod model;
 mod nodes;
+mod recovery;
 mod requests;
 mod state;
 

@@ -12,7 +12,8 @@ use quorate_wire::{MemberRequest, MemberState, MemberStatus, Suffrage};
 use super::checker::ClusterState;
 use super::faults::{self, FAULTS};
 use super::nodes::SET;
-use super::state::Group;
+use super::recovery;
+use super::state::{Group, Recovery};
 use crate::operator::cluster::{Cluster, is_owned_by};
 use crate::operator::members::{Members, Scenarios};
 use crate::operator::rollout::BROKEN;
@@ -44,6 +45,9 @@ impl Members for Group {
 
     fn draw(&mut self, rng: &mut Rng) {
         self.disturbs_rollouts = rng.u8(..3) == 0;
+        self.planned_recovery = [Recovery::Adoption, Recovery::Rebuild]
+            .get(rng.usize(..6))
+            .copied();
     }
 
     fn group(&self) -> &FakeGroup {
@@ -76,6 +80,8 @@ impl Members for Group {
 
     fn step(&mut self, cluster: &mut Cluster) {
         self.nodes.step(cluster);
+        let result = recovery::follow_rebuild(self, cluster);
+        cluster.check(result.map_err(|why| format!("status.rebuild: {why}")));
     }
 
     fn is_ready(&self, cluster: &Cluster, pod: &str) -> bool {
@@ -127,7 +133,8 @@ impl Members for Group {
     }
 
     fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, changes_spec: bool) {
-        if !changes_spec {
+        // A rebuild stops every member.
+        if !changes_spec || self.survivor.is_some() {
             return;
         }
         // Orphaned pods get their StatefulSet back even while the resource is paused.
@@ -143,7 +150,10 @@ impl Members for Group {
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
+        let result = recovery::check_action(self, cluster, action);
+        cluster.check(result.map_err(|why| format!("{}: {why}", action.name())));
         match action {
+            Action::DeleteClaim { .. } if self.survivor.is_some() => {}
             Action::DeleteClaim { name, uid } if cluster.has_claim(name, uid) => {
                 self.check(cluster, |checker, state| checker.check_wipe(state, name));
             }
@@ -196,7 +206,14 @@ impl Members for Group {
         self.lost_good_revision = false;
     }
 
+    fn begin_recovery(&mut self, cluster: &mut Cluster) -> bool {
+        recovery::begin(self, cluster)
+    }
+
     fn divergence(&self, cluster: &Cluster) -> Option<String> {
+        if self.survivor.is_some() {
+            return Some("the rebuild is not complete".into());
+        }
         let (group, wanted) = (&self.nodes.group, cluster.user.members[0]);
         let Some(configuration) = group.configuration().filter(|_| group.leader.is_some()) else {
             return Some("there is no leader".into());
@@ -225,7 +242,7 @@ impl Members for Group {
     fn is_lost(&self, cluster: &Cluster) -> bool {
         let is_formed = self.nodes.group.configuration().is_some();
         let runs_broken = cluster.processes.values().any(|it| it.version == BROKEN);
-        (is_formed && !faults::has_quorum_of_disks(&self.nodes, None))
+        (is_formed && self.survivor.is_none() && !faults::has_quorum_of_disks(&self.nodes, None))
             || faults::founder_is_gone(&self.nodes, cluster)
             || (self.lost_good_revision && runs_broken)
     }

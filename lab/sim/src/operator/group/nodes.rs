@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use quorate_plan::testing::group::{FakeGroup, Id, format_id};
 use quorate_plan::testing::healthy_member;
-use quorate_plan::{AnyKind, Voters, kinds};
+use quorate_plan::{AnyKind, Object, Voters, kinds};
 use quorate_wire::{GroupStatus, MemberState, MemberStatus, RestartBlocker, Role, Suffrage};
 
 use crate::operator::cluster::{Cluster, NAME};
@@ -28,8 +28,8 @@ const ELECTION_TIMEOUT: i64 = 1000;
 /// The contents of a volume.
 #[derive(Clone, Debug)]
 pub(super) struct Disk {
-    /// The resource that it was first opened for; members of another do not start on it.
-    cluster: String,
+    /// The cluster ID that it was first opened with; members with another do not start on it.
+    pub cluster: String,
     pub id: Id,
     pub content: MemberState,
     /// Whether damaged data can be quarantined: its identity is readable, and the disk is still writable.
@@ -107,10 +107,13 @@ impl Nodes {
             .collect()
     }
 
-    /// Opens a pod's disk. An empty or removed disk gets a new identity. Returns false for another resource's disk.
+    /// Opens a pod's disk. An empty or removed disk gets a new identity. Returns false for another cluster's disk.
     pub fn open(&mut self, cluster: &mut Cluster, pod: &str) -> bool {
+        let Some(cluster_id) = setting(cluster, "cluster") else {
+            return false;
+        };
         let fresh = Disk {
-            cluster: cluster.resource_uid().to_owned(),
+            cluster: cluster_id,
             id: cluster.rng.u64(1..),
             content: MemberState::Empty,
             can_quarantine: false,
@@ -118,6 +121,15 @@ impl Nodes {
         let disk = self.disks.entry(cluster.processes[pod].disk.clone());
         let disk = disk.or_insert_with(|| fresh.clone());
         let is_own = disk.cluster == fresh.cluster;
+        if !is_own && setting(cluster, "rebuildFrom") == Some(format_id(disk.id)) {
+            *disk = Disk {
+                content: MemberState::Running,
+                ..fresh
+            };
+            self.group = self.group.recreated();
+            self.group.bootstrap(disk.id, pod);
+            return true;
+        }
         if is_own && disk.content == MemberState::Removed {
             *disk = fresh;
         }
@@ -253,6 +265,22 @@ impl Nodes {
             ..healthy_member()
         })
     }
+}
+
+/// A string in the members' configuration file.
+fn setting(cluster: &Cluster, key: &str) -> Option<String> {
+    let file = cluster
+        .api
+        .objects
+        .values()
+        .find_map(|object| match object {
+            Object::ConfigMap(map) => map.data.as_ref()?.get("config.yaml"),
+            _ => None,
+        })?;
+    let value = file
+        .lines()
+        .find_map(|line| line.strip_prefix(key)?.strip_prefix(": "))?;
+    Some(value.trim_matches('"').to_owned())
 }
 
 /// A member that has heard none of its peers for an election timeout: a leader steps down, a follower asks for votes.

@@ -15,11 +15,11 @@ use quorate_statefulset_model::pod_name;
 use quorate_wire::{GroupRequest, MemberRequest, MemberStatus, RestartBlocker};
 use serde_json::Value;
 
-use super::cluster::{Cluster, NAME, Process, replicas};
-use super::faults::{block_restart, crash, crash_all, evict, silence};
+use super::cluster::{Cluster, NAME, Process, has_same_template, replicas};
+use super::faults::{block_last_pods, block_restart, crash, crash_all, evict, silence};
 use super::members::{Members, Scenarios};
 use super::rollout::BROKEN;
-use super::user::Edit;
+use super::user::{Edit, FIRST_VERSION};
 use argo::AnalysisRuns;
 use checker::{Checker, is_ready};
 use drain::Drain;
@@ -30,6 +30,10 @@ pub(super) struct Pool {
     checker: Checker,
     argo: AnalysisRuns,
     drain: Drain,
+    /// Whether an edit finds the pods busy that it restarts or removes first.
+    is_busy_at_edits: bool,
+    /// The generation of the spec in the last tick.
+    generation: i64,
 }
 
 impl Pool {
@@ -88,11 +92,14 @@ impl Members for Pool {
             checker: Checker::default(),
             argo: AnalysisRuns::new(false),
             drain: Drain::default(),
+            is_busy_at_edits: false,
+            generation: 0,
         }
     }
 
     fn draw(&mut self, rng: &mut Rng) {
         self.argo = AnalysisRuns::new(rng.u8(..3) == 0);
+        self.is_busy_at_edits = rng.bool();
     }
 
     fn group(&self) -> &FakeGroup {
@@ -121,6 +128,12 @@ impl Members for Pool {
         if !cluster.delays_commit(&self.members.group, &self.members.alive()) {
             let stepped = self.members.step(&mut cluster.rng);
             cluster.check(stepped);
+        }
+        let generation = cluster.api.generation();
+        if std::mem::replace(&mut self.generation, generation) != generation
+            && self.is_busy_at_edits
+        {
+            block_last_pods(cluster);
         }
         self.drain.step(&mut self.members, cluster.now);
         self.argo
@@ -205,6 +218,31 @@ impl Members for Pool {
     fn check_apply(&mut self, cluster: &mut Cluster, set: &StatefulSet, _: bool) {
         cluster.check(self.checker.check_apply(&cluster.api, &self.members, set));
         cluster.check(self.check_scale_in(cluster, set));
+        // A first revision that is superseded while it is down looks like one that never ran.
+        let live = set
+            .metadata
+            .name
+            .as_ref()
+            .and_then(|name| cluster.api.sets.get(name));
+        if cluster.api.resource["status"]["stable"].is_null()
+            && live.is_some_and(|live| !has_same_template(live, set))
+            && cluster.chance(750)
+        {
+            crash_all(self, cluster);
+        }
+    }
+
+    /// An upgrade before any revision is stable, or a faulty one of a single pod. That canary's
+    /// revision becomes the StatefulSet's current one, so its rollback looks like an upgrade.
+    fn risky_edit(&self, cluster: &Cluster) -> Option<Edit> {
+        let user = &cluster.user;
+        if user.version != FIRST_VERSION || cluster.api.pods.is_empty() {
+            None
+        } else if cluster.api.resource["status"]["stable"].is_null() {
+            Some(Edit::Upgrade)
+        } else {
+            (user.members[0] == 1 && user.policy.analyses()).then_some(Edit::FaultyUpgrade)
+        }
     }
 
     fn check_action(&mut self, cluster: &mut Cluster, action: &Action) {
