@@ -2,7 +2,7 @@
 //! dispatches their effects. It never waits for a disk, a peer or a client.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::pin::Pin;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,14 +11,14 @@ use quorate_multi_raft_core::{
     TaskResult,
 };
 use quorate_raft::{CorrelationId, MemberAddress, MemberId, Now, WriteId};
-use tokio::sync::mpsc;
-use tokio::time::Sleep;
 
 use crate::budget::RequestBudget;
+use crate::commit_notices::{Addressed, CommitNotices};
 use crate::degradation::{describe, label};
 use crate::events::{Admission, Callback, Event, ReplicaWatcher};
 use crate::fatal::Fatal;
 use crate::handle::{Call, PROPOSAL, Pending};
+use crate::inbox::{Inbox, InputBatch};
 use crate::latency::Latencies;
 use crate::metrics::Metrics;
 use crate::spans::{Spans, outcome};
@@ -29,37 +29,14 @@ use crate::transport::peers::Peers;
 use crate::workers::Workers;
 use crate::writer::{Job, Writer};
 
-/// Maximum number of events, and of calls, per round. Keeps a round far shorter than a heartbeat interval.
-const MAX_ROUND: usize = 1024;
-const MAX_ROUND_FRAMES: usize = 16;
-/// With fewer requests in flight, latency matters more than the size of a batch.
-const BATCH_MIN_PENDING: usize = 4;
-/// A larger batch saves little more.
-const BATCH_FULL: usize = 128;
 /// Longer than any deadline of the groups.
 const IDLE: Duration = Duration::from_secs(3600);
-
-/// The driver's queues.
-pub(crate) struct Inbox {
-    pub(crate) events: mpsc::UnboundedReceiver<Event>,
-    pub(crate) deliveries: mpsc::Receiver<Delivery>,
-    pub(crate) calls: mpsc::UnboundedReceiver<Call>,
-}
-
-/// The inputs of one event loop round.
-#[derive(Default)]
-struct InputBatch {
-    events: Vec<Event>,
-    deliveries: Vec<Delivery>,
-    calls: Vec<Call>,
-}
 
 /// The event loop that owns the groups.
 pub(crate) struct Driver {
     pub(crate) groups: Groups,
     pub(crate) origin: Instant,
     pub(crate) inbox: Inbox,
-    pub(crate) batch_delay: Duration,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) writer: Option<Writer>,
     pub(crate) workers: Workers,
@@ -67,7 +44,6 @@ pub(crate) struct Driver {
     pub(crate) publisher: Publisher,
     pub(crate) metrics: Arc<Metrics>,
     pub(crate) state: DriverState,
-    pub(crate) timer: Pin<Box<Sleep>>,
 }
 
 /// The driver's bookkeeping.
@@ -76,12 +52,15 @@ pub(crate) struct DriverState {
     pending: HashMap<CorrelationId, Pending>,
     next_correlation_id: CorrelationId,
     /// Messages held until a WAL write is durable, by write id.
-    held: BTreeMap<WriteId, Vec<(MemberId, MemberAddress, PeerMessage)>>,
+    held: BTreeMap<WriteId, Vec<Addressed>>,
+    notices: CommitNotices,
+    /// The messages that this round sends.
+    ready: Vec<Addressed>,
     durable: WriteId,
     logged: WriteId,
     tasks: usize,
-    /// When a proposal was last taken from the queue.
-    last_proposal: Now,
+    /// How many of the pending requests are proposals.
+    proposals: usize,
     spans: Spans,
     latencies: Latencies,
     shutdown: Option<Shutdown>,
@@ -99,75 +78,36 @@ impl Driver {
     pub(crate) async fn run(&mut self) -> Result<(), Fatal> {
         let mut inputs = InputBatch::default();
         let mut effects = Vec::new();
+        let mut timer = pin!(tokio::time::sleep(IDLE));
         loop {
-            self.gather(&mut inputs).await;
+            let deadline = (self.origin + self.deadline()).into();
+            self.inbox
+                .gather(&mut inputs, timer.as_mut(), deadline, self.state.proposals)
+                .await;
             let now = self.origin.elapsed();
             self.step_batch(&mut inputs, now, &mut effects)?;
-            let changed = self.handle_effects(&mut effects)?;
+            let changed = self.handle_effects(&mut effects, now)?;
+            self.send_ready(now);
             self.metrics.rounds.inc();
             if self.publisher.publish(&self.groups, now, changed) {
                 self.housekeeping();
             }
             if self.is_shutdown_complete(now) {
-                self.inbox.calls.close();
-                while let Ok(call) = self.inbox.calls.try_recv() {
-                    call.refuse();
-                }
+                self.inbox.close();
                 return Ok(());
             }
         }
     }
 
-    /// Waits for an input or a deadline, then drains the queues, so that one flush and one fsync serve the whole batch.
-    async fn gather(&mut self, inputs: &mut InputBatch) {
-        let leave = self.state.shutdown.as_ref().map(|shutdown| shutdown.until);
-        let calls_due = self.calls_due();
-        let deadline = [
+    fn deadline(&self) -> Now {
+        let deadlines = [
             self.groups.deadline(),
             self.publisher.deadline(),
-            leave,
-            calls_due,
-        ]
-        .into_iter()
-        .flatten()
-        .min();
-        let wake = tokio::time::Instant::from_std(
-            self.origin + deadline.unwrap_or(self.origin.elapsed() + IDLE),
-        );
-        if self.timer.deadline() != wake {
-            self.timer.as_mut().reset(wake);
-        }
-        let inbox = &mut self.inbox;
-        tokio::select! {
-            biased;
-            _ = inbox.events.recv_many(&mut inputs.events, MAX_ROUND) => {}
-            _ = inbox.deliveries.recv_many(&mut inputs.deliveries, MAX_ROUND_FRAMES) => {}
-            _ = inbox.calls.recv_many(&mut inputs.calls, MAX_ROUND), if calls_due.is_none() => {}
-            () = &mut self.timer => {}
-        }
-        // tokio runs a woken task right after its waker, so each request would otherwise get a round of its own.
-        tokio::task::yield_now().await;
-        fill(&mut inputs.events, MAX_ROUND, || {
-            inbox.events.try_recv().ok()
-        });
-        fill(&mut inputs.deliveries, MAX_ROUND_FRAMES, || {
-            inbox.deliveries.try_recv().ok()
-        });
-        if self.calls_due().is_none() {
-            fill(&mut inputs.calls, MAX_ROUND, || {
-                self.inbox.calls.try_recv().ok()
-            });
-        }
-    }
-
-    /// The time until which new calls wait, if they do. As in Nagle's algorithm, they collect into
-    /// one batch while earlier ones are in flight, and do not wait otherwise.
-    fn calls_due(&self) -> Option<Now> {
-        let due = self.state.last_proposal + self.batch_delay;
-        let waits = self.state.pending.len() >= BATCH_MIN_PENDING
-            && self.inbox.calls.len() < BATCH_FULL
-            && self.origin.elapsed() < due;
-        waits.then_some(due)
+            self.state.notices.deadline(),
+            self.state.shutdown.as_ref().map(|shutdown| shutdown.until),
+        ];
+        let earliest = deadlines.into_iter().flatten().min();
+        earliest.unwrap_or_else(|| self.origin.elapsed() + IDLE)
     }
 
     fn step_batch(
@@ -182,11 +122,7 @@ impl Driver {
         for delivery in inputs.deliveries.drain(..) {
             self.handle_delivery(delivery, now, effects);
         }
-        for call in inputs.calls.drain(..) {
-            // Reads need no fsync, so a delay costs them more than it saves.
-            if call.pending.kind == PROPOSAL {
-                self.state.last_proposal = now;
-            }
+        for call in inputs.calls.drain(..).chain(inputs.batched.drain(..)) {
             self.handle_call(call, now, effects);
         }
         if self
@@ -215,7 +151,7 @@ impl Driver {
     ) -> Result<(), Fatal> {
         match event {
             Event::Input(input) => {
-                self.observe_input(&input);
+                self.observe_input(&input, now);
                 self.groups.step(input, now, effects);
             }
             Event::Hello {
@@ -249,7 +185,7 @@ impl Driver {
     }
 
     /// Updates the driver's bookkeeping, and sends the messages that waited for a now durable write.
-    fn observe_input(&mut self, input: &Input) {
+    fn observe_input(&mut self, input: &Input, now: Now) {
         match input {
             Input::Written(durable) => {
                 let last = durable
@@ -258,11 +194,11 @@ impl Driver {
                     .map_or(self.state.durable, |(id, _)| *id);
                 self.state.durable = self.state.durable.max(last);
                 let later = self.state.held.split_off(&(self.state.durable + 1));
-                for (to, member_address, message) in std::mem::replace(&mut self.state.held, later)
+                for addressed in std::mem::replace(&mut self.state.held, later)
                     .into_values()
                     .flatten()
                 {
-                    self.send(to, member_address, message);
+                    self.state.queue(addressed, now);
                 }
             }
             Input::Done { group, result } => {
@@ -323,6 +259,7 @@ impl Driver {
             self.state.spans.forwarded(to, id, trace);
             call.pending.timed = None;
         }
+        self.state.proposals += usize::from(call.pending.kind == PROPOSAL);
         self.state.pending.insert(correlation_id, call.pending);
     }
 
@@ -363,7 +300,7 @@ impl Driver {
     }
 
     /// Executes the effects in order. Returns true if the status changed.
-    fn handle_effects(&mut self, effects: &mut Vec<Effect>) -> Result<bool, Fatal> {
+    fn handle_effects(&mut self, effects: &mut Vec<Effect>, now: Now) -> Result<bool, Fatal> {
         let mut changed = false;
         for effect in effects.drain(..) {
             match effect {
@@ -374,13 +311,10 @@ impl Driver {
                     message,
                     after,
                 } => {
+                    let addressed = (to, member_address, message);
                     match after.filter(|id| *id > self.state.durable) {
-                        Some(id) => self.state.held.entry(id).or_default().push((
-                            to,
-                            member_address,
-                            message,
-                        )),
-                        None => self.send(to, member_address, message),
+                        Some(id) => self.state.held.entry(id).or_default().push(addressed),
+                        None => self.state.queue(addressed, now),
                     }
                 }
                 Effect::Task { group, task } => self.start(group, task)?,
@@ -418,6 +352,15 @@ impl Driver {
             .jobs
             .send(job)
             .map_err(|_| Fatal::Ended("the log writer"))
+    }
+
+    fn send_ready(&mut self, now: Now) {
+        let mut ready = std::mem::take(&mut self.state.ready);
+        self.state.notices.expire(now, &mut ready);
+        for (to, member_address, message) in ready.drain(..) {
+            self.send(to, member_address, message);
+        }
+        self.state.ready = ready;
     }
 
     fn send(&mut self, to: MemberId, member_address: MemberAddress, message: PeerMessage) {
@@ -475,6 +418,7 @@ impl Driver {
             .with_label_values(&[pending.kind, outcome(&reply)])
             .inc();
         if pending.kind == PROPOSAL {
+            self.state.proposals -= 1;
             self.metrics
                 .request_seconds
                 .observe(pending.started.elapsed().as_secs_f64());
@@ -508,16 +452,12 @@ impl Driver {
 }
 
 impl DriverState {
+    fn queue(&mut self, addressed: Addressed, now: Now) {
+        self.notices.push(addressed, now, &mut self.ready);
+    }
+
     fn new_correlation_id(&mut self) -> CorrelationId {
         self.next_correlation_id += 1;
         self.next_correlation_id
-    }
-}
-
-fn fill<T>(items: &mut Vec<T>, max: usize, mut next: impl FnMut() -> Option<T>) {
-    while items.len() < max
-        && let Some(item) = next()
-    {
-        items.push(item);
     }
 }

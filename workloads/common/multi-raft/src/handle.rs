@@ -80,6 +80,7 @@ impl Call {
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) calls: mpsc::UnboundedSender<Call>,
+    pub(crate) batched: mpsc::UnboundedSender<Call>,
     pub(crate) events: Events,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) max_command_bytes: usize,
@@ -178,7 +179,9 @@ impl Handle {
             kind: kind(&request),
             _permit: permit,
         };
-        if let Err(unsent) = self.calls.send(Call {
+        let may_wait = pending.kind == PROPOSAL && !self.options.batch_delay.is_zero();
+        let queue = if may_wait { &self.batched } else { &self.calls };
+        if let Err(unsent) = queue.send(Call {
             group,
             request,
             trace,

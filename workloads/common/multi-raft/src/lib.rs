@@ -1,7 +1,7 @@
 //! The multi-Raft runtime: runs the sans-io groups of `quorate-multi-raft-core` on threads, disks and sockets.
 //!
 //! - The [`driver`] task owns the groups. It drains its inputs, steps the groups once and dispatches the effects. It never
-//!   blocks.
+//!   blocks, and shares one thread with the transport ([`EventLoop`]).
 //! - The WAL [`writer`] thread writes for all groups with group commit. Messages that depend on a write are sent when it
 //!   is durable. All others are sent at once, so a leader's disk write overlaps with replication.
 //! - One thread applies committed commands in order, and a few more read and write snapshot files ([`workers`]).
@@ -14,13 +14,16 @@
 mod access;
 pub mod admin;
 mod budget;
+mod commit_notices;
 pub mod data;
 mod degradation;
 mod driver;
+mod event_loop;
 mod events;
 mod fatal;
 mod handle;
 mod import;
+mod inbox;
 mod latency;
 pub mod lifecycle;
 mod metrics;
@@ -37,6 +40,7 @@ mod workers;
 mod writer;
 
 pub use access::{GroupAccess, GroupHandle};
+pub use event_loop::EventLoop;
 pub use fatal::{EXIT_CODE, Fatal};
 pub use handle::Handle;
 pub use import::retire_survivor;

@@ -13,10 +13,12 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use crate::budget::RequestBudget;
-use crate::driver::{Driver, Inbox};
+use crate::driver::Driver;
+use crate::event_loop::EventLoop;
 use crate::events::Events;
 use crate::fatal::Fatal;
 use crate::handle::{Call, Handle};
+use crate::inbox::Inbox;
 use crate::metrics::Metrics;
 use crate::options::Options;
 use crate::space;
@@ -106,12 +108,15 @@ pub async fn start(
     let events = Events(events);
     let (delivery_sender, deliveries) = mpsc::channel(options.transport.incoming_frames);
     let (calls, inbox_calls) = mpsc::unbounded_channel();
+    let (batched, inbox_batched) = mpsc::unbounded_channel();
     let budget = RequestBudget::new(
         options.core.max_pending_requests,
         options.core.max_pending_bytes,
     );
     let (publisher, status) = Publisher::new(&recovered.groups, Arc::clone(&metrics));
 
+    let event_loop = EventLoop::start("raft")?;
+    let listener = event_loop.register(listener)?;
     let writer = match recovered.log {
         Some(log) => Some(Writer::start(log, events.clone(), Arc::clone(&metrics))?),
         None => None,
@@ -127,11 +132,13 @@ pub async fn start(
     let driver = Driver {
         groups: recovered.groups,
         origin,
-        batch_delay: options.batch_delay,
         inbox: Inbox {
             events: inbox_events,
             deliveries,
             calls: inbox_calls,
+            batched: inbox_batched,
+            batch_delay: options.batch_delay,
+            last_batch: origin.into(),
         },
         budget: Arc::clone(&budget),
         writer,
@@ -145,7 +152,6 @@ pub async fn start(
         publisher,
         metrics: Arc::clone(&metrics),
         state: Default::default(),
-        timer: Box::pin(tokio::time::sleep(std::time::Duration::ZERO)),
     };
     let peer_listener = PeerListener {
         options: Arc::clone(&options),
@@ -157,11 +163,12 @@ pub async fn start(
     };
     let stopped = CancellationToken::new();
     let parts = Parts {
+        event_loop,
         driver,
         peer_listener: Arc::new(peer_listener),
         listener,
         options: Arc::clone(&options),
-        _calls: calls.clone(),
+        calls: [calls.clone(), batched.clone()],
     };
     let supervisor = tokio::spawn(supervise(
         parts,
@@ -173,6 +180,7 @@ pub async fn start(
         last_write: Arc::default(),
         metrics,
         calls,
+        batched,
         events,
         budget,
         max_command_bytes: options.transport.max_message_bytes() / 2,
@@ -209,12 +217,13 @@ async fn read(
 }
 
 struct Parts {
+    event_loop: EventLoop,
     driver: Driver,
     peer_listener: Arc<PeerListener>,
     listener: TcpListener,
     options: Arc<Options>,
-    /// Keeps the queue open when the workload has dropped its handles: a closed queue is always ready.
-    _calls: mpsc::UnboundedSender<Call>,
+    /// Keeps the queues open when the workload has dropped its handles: a closed queue is always ready.
+    calls: [mpsc::UnboundedSender<Call>; 2],
 }
 
 /// Runs all tasks until the driver ends, then stops the others in an order that loses no data.
@@ -225,15 +234,17 @@ async fn supervise(
     _stopped: tokio_util::sync::DropGuard,
 ) -> Result<(), Fatal> {
     let Parts {
+        event_loop,
         mut driver,
         peer_listener,
         listener,
         options,
-        _calls,
+        calls,
     } = parts;
     let stop = CancellationToken::new();
     let mut background = tokio::task::JoinSet::new();
-    background.spawn(Arc::clone(&peer_listener).serve(listener, stop.clone()));
+    let serve = Arc::clone(&peer_listener).serve(listener, stop.clone());
+    background.spawn_on(serve, event_loop.handle());
     if let Some(free_space) = options.free_space.clone() {
         background.spawn(space::follow(
             free_space,
@@ -241,7 +252,11 @@ async fn supervise(
             events,
         ));
     }
-    let result = driver.run().await;
+    let driving = event_loop.handle().spawn(async move {
+        let _calls = calls;
+        (driver.run().await, driver)
+    });
+    let (result, driver) = driving.await.map_err(|_| Fatal::Ended("the driver"))?;
     if let Err(fatal) = &result {
         tracing::error!(%fatal, "the Raft groups stopped with a fatal error");
     }

@@ -101,6 +101,8 @@ pub(crate) struct Workers {
     thread: JoinHandle<()>,
     files: Arc<Semaphore>,
     worker: Arc<Worker>,
+    /// The workload's runtime, which waits for running file tasks when the process stops.
+    runtime: tokio::runtime::Handle,
 }
 
 impl Workers {
@@ -116,6 +118,7 @@ impl Workers {
             thread,
             files: Arc::new(Semaphore::new(FILE_TASKS)),
             worker,
+            runtime: tokio::runtime::Handle::current(),
         })
     }
 
@@ -128,7 +131,7 @@ impl Workers {
                 .map_err(|_| Fatal::Ended("the state thread")),
             TaskQueue::File => {
                 let (files, worker) = (Arc::clone(&self.files), Arc::clone(&self.worker));
-                tokio::spawn(async move {
+                self.runtime.spawn(async move {
                     let Ok(_permit) = files.acquire().await else {
                         return;
                     };

@@ -24,8 +24,7 @@ use crate::settings::MemberSettings;
 const ROW_CACHE_BYTES: usize = 8 << 20;
 
 /// A batch costs every member an fsync and several wake-ups, far more than one more request in it.
-/// Only gRPC calls gain from the delay. It makes writes to `/kv` about 5% slower.
-const BATCH_DELAY: Duration = Duration::from_millis(1);
+const BATCH_DELAY: Duration = Duration::from_millis(4);
 
 /// etcd's alert takes the 99th percentile of five minutes, so a single slow probe does not count.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -185,7 +184,7 @@ fn options(
     Options {
         resolver: Arc::clone(&member.resolver),
         tls: member.info.tls.clone(),
-        batch_delay: settings.etcd_port.map_or(Duration::ZERO, |_| BATCH_DELAY),
+        batch_delay: BATCH_DELAY,
         transport: TransportLimits {
             incoming_connections: fd_budget.peers,
             ..TransportLimits::default()
