@@ -1,7 +1,7 @@
 //! A write-through cache of recently read rows, in front of RocksDB.
 //!
 //! Every update reads its row first, and that lookup is RocksDB's largest cost. RocksDB's own row cache does not help,
-//! because it lies below the memtables.
+//! because it lies below the memtables. The absence of a row is cached too.
 
 use std::collections::{HashMap, VecDeque};
 use std::hash::BuildHasher;
@@ -66,12 +66,11 @@ impl Read for CachedStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         let mut cache = self.cache();
         if let Some(value) = cache.get(key) {
-            return Ok(Some(Bytes::copy_from_slice(value)));
+            return Ok(value.map(Bytes::copy_from_slice));
         }
-        Ok(self
-            .store
-            .get(key)?
-            .inspect(|value| cache.insert(key, value)))
+        let value = self.store.get(key)?;
+        cache.insert(key, value.as_deref());
+        Ok(value)
     }
 
     fn scan(
@@ -96,7 +95,8 @@ impl Read for CachedStore {
 /// A cache with FIFO eviction. Keys with the same hash share one slot.
 #[derive(Default)]
 struct RowCache {
-    /// By hash: the key's length, the key and the value, in one allocation. An invalidated slot is empty.
+    /// By hash: the key's length, whether the row exists, the key and the value, in one allocation.
+    /// An invalidated slot is empty.
     slots: HashMap<u64, Box<[u8]>, foldhash::fast::RandomState>,
     /// The slots' hashes, oldest first.
     order: VecDeque<u64>,
@@ -105,12 +105,13 @@ struct RowCache {
 }
 
 impl RowCache {
-    fn get(&self, key: &[u8]) -> Option<&[u8]> {
+    /// `Some(None)` if the row is known to be absent.
+    fn get(&self, key: &[u8]) -> Option<Option<&[u8]>> {
         let (found, value) = decode(self.slots.get(&hash(key))?)?;
         (found == key).then_some(value)
     }
 
-    fn insert(&mut self, key: &[u8], value: &[u8]) {
+    fn insert(&mut self, key: &[u8], value: Option<&[u8]>) {
         let Some(row) = encode(key, value) else {
             return;
         };
@@ -127,14 +128,14 @@ impl RowCache {
     fn update(&mut self, key: &[u8], value: Option<&[u8]>) {
         if let Some(slot) = self.slots.get_mut(&hash(key)) {
             if let Some(value) = value
-                && decode(slot).is_some_and(|(found, old)| found == key && old.len() == value.len())
+                && let Some((found, Some(old))) = decode(slot)
+                && found == key
+                && old.len() == value.len()
             {
                 let start = slot.len() - value.len();
                 return slot[start..].copy_from_slice(value);
             }
-            let row = value
-                .and_then(|value| encode(key, value))
-                .unwrap_or_default();
+            let row = encode(key, value).unwrap_or_default();
             self.bytes = self.bytes - slot.len() + row.len();
             *slot = row;
             self.evict();
@@ -168,18 +169,18 @@ fn hash(key: &[u8]) -> u64 {
     FixedState::default().hash_one(key)
 }
 
-fn decode(row: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = row.split_first_chunk()?;
-    Some(rest.split_at(u16::from_le_bytes(*length).into()))
+fn decode(row: &[u8]) -> Option<(&[u8], Option<&[u8]>)> {
+    let (&[low, high, exists], rest) = row.split_first_chunk::<3>()?;
+    let (key, value) = rest.split_at(u16::from_le_bytes([low, high]).into());
+    Some((key, (exists != 0).then_some(value)))
 }
 
-fn encode(key: &[u8], value: &[u8]) -> Option<Box<[u8]>> {
+fn encode(key: &[u8], value: Option<&[u8]>) -> Option<Box<[u8]>> {
+    let [low, high] = u16::try_from(key.len()).ok()?.to_le_bytes();
+    let header = [low, high, u8::from(value.is_some())];
+    let value = value.unwrap_or(&[]);
     let fits = key.len() + value.len() <= MAX_ROW_BYTES;
-    fits.then(|| {
-        [&(key.len() as u16).to_le_bytes(), key, value]
-            .concat()
-            .into()
-    })
+    fits.then(|| [&header[..], key, value].concat().into())
 }
 
 #[cfg(test)]
@@ -187,6 +188,16 @@ mod tests {
     use quorate_store::MapStore;
 
     use super::*;
+
+    #[test]
+    fn absence_is_cached_and_differs_from_an_empty_value() {
+        let cached = CachedStore::new(MapStore::default(), 4096);
+        assert_eq!(cached.get(b"a").unwrap(), None);
+        assert_eq!(cached.cache().get(b"a"), Some(None));
+        let writes = vec![BatchWrite::Put("a".into(), Bytes::new())];
+        cached.write(Batch { writes }).unwrap();
+        assert_eq!(cached.get(b"a").unwrap(), Some(Bytes::new()));
+    }
 
     #[test]
     fn cached_reads_match_the_store_and_stay_within_the_limit() {
