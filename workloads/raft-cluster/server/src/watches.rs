@@ -20,6 +20,8 @@ pub const MAX_WATCHERS: usize = 500_000;
 const FEED_BYTES: usize = 4 << 20;
 /// The same, while the store keeps no history.
 const SOLE_FEED_BYTES: usize = 16 << 20;
+/// The same, until the member gets its first watcher.
+const UNUSED_FEED_BYTES: usize = 64 << 10;
 /// How often a watcher checks whether a snapshot install has ended.
 const INSTALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -61,12 +63,15 @@ pub enum Update {
 impl Watches {
     /// Publishes the changes of a written batch.
     pub fn publish(&self, changes: Vec<Change>, header: &Header) {
-        let feed_bytes = if header.history_bytes > 0 {
-            FEED_BYTES
-        } else {
-            SOLE_FEED_BYTES
-        };
         let mut state = lock(&self.state);
+        let is_all_stored = state.hub.feed_start() + 1 >= header.history_start;
+        let feed_bytes = if header.history_bytes == 0 {
+            SOLE_FEED_BYTES
+        } else if state.last_stream == 0 && is_all_stored {
+            UNUSED_FEED_BYTES
+        } else {
+            FEED_BYTES
+        };
         let woken = state.hub.publish(changes, header.revision, feed_bytes);
         let wakers: Vec<_> = woken.iter().map(|id| state.wakers[id].clone()).collect();
         drop(state);
