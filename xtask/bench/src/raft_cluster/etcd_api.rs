@@ -86,7 +86,7 @@ pub fn compare(
     out: &mut Output,
 ) -> Result<()> {
     let tool = quorate_cluster::binary(root, "etcd-benchmark")?;
-    out.line("system  case  clients  per second  CPU µs each  RSS MiB  failed")?;
+    out.line("system  case  clients  per second  CPU µs each  p99 ms  RSS MiB  failed")?;
     {
         let up = cluster::start(
             binaries,
@@ -135,11 +135,15 @@ impl Target {
         self.measure(&Case::requests("warm-up", 3, 30, "put"))?;
         for case in cases {
             let before = usage::cpu(&self.pids)?;
-            let Summary { rate, errors } = self.measure(case)?;
+            let Summary {
+                rate,
+                p99_ms,
+                errors,
+            } = self.measure(case)?;
             let failed: u64 = errors.iter().map(|(count, _)| count).sum();
             let cpu = usage::cpu(&self.pids)? - before;
             out.line(&format!(
-                "{:7} {:5} {:7} {rate:11.0} {:12.1} {:8} {failed:7}",
+                "{:7} {:5} {:7} {rate:11.0} {:12.1} {p99_ms:7.1} {:8} {failed:7}",
                 self.name,
                 case.name,
                 case.clients,
@@ -186,6 +190,8 @@ impl Target {
 struct Summary {
     /// Successful operations per second. A watch reports its events last.
     rate: f64,
+    /// NaN if the tool reports none, as for a few requests.
+    p99_ms: f64,
     /// Each error message with its count.
     errors: Vec<(u64, String)>,
 }
@@ -197,6 +203,10 @@ impl Summary {
             .rev()
             .find_map(|line| line.trim().strip_prefix("Requests/sec:"))
             .with_context(|| format!("the report has no rate: {report}"))?;
+        let p99 = report
+            .lines()
+            .rev()
+            .find_map(|line| line.trim().strip_prefix("99% in ")?.split(' ').next());
         let errors = report
             .lines()
             .skip_while(|line| !line.starts_with("Error distribution"))
@@ -206,6 +216,7 @@ impl Summary {
             });
         Ok(Self {
             rate: rate.trim().parse()?,
+            p99_ms: p99.map_or(Ok(f64::NAN), str::parse)? * 1e3,
             errors: errors.collect(),
         })
     }
@@ -217,9 +228,10 @@ mod tests {
 
     #[test]
     fn failed_requests_are_counted() {
-        let report = "  Requests/sec:\t812.5\n  0.0012 [7]\t|\n\nError distribution:\n  [170]\ttoo many requests\n";
+        let report = "  Requests/sec:\t812.5\n  0.0012 [7]\t|\n  99% in 0.2500 secs.\n\nError distribution:\n  [170]\ttoo many requests\n";
         let summary = Summary::parse(report).unwrap();
         assert_eq!(summary.rate, 812.5);
+        assert_eq!(summary.p99_ms, 250.0);
         assert_eq!(summary.errors, [(170, "too many requests".to_owned())]);
     }
 }
