@@ -11,7 +11,7 @@ use quorate_member_runtime::volume::FreeSpace;
 use quorate_member_runtime::{ClientListener, Kind, Member};
 use quorate_multi_raft::admin::Admin;
 use quorate_multi_raft::lifecycle::run_until;
-use quorate_multi_raft::{Fatal, GroupStatusSource};
+use quorate_multi_raft::{EventLoop, Fatal, GroupStatusSource};
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_server_base::auth::Authenticator;
@@ -86,12 +86,13 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     follow_replicas(&groups, handle.clone()).await?;
     tokio::spawn(follow_free_space(free_space, handle.clone()));
     let peers = member.peer_config(settings.bus_port, CONNECT_TIMEOUT);
+    let bus = EventLoop::start("bus")?;
     let driver = Driver {
         node,
         origin,
         handle: handle.clone(),
         groups: groups.clone(),
-        transport: Transport::start(peers, bus_port, fds.peers, handle.clone()),
+        transport: Transport::start(&bus, peers, bus_port, fds.peers, handle.clone())?,
         state_syncer: Syncer::start("state-sync", Arc::clone(groups.store()), handle.clone())?,
         pending_syncer: Syncer::start(
             "pending-sync",

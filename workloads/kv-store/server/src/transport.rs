@@ -11,6 +11,7 @@ use quorate_kv_store_core::node::{Input, MAX_MESSAGE_BYTES};
 use quorate_member_runtime::bus::read_all;
 use quorate_member_runtime::link::{Link, LinkLimits};
 use quorate_member_runtime::peer::PeerConfig;
+use quorate_multi_raft::EventLoop;
 use quorate_raft::MemberAddress;
 use quorate_server_base::resolve::split;
 use tokio::net::TcpListener;
@@ -26,6 +27,7 @@ const LINK_LIMITS: LinkLimits = LinkLimits::messages(64 << 20);
 const MAX_INBOUND_BYTES: usize = 2 * MAX_MESSAGE_BYTES;
 
 pub struct Transport {
+    runtime: tokio::runtime::Handle,
     config: PeerConfig,
     node: Handle,
     /// By the peer's Raft address.
@@ -35,28 +37,32 @@ pub struct Transport {
 impl Transport {
     /// Starts the listener. Links are opened on demand.
     pub fn start(
+        event_loop: &EventLoop,
         config: PeerConfig,
         listener: TcpListener,
         max_connections: usize,
         node: Handle,
-    ) -> Self {
+    ) -> io::Result<Self> {
         let transport = Self {
+            runtime: event_loop.handle().clone(),
             config: config.clone(),
             node: node.clone(),
             links: HashMap::new(),
         };
         let budget = Arc::new(Semaphore::new(MAX_INBOUND_BYTES));
-        let acceptor = config.acceptor(listener, max_connections);
-        tokio::spawn(acceptor.run(pending(), move |incoming| {
-            let (node, budget) = (node.clone(), Arc::clone(&budget));
-            read_all(
-                config.clone(),
-                incoming,
-                MAX_MESSAGE_BYTES,
-                move |message| deliver(node.clone(), Arc::clone(&budget), message),
-            )
-        }));
-        transport
+        let acceptor = config.acceptor(event_loop.register(listener)?, max_connections);
+        event_loop
+            .handle()
+            .spawn(acceptor.run(pending(), move |incoming| {
+                let (node, budget) = (node.clone(), Arc::clone(&budget));
+                read_all(
+                    config.clone(),
+                    incoming,
+                    MAX_MESSAGE_BYTES,
+                    move |message| deliver(node.clone(), Arc::clone(&budget), message),
+                )
+            }));
+        Ok(transport)
     }
 
     /// Queues a message. It is lost if the peer is unreachable or does not keep up.
@@ -68,6 +74,7 @@ impl Transport {
                 node.input(Input::Unreachable(to.name.clone()));
                 ready(())
             };
+            let _entered = self.runtime.enter();
             Link::spawn(
                 self.config.clone(),
                 format!("{host}:{}", self.config.port),
