@@ -26,7 +26,7 @@ impl PartitionSet {
         self.0 |= 1 << partition;
     }
 
-    pub(crate) fn is_empty(self) -> bool {
+    pub fn is_empty(self) -> bool {
         self.0 == 0
     }
 

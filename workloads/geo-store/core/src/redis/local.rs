@@ -63,16 +63,17 @@ impl<S: Read> Keyspace for LocalKeyspace<'_, S> {
     fn run_on_key(&mut self, run: KeyCommand, call: &mut Call<'_>) -> Result {
         let (args, start) = (call.args, call.reply.out.len());
         let key = stored_key(call.database, &args[1]);
-        let (partition, sources) = self.replica.place(KeyHash::of(&key));
+        let hash = KeyHash::of(&key);
+        let (partition, sources) = self.replica.place(hash);
         self.enter(partition, sources)?;
         if call.name == "get"
-            && let Some(value) = self.replica.try_get(&key, self.now_ms)?
+            && let Some(value) = self.replica.try_get(&key, hash, self.now_ms)?
         {
             return call.optional(value.as_deref());
         }
         let deltas = self
             .replica
-            .access(&key, self.is_stable, self.now_ms, |key| {
+            .access(&key, hash, self.is_stable, self.now_ms, |key| {
                 run(key, call)?;
                 check_reply_size(call.reply.out.len() - start)
             })?;

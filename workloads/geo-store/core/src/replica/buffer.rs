@@ -6,8 +6,8 @@ use std::ops::Bound;
 use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError};
 
-/// A buffered write: a value, or `None` for a deletion.
-pub type Write = Option<Bytes>;
+pub use super::write_map::Write;
+use super::write_map::WriteMap;
 
 /// Called with each key and value of a scan; returns whether to go on.
 type VisitPair<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> Result<bool, StateError>;
@@ -16,7 +16,7 @@ pub struct WriteBuffer<S> {
     store: S,
     /// Ranges that were deleted before any of `writes`.
     deleted: Vec<(Bytes, Bytes)>,
-    writes: BTreeMap<Bytes, Write>,
+    writes: WriteMap,
     /// For each open scope, what its first write of a key replaced.
     scopes: Vec<BTreeMap<Bytes, Option<Write>>>,
 }
@@ -26,7 +26,7 @@ impl<S: Read> WriteBuffer<S> {
         Self {
             store,
             deleted: Vec::new(),
-            writes: BTreeMap::new(),
+            writes: WriteMap::default(),
             scopes: Vec::new(),
         }
     }
@@ -45,7 +45,11 @@ impl<S: Read> WriteBuffer<S> {
             return Ok(());
         }
         let bounds = (Bound::Included(start), Bound::Excluded(end));
-        let mut writes = self.writes.range::<[u8], _>(bounds).peekable();
+        let sorted = self.writes.sorted();
+        let mut writes = sorted
+            .range::<[u8], _>(bounds)
+            .filter_map(|(key, position)| Some((key, self.writes.at(*position)?)))
+            .peekable();
         let mut state = Ok(true);
         let mut emit = |key: &[u8], value: Option<&[u8]>| {
             if let Some(value) = value {
@@ -73,15 +77,12 @@ impl<S: Read> WriteBuffer<S> {
 
     /// Buffers a write, and returns the one that it replaces.
     pub fn write(&mut self, key: Bytes, write: Write) -> Option<Write> {
-        self.writes.insert(key, write)
+        self.writes.replace(key, Some(write))
     }
 
     /// Takes back a write, given what [`WriteBuffer::write`] returned.
     pub fn undo(&mut self, key: Bytes, replaced: Option<Write>) {
-        match replaced {
-            Some(write) => self.writes.insert(key, write),
-            None => self.writes.remove(&key),
-        };
+        self.writes.replace(key, replaced);
     }
 
     /// Opens a scope. Scopes nest, and end before the next batch.
@@ -110,15 +111,14 @@ impl<S: Read> WriteBuffer<S> {
     }
 
     pub fn delete_range(&mut self, start: Bytes, end: Bytes) {
-        self.writes.retain(|key, _| *key < start || *key >= end);
+        self.writes.remove_range(&start, &end);
         self.deleted.push((start, end));
     }
 
     pub fn take_batch(&mut self) -> Batch {
         let ranges = self.deleted.drain(..);
         let ranges = ranges.map(|(start, end)| BatchWrite::DeleteRange(start, end));
-        let points = std::mem::take(&mut self.writes).into_iter();
-        let points = points.map(|(key, write)| match write {
+        let points = self.writes.take().map(|(key, write)| match write {
             Some(value) => BatchWrite::Put(key, value),
             None => BatchWrite::Delete(key),
         });

@@ -48,6 +48,22 @@ impl<'a> Decoder<'a> {
     }
 
     pub fn varint<T: TryFrom<u128>>(&mut self) -> Option<T> {
+        // Nine bytes cannot overflow 64 bits, whose arithmetic is much faster.
+        let mut value = 0;
+        for (at, &byte) in self.rest.iter().take(9).enumerate() {
+            value |= u64::from(byte & 0x7f) << (7 * at);
+            if byte < 0x80 {
+                self.rest = &self.rest[at + 1..];
+                return T::try_from(u128::from(value))
+                    .ok()
+                    .filter(|_| byte > 0 || at == 0);
+            }
+        }
+        self.long_varint()
+    }
+
+    #[cold]
+    fn long_varint<T: TryFrom<u128>>(&mut self) -> Option<T> {
         let mut value = 0;
         for shift in (0..128).step_by(7) {
             let byte = self.byte()?;

@@ -8,7 +8,7 @@ use super::counters::checked_sum;
 use super::entry::{Entry, Kind};
 use super::transaction::{Environment, Transaction};
 use super::validate::{names, validate};
-use super::{Delta, Replica, ReplicaError, value};
+use super::{Delta, KeyHash, Replica, ReplicaError, value};
 use crate::api::{Error, MAX_VALUE_BYTES, Outcome, Step};
 use crate::causal::{Dot, Partition};
 
@@ -77,6 +77,7 @@ impl<S: Read> Replica<S> {
     pub(crate) fn access<E: From<StateError> + From<Error>>(
         &mut self,
         key: &[u8],
+        hash: KeyHash,
         is_stable: &dyn Fn(Partition, Dot) -> bool,
         now_ms: u64,
         body: impl FnOnce(&mut dyn KeyAccess) -> Result<(), E>,
@@ -88,7 +89,7 @@ impl<S: Read> Replica<S> {
             now_ms,
         };
         Ok(self
-            .transact(key, environment, |transaction| body(transaction))?
+            .transact_hashed(key, hash, environment, |transaction| body(transaction))?
             .1)
     }
 
@@ -96,10 +97,12 @@ impl<S: Read> Replica<S> {
     pub(crate) fn try_get(
         &self,
         key: &[u8],
+        hash: KeyHash,
         now_ms: u64,
     ) -> Result<Option<Option<Bytes>>, ReplicaError> {
         names([key])?;
-        let row = self.table.get(self.head_key(key))?.row;
+        let head_key = self.config.layout.head_key(key, hash, self.moved());
+        let row = self.table.get(head_key)?.row;
         let is_string = !row.has_masks()
             && row
                 .all_live()

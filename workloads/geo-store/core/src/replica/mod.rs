@@ -17,7 +17,7 @@
 //! |---|---|
 //! | `entry`, `row`, `value`, `fold`, `clock` | the CRDT state, its join and its meaning |
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
-//! | `buffer`, `table`, `versions`, `schedule`, `tombstone_runs` | buffered writes, and the indexes in memory |
+//! | `buffer`, `write_map`, `table`, `versions`, `schedule`, `tombstone_runs` | buffered writes, and the indexes in memory |
 //! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
 //! | `key_access`, `collections`, `float`, `decimal`, `journal`, `watched` | Redis commands |
 //! | `collection_index`, `rank_tree`, `backfill` | the stored counts and order of collections |
@@ -72,6 +72,7 @@ mod validate;
 mod value;
 mod versions;
 mod watched;
+mod write_map;
 
 use bytes::Bytes;
 use quorate_replication::{HybridClock, MerkleTree};

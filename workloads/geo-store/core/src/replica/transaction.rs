@@ -13,7 +13,7 @@ use super::reader::{Observed, Reader};
 use super::row::Row;
 use super::state::Undo;
 use super::table::{Record, Savepoint, Table};
-use super::{Delta, Replica, ReplicaConfig, ReplicaError};
+use super::{Delta, KeyHash, Replica, ReplicaConfig, ReplicaError};
 use crate::api::Error;
 use crate::causal::{Dependencies, Dot, Partition, VersionVector};
 
@@ -48,6 +48,8 @@ pub struct Transaction<'a, S> {
     is_head_dirty: bool,
     observed: Observed,
     savepoint: Savepoint,
+    /// Whether the next writes may still be rolled back.
+    may_undo: bool,
     /// The changed entries of the open delta, below the head row.
     /// A later element supersedes an earlier one with the same storage key.
     changes: Vec<(Bytes, Vec<Entry>)>,
@@ -64,7 +66,18 @@ impl<S: Read> Replica<S> {
         environment: Environment<'_>,
         body: impl FnOnce(&mut Transaction<'_, S>) -> Result<T, E>,
     ) -> Result<(T, Vec<Delta>, Dependencies), E> {
-        let (ReplicaConfig { actor, layout, .. }, hash) = (self.config, super::KeyHash::of(key));
+        self.transact_hashed(key, KeyHash::of(key), environment, body)
+    }
+
+    /// Like [`Replica::transact`], for a caller that has hashed the key.
+    pub(super) fn transact_hashed<T, E: From<StateError>>(
+        &mut self,
+        key: &[u8],
+        hash: KeyHash,
+        environment: Environment<'_>,
+        body: impl FnOnce(&mut Transaction<'_, S>) -> Result<T, E>,
+    ) -> Result<(T, Vec<Delta>, Dependencies), E> {
+        let ReplicaConfig { actor, layout, .. } = self.config;
         let (head_key, hash) = (layout.head_key(key, hash, self.moved()), hash.key);
         let bucket = super::keys::bucket_of(&head_key);
         let (partition, _) = layout.split(bucket);
@@ -82,6 +95,7 @@ impl<S: Read> Replica<S> {
             allows_redis_types: self.allows_redis_types,
             dot: first,
             savepoint: self.table.savepoint(bucket),
+            may_undo: true,
             table: &mut self.table,
             version: versions.vector(),
             head,
@@ -102,6 +116,7 @@ impl<S: Read> Replica<S> {
                 return Err(error);
             }
         };
+        transaction.may_undo = self.journal.is_some();
         transaction.seal();
         let Transaction {
             clock,
@@ -236,9 +251,11 @@ impl<S: Read> Transaction<'_, S> {
         self.store_dependencies();
         if std::mem::take(&mut self.is_head_dirty) {
             let replaced = self.table.put_head(&mut self.head);
-            self.savepoint
-                .replaced
-                .push((self.head.key.clone(), replaced));
+            if self.may_undo {
+                self.savepoint
+                    .replaced
+                    .push((self.head.key.clone(), replaced));
+            }
         }
         let none = Dependencies::default();
 
