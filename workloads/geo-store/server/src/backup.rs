@@ -7,7 +7,6 @@ use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::node::backup::{export, import, import_moved};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
 use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot};
-use quorate_rocks::CachedStore;
 use quorate_store::Read;
 use quorate_store::StateStore as _;
 
@@ -16,6 +15,7 @@ use crate::driver::Clock;
 use crate::runtime::node_config;
 use crate::settings::MemberSettings;
 use crate::shared::Shared;
+use crate::write_back::WriteBackStore;
 
 /// The folder of the store until a restore is complete.
 const RESTORING: &str = "restoring";
@@ -30,7 +30,11 @@ pub struct ReplicaSnapshot {
 
 impl ReplicaSnapshot {
     /// Takes the snapshot.
-    pub fn take(settings: &MemberSettings, shared: &Shared, store: &CachedStore) -> Result<Self> {
+    pub fn take(
+        settings: &MemberSettings,
+        shared: &Shared,
+        store: &WriteBackStore,
+    ) -> Result<Self> {
         let status = shared.status();
         ensure!(
             status.loading_partitions == 0,
@@ -89,7 +93,7 @@ fn merge(settings: &MemberSettings, backup: &Backup) -> Result<()> {
         Replica::open(store.clone(), node_config(settings)?.replica)?,
         Clock::start(),
     );
-    let save = |replica: &mut Replica<CachedStore>| {
+    let save = |replica: &mut Replica<WriteBackStore>| {
         store.write(replica.take_batch())?;
         store.flush()
     };

@@ -3,14 +3,17 @@
 use std::io::Read as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
-use quorate_rocks::{CachedStore, RocksOptions, RocksStore, StoreSpace};
+use quorate_geo_store_core::node::TICK_INTERVAL;
+use quorate_rocks::{RocksOptions, RocksStore, StoreSpace};
 use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
 
 use crate::sampled_store::SampledStore;
 use crate::settings::MemberSettings;
+use crate::write_back::{Limits, WriteBackStore};
 
 /// The version of the directory's layout. The store has its own version for its rows.
 const FORMAT_VERSION: u32 = 1;
@@ -19,8 +22,18 @@ const IDENTITY: &str = "identity";
 pub const STATE: &str = "state";
 /// The size of a memtable. Up to three exist at a time.
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
-/// Fewer index and filter partitions, which a point read finds with fewer cache misses.
-const TUNING: &str = "block_based_table_factory={metadata_block_size=16384}";
+/// How long the redo log must be idle before it is emptied.
+const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
+/// RocksDB's options for point reads that miss the caches.
+const TUNING: &str = concat!(
+    // Level 0 is short-lived, and much of it is the redo log.
+    "compression_per_level=kNoCompression:kLZ4Compression;",
+    // A block that shrinks by less than a quarter is not worth decompressing for each read.
+    "compression_opts={max_compressed_bytes_per_kb=768};",
+    // Fewer index and filter partitions, which a read finds with fewer cache misses.
+    "block_based_table_factory={metadata_block_size=16384;",
+    "data_block_index_type=kDataBlockBinaryAndHash;block_restart_interval=8}",
+);
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
 /// The advice for a volume that cannot be used.
@@ -34,7 +47,7 @@ pub struct DataDir {
     /// A random number, drawn when the directory was first opened.
     pub incarnation: u64,
     /// The replica's store.
-    pub store: CachedStore,
+    pub store: WriteBackStore,
     /// The store's files.
     pub space: StoreSpace,
 }
@@ -67,6 +80,13 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
         write_buffer_bytes: WRITE_BUFFER_BYTES,
         write_ahead_log: true,
     };
+    let limits = Limits {
+        cache_bytes: cache_bytes / 3 * 2,
+        log_bytes: 32 << 20,
+        record_bytes: 256 << 10,
+        min_batch_writes: 16,
+        idle_ticks: WRITE_BACK_AFTER.div_duration_f64(TICK_INTERVAL) as u32,
+    };
     let store = RocksStore::open_tuned(&dir.join(folder), &options, TUNING)?;
     // RocksDB does not sync the parent of the directory that it creates.
     disk.sync_dir(Path::new(""))?;
@@ -74,7 +94,7 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
         disk,
         incarnation,
         space: store.space(),
-        store: CachedStore::new(SampledStore::new(store), cache_bytes / 3 * 2),
+        store: WriteBackStore::open(SampledStore::new(store), limits)?,
     })
 }
 

@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
-use quorate_rocks::CachedStore;
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_store::StateError;
@@ -22,6 +21,7 @@ use crate::pending::Pending;
 use crate::shared::{Shared, Snapshot};
 use crate::spans::Spans;
 use crate::transport::Transport;
+use crate::write_back::WriteBackStore;
 
 /// The most inputs that a round takes from one queue.
 const MAX_SHARE_INPUTS: usize = 4096;
@@ -33,9 +33,9 @@ const MAX_SHARE_TIME: Duration = Duration::from_millis(20);
 /// The state machine with everything that its effects need.
 pub struct Driver {
     /// The state machine.
-    pub node: Node<CachedStore>,
+    pub node: Node<WriteBackStore>,
     /// The store that the state machine reads.
-    pub store: CachedStore,
+    pub store: WriteBackStore,
     /// The state machine's clock.
     pub clock: Clock,
     /// The input queues.
@@ -95,6 +95,7 @@ impl Driver {
             self.step_submissions()?;
             self.commit()?;
             if is_tick {
+                self.store.tick(!self.snapshot.is_disk_full)?;
                 self.publish();
             }
         }
@@ -155,7 +156,13 @@ impl Driver {
         let ready = self.node.ready(self.clock.now())?;
         let (applied, mut synced) = (self.spans.now(), None);
         if !ready.batch.writes.is_empty() {
-            self.store.write(ready.batch)?;
+            // From the first move on, the store has a format that releases without the log refuse.
+            let is_upgraded = !self.node.replica().moved().is_empty();
+            if is_upgraded && !self.snapshot.is_disk_full {
+                self.store.write_deferred(ready.batch)?;
+            } else {
+                self.store.write(ready.batch)?;
+            }
             self.store.flush()?;
             synced = self.spans.now();
         }

@@ -36,6 +36,7 @@ mod tests;
 mod topology_file;
 mod transport;
 mod watches;
+mod write_back;
 
 use std::process::ExitCode;
 

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use quorate_geo_store_core::node::{Config, Node};
-use quorate_rocks::{CachedStore, RocksStore};
+use quorate_rocks::RocksStore;
 use quorate_store::{Disk, FileSystem as _, RealFs, StateError, atomic_file};
 use quorate_wire::geo_store::Topology;
 
@@ -18,6 +18,7 @@ use crate::data_dir::{self, DataDir, REPLACE_VOLUME, STATE};
 use crate::driver::Clock;
 use crate::settings::MemberSettings;
 use crate::shared::{Integrity, Shared};
+use crate::write_back::WriteBackStore;
 
 /// The file that holds the cause while a repair is in progress, so that a restart continues it.
 const REPAIRING: &str = "repairing";
@@ -32,7 +33,7 @@ const REPORT_DURATION: Duration = Duration::from_mins(5);
 pub struct Unrepairable(String);
 
 /// The state machine with its directory and its clock.
-type Opened = (Node<CachedStore>, DataDir, Clock);
+type Opened = (Node<WriteBackStore>, DataDir, Clock);
 
 /// Opens the state machine, and starts or continues a repair. Blocks.
 pub fn open(

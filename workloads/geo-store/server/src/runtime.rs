@@ -10,7 +10,6 @@ use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::volume::{FreeSpace, Volume};
-use quorate_rocks::CachedStore;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
 use quorate_store::StateError;
@@ -28,6 +27,7 @@ use crate::pending::Pending;
 use crate::settings::MemberSettings;
 use crate::shared::{Shared, Snapshot};
 use crate::transport::Transport;
+use crate::write_back::WriteBackStore;
 use crate::{data_dir, repair, topology_file};
 
 /// Client timestamps further ahead of the member's clock are refused.
@@ -60,7 +60,7 @@ pub struct Runtime {
     /// The handle for the client protocols.
     pub handle: Handle,
     /// The store, for backups.
-    pub store: CachedStore,
+    pub store: WriteBackStore,
     driver: JoinHandle<Result<(), StateError>>,
     stop: DropGuard,
     _tasks: JoinSet<()>,

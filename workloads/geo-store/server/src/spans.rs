@@ -4,8 +4,9 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use quorate_geo_store_core::node::{Forwarding, Node, RequestId, attach_trace, extract_trace};
-use quorate_rocks::CachedStore;
 use quorate_server_base::trace::{self, OpenSpans, Span, SpanKind, TraceContext};
+
+use crate::write_back::WriteBackStore;
 
 /// The spans of unanswered requests.
 #[derive(Default)]
@@ -44,7 +45,7 @@ impl Spans {
     }
 
     /// Returns the message with its trace context, if any. A response ends its request's span.
-    pub fn on_send(&mut self, node: &Node<CachedStore>, message: Bytes) -> Bytes {
+    pub fn on_send(&mut self, node: &Node<WriteBackStore>, message: Bytes) -> Bytes {
         if self.clients.is_empty() && self.peers.is_empty() {
             return message;
         }

@@ -1,0 +1,233 @@
+//! The redo log: decides which writes are deferred, and when dirty rows are written back.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+use quorate_store::{Batch, BatchWrite, Read, StateError};
+
+use super::record;
+use super::row_cache::{self, RowCache, RowState, Slot};
+
+/// The log is a ring of this many keys, which is a part of the stored format. Deleting retired
+/// records instead would leave runs of tombstones, which trigger compactions.
+pub const POSITIONS: usize = 8192;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Limits {
+    pub cache_bytes: usize,
+    /// Bounds the log's disk space, the time of a replay and the memory of a view.
+    pub log_bytes: usize,
+    /// A batch defers no more than this, because RocksDB reads a record as one block.
+    pub record_bytes: usize,
+    /// A smaller batch is written through. Its fsync costs far more than its inserts.
+    pub min_batch_writes: usize,
+    /// The log is emptied after this many ticks without a deferred write.
+    pub idle_ticks: u32,
+}
+
+/// A record that is not retired.
+struct LiveRecord {
+    bytes: usize,
+    /// The rows that it made dirty. They may have changed since.
+    slots: Vec<Slot>,
+}
+
+pub struct RedoLog {
+    limits: Limits,
+    /// Oldest first, with consecutive numbers.
+    records: VecDeque<LiveRecord>,
+    first_number: u64,
+    bytes: usize,
+    idle_ticks: u32,
+}
+
+impl RedoLog {
+    /// Reads a store's log, and puts its dirty rows into an empty cache.
+    pub fn replay(
+        store: &dyn Read,
+        cache: &mut RowCache,
+        limits: Limits,
+    ) -> Result<Self, StateError> {
+        let mut numbers = Vec::new();
+        store.scan(record::FIRST_KEY, record::END_KEY, &mut |_, stored| {
+            if !stored.is_empty() {
+                numbers.push(record::split(stored).map(|(number, _)| number));
+            }
+            true
+        })?;
+        let numbers = numbers.into_iter().collect::<Result<Vec<u64>, _>>()?;
+        let mut log = Self {
+            limits,
+            records: VecDeque::new(),
+            first_number: numbers.iter().copied().min().unwrap_or(0),
+            bytes: 0,
+            idle_ticks: 0,
+        };
+        while log.records.len() < numbers.len() {
+            let stored = store.get(&record::key(position(log.next_number())))?;
+            log.replay_record(cache, &stored.ok_or_else(record::malformed)?)?;
+        }
+        Ok(log)
+    }
+
+    fn replay_record(&mut self, cache: &mut RowCache, stored: &[u8]) -> Result<(), StateError> {
+        let (number, mut entries) = record::split(stored)?;
+        if number != self.next_number() {
+            return Err(record::malformed());
+        }
+        let dirty = RowState::Dirty(position(number));
+        let mut slots = Vec::new();
+        while !entries.is_empty() {
+            let (key, value) = record::take_entry(&mut entries).ok_or_else(record::malformed)?;
+            match (cache.find(key), value) {
+                (found, Some(value)) => slots.push(cache.put(found, key, value, dirty)),
+                (Some(slot), None) => cache.remove(slot),
+                (None, None) => {}
+            }
+        }
+        self.push(stored.len(), slots);
+        Ok(())
+    }
+
+    pub fn limits(&self) -> Limits {
+        self.limits
+    }
+
+    /// Applies a batch to the cache, and returns the batch for the store.
+    pub fn append(&mut self, cache: &mut RowCache, mut batch: Batch, may_defer: bool) -> Batch {
+        let defers = may_defer && batch.writes.len() >= self.limits.min_batch_writes;
+        let mut open = OpenRecord {
+            number: self.next_number(),
+            max_bytes: if defers { self.limits.record_bytes } else { 0 },
+            encoded: Vec::new(),
+            slots: Vec::new(),
+        };
+        batch.writes.retain(|write| !open.absorb(cache, write));
+        if !open.slots.is_empty() {
+            self.idle_ticks = 0;
+        }
+        if !open.encoded.is_empty() {
+            self.push(open.encoded.len(), open.slots);
+            let key = record::key(position(open.number));
+            batch.writes.push(BatchWrite::Put(key, open.encoded.into()));
+        }
+        // The next record needs a free position, and reads need room in the cache.
+        while self.records.len() >= POSITIONS
+            || self.bytes > self.limits.log_bytes
+            || cache.dirty_bytes() > self.limits.cache_bytes / 8 * 7
+        {
+            self.retire_oldest(cache, &mut batch);
+        }
+        batch
+    }
+
+    /// Retires a few records of an idle log, and returns the batch for the store.
+    pub fn tick(&mut self, cache: &mut RowCache, has_space: bool) -> Batch {
+        self.idle_ticks = self.idle_ticks.saturating_add(1);
+        let writes_back = has_space && self.idle_ticks > self.limits.idle_ticks;
+        let target = self.bytes.saturating_sub(self.limits.record_bytes);
+        let mut batch = Batch::default();
+        while self.bytes > target && (writes_back || self.is_oldest_obsolete(cache)) {
+            self.retire_oldest(cache, &mut batch);
+        }
+        batch
+    }
+
+    fn is_oldest_obsolete(&self, cache: &RowCache) -> bool {
+        let dirty = RowState::Dirty(position(self.first_number));
+        let mut slots = self.records[0].slots.iter();
+        slots.all(|slot| cache.row(*slot).state != dirty)
+    }
+
+    /// Drops the oldest record, and writes back the rows that no later one has.
+    fn retire_oldest(&mut self, cache: &mut RowCache, batch: &mut Batch) {
+        let oldest = self.records.pop_front().expect("dirty rows are in the log");
+        let position = position(self.first_number);
+        for slot in oldest.slots {
+            let row = cache.row(slot);
+            if row.state == RowState::Dirty(position) {
+                let [key, value] = [row.key(), row.value()].map(Bytes::copy_from_slice);
+                batch.writes.push(BatchWrite::Put(key, value));
+                cache.mark_clean(slot);
+            }
+        }
+        cache.evict();
+        batch
+            .writes
+            .push(BatchWrite::Put(record::key(position), Bytes::new()));
+        self.first_number += 1;
+        self.bytes -= oldest.bytes;
+    }
+
+    fn push(&mut self, bytes: usize, mut slots: Vec<Slot>) {
+        slots.shrink_to_fit();
+        self.bytes += bytes;
+        self.records.push_back(LiveRecord { bytes, slots });
+    }
+
+    fn next_number(&self) -> u64 {
+        self.first_number + self.records.len() as u64
+    }
+}
+
+fn position(number: u64) -> u16 {
+    (number % POSITIONS as u64) as u16
+}
+
+/// The record of the current batch.
+struct OpenRecord {
+    number: u64,
+    /// The size from which it takes only cancellations.
+    max_bytes: usize,
+    encoded: Vec<u8>,
+    slots: Vec<Slot>,
+}
+
+impl OpenRecord {
+    /// Applies a write to the cache. Returns whether it is deferred.
+    fn absorb(&mut self, cache: &mut RowCache, write: &BatchWrite) -> bool {
+        match write {
+            BatchWrite::Put(key, value) if row_cache::fits(key, value) => {
+                return self.put(cache, key, value);
+            }
+            BatchWrite::Put(key, _) | BatchWrite::Delete(key) => {
+                if let Some(slot) = cache.find(key) {
+                    self.cancel(cache, slot);
+                    cache.remove(slot);
+                }
+            }
+            BatchWrite::DeleteRange(start, end) => {
+                assert!(end[..] <= *record::FIRST_KEY, "the range includes the log");
+                for slot in cache.find_range(start, end) {
+                    self.cancel(cache, slot);
+                    cache.remove(slot);
+                }
+            }
+        }
+        false
+    }
+
+    fn put(&mut self, cache: &mut RowCache, key: &[u8], value: &[u8]) -> bool {
+        let found = cache.find(key);
+        if let Some(slot) = found {
+            // A row that is written only once would pay for both the log and the write-back.
+            if cache.row(slot).state != RowState::Read && self.encoded.len() < self.max_bytes {
+                record::push(&mut self.encoded, self.number, (key, Some(value)));
+                cache.put(found, key, value, RowState::Dirty(position(self.number)));
+                self.slots.push(slot);
+                return true;
+            }
+            self.cancel(cache, slot);
+        }
+        cache.put(found, key, value, RowState::Written);
+        false
+    }
+
+    /// Keeps a replay from undoing a write that goes straight to the store.
+    fn cancel(&mut self, cache: &RowCache, slot: Slot) {
+        let row = cache.row(slot);
+        if row.is_dirty() {
+            record::push(&mut self.encoded, self.number, (row.key(), None));
+        }
+    }
+}
