@@ -212,6 +212,22 @@ fn an_incompatible_edit_needs_a_reset() {
 }
 
 #[test]
+fn a_member_with_stale_metadata_answers_with_a_new_checkpoint() {
+    for request in [Request::Checkpoint, Request::Savepoint] {
+        let mut test = start(job(2));
+        let before = test.cluster.metadata().checkpoint.epoch;
+        // A new process knows of no checkpoint yet.
+        test.cluster.start(1);
+        let epoch = match test.request(1, request) {
+            Ok(Response::Checkpoint(checkpoint)) => checkpoint.epoch,
+            Ok(Response::Savepoint(savepoint)) => savepoint.epoch(),
+            response => panic!("{response:?}"),
+        };
+        assert!(epoch > before, "checkpoint {epoch} precedes the request");
+    }
+}
+
+#[test]
 fn a_savepoint_keeps_its_files_and_stops_behind_published_output() {
     let mut test = start(job(2));
     let Ok(Response::Savepoint(savepoint)) = test.request(1, Request::Savepoint) else {

@@ -204,6 +204,7 @@ impl Worker {
         if directive.version == self.metadata.version {
             if directive.coordinator != self.directive.coordinator {
                 self.reporter.due = self.now.monotonic;
+                self.requests.on_new_coordinator();
             }
             (self.directive, self.directed_at) = (directive, Some(self.now.monotonic));
             self.plan_base();

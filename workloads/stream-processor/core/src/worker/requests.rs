@@ -27,9 +27,10 @@ pub struct Requests {
 struct Waiting {
     id: u64,
     request: Request,
-    /// The first checkpoint that begins after the request.
-    epoch: u64,
-    /// The first report that mentions the request.
+    /// The first checkpoint that begins after the request. The worker's metadata may be stale, so
+    /// it is unknown until the coordinator has answered the report with `sequence`.
+    epoch: Option<u64>,
+    /// The first report after the request.
     sequence: u64,
     deadline: Duration,
 }
@@ -40,12 +41,19 @@ impl Waiting {
             return None;
         };
         // An epoch begins at the barrier of the checkpoint before it.
-        let epoch = self.epoch + 1;
+        let epoch = self.epoch? + 1;
         Some(Lowering { epoch, after_ms })
     }
 }
 
 impl Requests {
+    /// The previous coordinator may have answered after it was deposed, with stale metadata.
+    pub fn on_new_coordinator(&mut self) {
+        for waiting in &mut self.waiting {
+            waiting.epoch = None;
+        }
+    }
+
     /// Adds what the requests need from the coordinator.
     pub fn add_to(&self, progress: &mut Progress) {
         progress.pins_files = Arc::strong_count(&self.pin) > 1;
@@ -55,8 +63,8 @@ impl Requests {
                 progress.wants_rebalance = true;
             } else if let Some(lowering) = waiting.lowering() {
                 progress.wanted_lowering.get_or_insert(lowering);
-            } else {
-                progress.wanted_epoch = progress.wanted_epoch.max(waiting.epoch);
+            } else if let Some(epoch) = waiting.epoch {
+                progress.wanted_epoch = progress.wanted_epoch.max(epoch);
             }
         }
     }
@@ -73,10 +81,11 @@ impl Worker {
                 Err(error) => self.effects.push(Effect::Response(id, Err(error))),
             };
         }
+        self.reporter.due = self.now.monotonic;
         self.requests.waiting.push(Waiting {
             id,
             request,
-            epoch: self.metadata.checkpoint.epoch + 1 + u64::from(self.metadata.barrier.is_some()),
+            epoch: None,
             sequence: self.reporter.sequence + 1,
             deadline: self.now.monotonic + self.config.failure_timeout() * 5,
         });
@@ -90,7 +99,11 @@ impl Worker {
     }
 
     pub(super) fn poll_requests(&mut self) -> Result<(), StateError> {
-        for waiting in std::mem::take(&mut self.requests.waiting) {
+        let begun = self.metadata.checkpoint.epoch + u64::from(self.metadata.barrier.is_some());
+        for mut waiting in std::mem::take(&mut self.requests.waiting) {
+            if self.directive.sequence >= waiting.sequence {
+                waiting.epoch.get_or_insert(begun + 1);
+            }
             match self.response(&waiting) {
                 Some(response) => self.effects.push(Effect::Response(waiting.id, response)),
                 None if self.now.monotonic < waiting.deadline => {
@@ -125,12 +138,10 @@ impl Worker {
     }
 
     fn response(&self, waiting: &Waiting) -> Option<Result<Response, RequestError>> {
-        if self.directive.sequence < waiting.sequence {
-            return None;
-        }
+        let epoch = waiting.epoch?;
         let (job, checkpoint) = (self.job_status()?, self.metadata.checkpoint);
         // A reset also raises the epoch.
-        let is_taken = checkpoint.epoch >= waiting.epoch && checkpoint.attempt > 0;
+        let is_taken = checkpoint.epoch >= epoch && checkpoint.attempt > 0;
         let is_halted =
             self.plan.is_none() || matches!(job.phase, JobPhase::Paused | JobPhase::Stopped);
         let is_overdue = self.now.monotonic >= waiting.deadline;
