@@ -21,7 +21,7 @@ pub fn write_object<'a>(
     for (field, value) in
         values.filter(|(_, value)| !(options.ignore_null_fields && value.is_null()))
     {
-        write(field.name.as_str(), out);
+        write_string(&field.name, out);
         out.push(b':');
         write_value(value, &field.data_type, options, out);
         out.push(b',');
@@ -59,7 +59,7 @@ pub fn write_value(value: &Value, data_type: &DataType, options: &JsonOptions, o
                 out.insert(out.len() - scale, b'.');
             }
         }
-        (Value::String(text), _) => write(&**text, out),
+        (Value::String(text), _) => write_string(text, out),
         (Value::Bytes(bytes), _) => write(BASE64_STANDARD.encode(bytes).as_str(), out),
         (Value::List(values), DataType::Row(fields)) => {
             write_object(fields.iter().zip(&**values), options, out)
@@ -88,6 +88,33 @@ pub fn write_value(value: &Value, data_type: &DataType, options: &JsonOptions, o
             close(b'}', out);
         }
         (Value::Decimal(_) | Value::List(_), _) => unreachable!("the value is not a {data_type}"),
+    }
+}
+
+/// The number of bytes before the first quote, backslash or control character.
+#[inline(always)]
+pub fn unescaped_length(bytes: &[u8]) -> usize {
+    const ONES: u64 = u64::MAX / 0xff;
+    // Sets the high bit of the first byte below `limit`, and of no byte before it.
+    let below = |word: u64, limit: u8| word.wrapping_sub(ONES * u64::from(limit)) & !word;
+    let (words, tail) = bytes.as_chunks::<8>();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let equal = |byte: u8| below(word ^ (ONES * u64::from(byte)), 1);
+        let found = (below(word, b' ') | equal(b'"') | equal(b'\\')) & (ONES << 7);
+        if found != 0 {
+            return index * 8 + found.trailing_zeros() as usize / 8;
+        }
+    }
+    let is_plain = |byte: &&u8| !matches!(byte, ..b' ' | b'"' | b'\\');
+    words.len() * 8 + tail.iter().take_while(is_plain).count()
+}
+
+fn write_string(text: &str, out: &mut Vec<u8>) {
+    if unescaped_length(text.as_bytes()) == text.len() {
+        quoted(out, |out| out.extend_from_slice(text.as_bytes()));
+    } else {
+        write(text, out);
     }
 }
 
@@ -142,7 +169,9 @@ fn write_time(micros: i64, out: &mut Vec<u8>) {
     }
     if fraction != 0 {
         out.push(b'.');
-        write_padded(fraction.into(), 6, out);
+        for part in [fraction / 10_000, fraction / 100 % 100, fraction % 100] {
+            out.extend_from_slice(&two_digits(part));
+        }
         while out.pop_if(|last| *last == b'0').is_some() {}
     }
 }

@@ -24,7 +24,7 @@ mod windows;
 
 pub use change::{Change, ChangeKind, Output, Rejected, Rejection};
 pub use operator::{Operator, key_group_of};
-pub use scalar::{EvalError, cast, eval};
+pub use scalar::{EvalError, cast, eval, eval_millis};
 pub use state::{Entry, MemoryState, State, StateError};
 pub use store::Context;
 pub use timers::Timers;

@@ -9,7 +9,7 @@ use crate::deletion_time;
 use crate::keyed::{self, KeyedOperator};
 use crate::lookup_state::LookupState;
 use crate::reopening;
-use crate::scalar::Clock;
+use crate::scalar::{Clock, condition};
 use crate::state::{State, StateError};
 use crate::stateless;
 use crate::store::{Context, Store, StoreConfig, gaps, inspect, row_size};
@@ -99,6 +99,14 @@ impl Operator {
         }
         let store = &mut Store::open(context, &self.config)?;
         gaps::lower(after, store)
+    }
+
+    /// False if a cheap test shows that the node's filter drops the row.
+    pub fn may_accept(&self, row: &[Value]) -> bool {
+        let Operation::Calc(calc) = &self.node.operation else {
+            return true;
+        };
+        calc.filter.as_ref().and_then(|it| condition(it, row)) != Some(false)
     }
 
     /// Applies a stateless node to a row. Sources and sinks forward it.

@@ -3,7 +3,7 @@
 use quorate_stream_sql::{Calc, Operation, Row, Value};
 
 use crate::change::{Change, ChangeKind, Output, Rejection};
-use crate::scalar::{Clock, EvalError, evaluate, is_true};
+use crate::scalar::{Clock, EvalError, is_true, project};
 use crate::store::time_of;
 use crate::windows::open_windows;
 
@@ -60,9 +60,5 @@ fn calculate(calc: &Calc, row: &[Value], clock: Clock) -> Result<Option<Row>, Ev
     {
         return Ok(None);
     }
-    let mut projected = Vec::with_capacity(calc.projection.len());
-    for expr in &calc.projection {
-        projected.push(evaluate(expr, row, clock)?);
-    }
-    Ok(Some(projected))
+    project(&calc.projection, row, clock).map(Some)
 }

@@ -66,6 +66,16 @@ impl Space {
     fn key(self, id: &[u8]) -> Vec<u8> {
         [&[self as u8], id].concat()
     }
+
+    /// Passes [`Self::key`] to `access`, without allocating a short one.
+    fn with_key<T>(self, id: &[u8], access: impl FnOnce(&[u8]) -> T) -> T {
+        let mut buffer = [self as u8; 64];
+        let Some(key) = buffer.get_mut(..=id.len()) else {
+            return access(&self.key(id));
+        };
+        key[1..].copy_from_slice(id);
+        access(key)
+    }
 }
 
 /// The time and the state in which a keyed operator runs.
@@ -148,7 +158,8 @@ impl<'a> Store<'a> {
 
     pub fn get(&mut self, space: Space, id: &[u8]) -> Result<Option<Vec<u8>>> {
         let mut value = Vec::new();
-        Ok(self.state.get(&space.key(id), &mut value)?.then_some(value))
+        let exists = space.with_key(id, |key| self.state.get(key, &mut value))?;
+        Ok(exists.then_some(value))
     }
 
     pub fn get_int(&mut self, space: Space, id: &[u8]) -> Result<Option<i64>> {
@@ -158,7 +169,7 @@ impl<'a> Store<'a> {
     }
 
     pub fn put(&mut self, space: Space, id: &[u8], value: &[u8]) {
-        self.state.put(&space.key(id), value);
+        space.with_key(id, |key| self.state.put(key, value));
     }
 
     pub fn put_int(&mut self, space: Space, id: &[u8], value: i64) {
@@ -166,7 +177,7 @@ impl<'a> Store<'a> {
     }
 
     pub fn delete(&mut self, space: Space, id: &[u8]) {
-        self.state.delete(&space.key(id));
+        space.with_key(id, |key| self.state.delete(key));
     }
 
     /// Reads and deletes an entry that a timer or an index refers to.

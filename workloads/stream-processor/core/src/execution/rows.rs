@@ -175,7 +175,9 @@ impl Execution {
             let changes = if index + 1 == consumers {
                 std::mem::take(&mut changes)
             } else {
-                changes.clone()
+                let operator = &self.vertices[consumer].operator;
+                let accepted = changes.iter().filter(|it| operator.may_accept(&it.row));
+                accepted.cloned().collect()
             };
             self.config.active_node.set(consumer);
             self.consume(consumer, input, changes)?;

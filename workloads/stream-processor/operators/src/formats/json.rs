@@ -17,7 +17,7 @@ use crate::formats::{integer, map, nested_row, unframe, utf8};
 const BYTE_ORDER_MARK: &[u8] = "\u{feff}".as_bytes();
 
 /// The JSON of a record. The registry's serializer puts a schema ID first, which no JSON resembles.
-fn document(bytes: &[u8]) -> &[u8] {
+pub fn document(bytes: &[u8]) -> &[u8] {
     let bytes = unframe(bytes).map_or(bytes, |(_, body)| body);
     bytes.strip_prefix(BYTE_ORDER_MARK).unwrap_or(bytes)
 }
@@ -118,6 +118,17 @@ pub fn parse_scalar(text: &str, data_type: &DataType) -> Option<Value> {
         }
         DataType::Null | DataType::Array(_) | DataType::Map(..) | DataType::Row(_) => None,
     }
+}
+
+/// Converts a valid JSON value of any type, with the default options.
+pub fn convert(json: &str, data_type: &DataType) -> Option<Value> {
+    let typed = Typed {
+        name: "",
+        data_type,
+        options: &JsonOptions::default(),
+        ignored: &OnceCell::new(),
+    };
+    typed.convert(json).ok()
 }
 
 /// Converts a valid JSON value.

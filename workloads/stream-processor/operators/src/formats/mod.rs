@@ -4,6 +4,7 @@ mod avro;
 mod csv;
 pub mod debezium;
 mod json;
+mod json_scanner;
 mod raw;
 mod schemas;
 #[cfg(test)]
@@ -66,6 +67,11 @@ impl Decoder {
         row: &mut [Value],
         schemas: &Schemas,
     ) -> Result<Option<String>, FormatError> {
+        if matches!(&self.encoding.format, Format::Json(options) if !options.fail_on_missing_field)
+            && json_scanner::scan_row(bytes, &self.encoding, row).is_some()
+        {
+            return Ok(None);
+        }
         self.slots.fill(None);
         let mut ignored = None;
         match &self.encoding.format {
@@ -256,6 +262,7 @@ fn utf8(bytes: &[u8]) -> Result<&str, String> {
 
 /// An integer or a time as a value of `data_type`, if it is in range. As in Flink, a time keeps its
 /// milliseconds whatever the declared precision.
+#[inline]
 fn integer(number: i64, data_type: &DataType) -> Option<Value> {
     let fits = match data_type {
         DataType::TinyInt => i8::try_from(number).is_ok(),

@@ -395,3 +395,53 @@ fn check_mutations(encoding: &Encoding, record: &[u8], schemas: &Schemas) {
         );
     }
 }
+
+#[test]
+fn the_json_scanner_agrees_with_the_parser() {
+    const BYTES: &[u8] = b"\"\\{}[],:-+.0019eEuacon \t\x0c\x1f\x7f\xc3";
+    let spaced =
+        r#" { "c" : -10 , "x" : [ 0.5e+1 , { } , "\u00e9" , false ] , "o" : { "a" : 0 } } "#;
+    let mut rng = fastrand::Rng::with_seed(1);
+    let mut scanned = 0;
+    for _ in 0..30_000 {
+        let mut fields = all_types();
+        fields.retain(|_| rng.bool());
+        let mut record = Vec::from([ALL_TYPES, spaced][rng.usize(..2)]);
+        let edits = rng.u8(..3);
+        for _ in 0..edits {
+            let at = rng.usize(..record.len());
+            let inserted = rng.choice(BYTES).copied().filter(|_| rng.u8(..4) > 0);
+            record.splice(at..at + rng.usize(..2), inserted);
+        }
+        let table = json(fields);
+        let mut row = vec![Value::Int(7); table.fields.len()];
+        if json_scanner::scan_row(&record, &table, &mut row).is_none() {
+            assert!(edits > 0);
+            continue;
+        }
+        scanned += usize::from(edits > 0);
+        let mut slots = vec![None; row.len()];
+        let read = json::read_row(&record, &table.fields, &JsonOptions::default(), &mut slots);
+        let expected = Vec::from_iter(slots.into_iter().map(Option::unwrap_or_default));
+        assert_eq!(
+            (Ok(None), row),
+            (read, expected),
+            "{}",
+            record.escape_ascii()
+        );
+    }
+    assert!(scanned > 2000, "{scanned}");
+}
+
+#[test]
+fn json_strings_are_escaped_at_any_position() {
+    for character in '\0'..='\u{ff}' {
+        for position in 0..20 {
+            let mut text = "x".repeat(19);
+            text.insert(position, character);
+            let mut out = Vec::new();
+            write_json_row(&fields(&[T::String]), &[text.as_str().into()], &mut out);
+            assert_eq!(out, serde_json::json!({ "a": text }).to_string().as_bytes());
+        }
+    }
+}

@@ -9,6 +9,16 @@ pub(crate) type Decimal = (i128, i32);
 
 /// Bounds the work of parsing. No decimal has that many digits.
 const MAX_DIGITS: usize = 400;
+/// Up to the highest precision.
+static POWERS_OF_TEN: [i128; 39] = {
+    let mut powers = [1; 39];
+    let mut exponent = 1;
+    while exponent < powers.len() {
+        powers[exponent] = powers[exponent - 1] * 10;
+        exponent += 1;
+    }
+    powers
+};
 
 pub(crate) fn scale_of(data_type: &DataType) -> i32 {
     match data_type {
@@ -18,6 +28,9 @@ pub(crate) fn scale_of(data_type: &DataType) -> i32 {
 }
 
 pub(super) fn convert(value: Decimal, to: &DataType) -> Value {
+    if value.1 == scale_of(to) {
+        return within_precision(Some(value.0), to);
+    }
     divide(value, (1, 0), to)
 }
 
@@ -121,7 +134,8 @@ fn within_precision(unscaled: Option<i128>, to: &DataType) -> Value {
     let DataType::Decimal(precision, _) = to else {
         unreachable!("decimal arithmetic has a decimal result");
     };
-    let fits = |unscaled: &i128| unscaled.unsigned_abs() < 10u128.pow((*precision).into());
+    let limit = POWERS_OF_TEN[usize::from(*precision)].unsigned_abs();
+    let fits = |unscaled: &i128| unscaled.unsigned_abs() < limit;
     unscaled.filter(fits).map_or(Value::Null, Value::Decimal)
 }
 
@@ -131,5 +145,5 @@ fn aligned(a: Decimal, b: Decimal) -> Option<(i128, i128)> {
 }
 
 fn shift(unscaled: i128, digits: i32) -> Option<i128> {
-    unscaled.checked_mul(10i128.checked_pow(digits as u32)?)
+    unscaled.checked_mul(*POWERS_OF_TEN.get(digits as usize)?)
 }

@@ -10,6 +10,7 @@ mod patterns;
 mod random;
 mod size;
 mod strings;
+mod typed;
 mod url;
 mod zones;
 
@@ -22,6 +23,7 @@ use quorate_stream_sql::{DataType, Expr, ExprKind, Function as F, Value};
 
 pub use self::cast::cast;
 pub(crate) use self::numbers::narrow;
+pub(crate) use self::typed::condition;
 
 /// Why an expression has no value for a row.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,12 +51,43 @@ pub fn eval(expr: &Expr, row: &[Value], now: i64) -> Result {
     )
 }
 
+/// Like [`eval`], for a timestamp in milliseconds.
+#[inline]
+pub fn eval_millis(expr: &Expr, row: &[Value], now: i64) -> Result<Option<i64>> {
+    match typed::integer(expr, row) {
+        Some(micros) => Ok(Some(micros.div_euclid(1000))),
+        None => Ok(eval(expr, row, now)?.as_millis()),
+    }
+}
+
+/// Evaluates one expression per column of a new row.
+pub(crate) fn project(exprs: &[Expr], row: &[Value], clock: Clock) -> Result<Vec<Value>> {
+    let mut projected = Vec::with_capacity(exprs.len());
+    for expr in exprs {
+        match typed::operand(expr, row) {
+            Some(Value::Int(number)) => projected.push(Value::Int(*number)),
+            Some(value) => projected.push(value.clone()),
+            None => projected.push(evaluate(expr, row, clock)?),
+        }
+    }
+    Ok(projected)
+}
+
 #[inline]
 pub(crate) fn evaluate(expr: &Expr, row: &[Value], clock: Clock) -> Result {
+    if matches!(expr.data_type, DataType::Decimal(..))
+        && let Some((digits, _)) = typed::exact(expr, row)
+    {
+        return Ok(Value::Decimal(digits));
+    }
     borrow(expr, row, clock).map(Cow::into_owned)
 }
 
+#[inline]
 pub(crate) fn is_true(expr: &Expr, row: &[Value], clock: Clock) -> Result<bool> {
+    if let Some(holds) = condition(expr, row) {
+        return Ok(holds);
+    }
     Ok(matches!(*borrow(expr, row, clock)?, Value::Bool(true)))
 }
 
