@@ -212,20 +212,28 @@ impl Connectors {
         if self.halt.is_some() {
             return batches;
         }
-        for (node, record) in self.sources.read_merged(until, max_rows) {
-            if let Some(bad_record) = &record.bad_record {
-                self.reject_record(node, bad_record, self.reactor.now());
-            }
-            self.counters.records_in += record.changes.len() as u64;
-            match batches.last_mut() {
-                Some((time, batch)) if (*time, batch.node) == (record.time, node) => {
-                    batch.changes.extend(record.changes);
+        let mut bad_records = Vec::new();
+        self.sources
+            .read_merged(until, max_rows, |node, record, changes| {
+                bad_records.extend(record.bad_record.map(|it| (node, it)));
+                self.counters.records_in += changes.len() as u64;
+                match batches.last_mut() {
+                    Some((time, batch)) if (*time, batch.node) == (record.time, node) => {
+                        batch.changes.extend(changes);
+                    }
+                    last => {
+                        let expected = last.map_or(1, |(_, batch)| batch.changes.len());
+                        let mut batch = SourceBatch {
+                            node,
+                            changes: Vec::with_capacity(expected),
+                        };
+                        batch.changes.extend(changes);
+                        batches.push((record.time, batch));
+                    }
                 }
-                _ => {
-                    let changes = record.changes;
-                    batches.push((record.time, SourceBatch { node, changes }));
-                }
-            }
+            });
+        for (node, record) in bad_records {
+            self.reject_record(node, &record, self.reactor.now());
         }
         batches
     }

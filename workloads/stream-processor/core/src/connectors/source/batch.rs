@@ -1,6 +1,6 @@
 //! The result of one read from one partition.
 
-use quorate_stream_processor_operators::{Change, ChangeKind, eval};
+use quorate_stream_processor_operators::{Change, ChangeKind, eval_millis};
 use quorate_stream_sql::Source;
 
 use super::FAR_AHEAD_MS;
@@ -63,9 +63,8 @@ impl ReadBatch {
         watermark: &mut i64,
     ) -> Result<(), String> {
         if let Some(expression) = &source.watermark {
-            let time = |expression| match eval(expression, &change.row, self.now) {
-                Ok(value) => Ok(value.as_millis()),
-                Err(error) => Err(error.to_string()),
+            let time = |expression| {
+                eval_millis(expression, &change.row, self.now).map_err(|error| error.0)
             };
             let event_time = source
                 .event_time

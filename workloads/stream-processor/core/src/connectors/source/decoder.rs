@@ -78,7 +78,7 @@ impl RecordDecoder {
         changes: &mut Vec<Change>,
     ) -> Result<Option<String>, DecodeError> {
         let table = &self.table;
-        let mut row = vec![Value::Null; self.columns];
+        let mut row = Vec::from_iter((0..self.columns).map(|_| Value::Null));
         let mut ignored = None;
         if let (Some(decoder), Some(encoding), Some(key)) = (&mut self.key, &table.key, record.key)
         {

@@ -2,6 +2,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
+use std::collections::vec_deque::Drain;
+
+use quorate_stream_processor_operators::Change;
 
 use super::read_ahead::{Decoded, MergeBy};
 use super::{ReadBatch, Sources};
@@ -64,7 +67,12 @@ impl Sources {
     }
 
     /// Takes up to `max_rows` decoded records up to the time `until`, each with its source node.
-    pub fn read_merged(&mut self, until: i64, max_rows: usize) -> Vec<(usize, Decoded)> {
+    pub fn read_merged(
+        &mut self,
+        until: i64,
+        max_rows: usize,
+        mut visit: impl FnMut(usize, Decoded, Drain<'_, Change>),
+    ) {
         let mut partitions = Vec::new();
         for entry in self.entries.iter_mut().filter(|entry| entry.is_merged) {
             let topic = entry.reader.as_topic().expect("only topics are merged");
@@ -78,20 +86,20 @@ impl Sources {
         for (index, (.., ahead)) in partitions.iter().enumerate() {
             heads.extend(ahead.records.front().map(|first| key(first, index)));
         }
-        let mut records = Vec::new();
-        while records.len() < max_rows
+        let mut records = 0;
+        while records < max_rows
             && let Some(Reverse((time, _, index))) = heads.pop()
             && time <= until
         {
             let (node, source, ahead) = &mut partitions[index];
-            let record = ahead.pop().expect("it has a head");
-            heads.extend(ahead.records.front().map(|first| key(first, index)));
+            let (record, changes) = ahead.pop().expect("it has a head");
             let blocks = record.bad_record.as_ref().is_some_and(|it| it.blocks);
-            records.push((*node, record));
+            visit(*node, record, changes);
+            records += 1;
+            heads.extend(ahead.records.front().map(|first| key(first, index)));
             if blocks || source.watermark_on_event {
                 break;
             }
         }
-        records
     }
 }

@@ -60,10 +60,10 @@ struct PartitionState {
 }
 
 impl PartitionState {
-    /// Behind the records that are decoded.
-    fn decoding_cursor(&self, reader: &PartitionReader) -> Cursor {
+    /// Behind the records that are decoded, which end before `next`.
+    fn decoding_cursor(&self, next: i64) -> Cursor {
         Cursor {
-            next: reader.position().next,
+            next,
             watermark: self.watermark,
             watermark_offset: self.watermark_offset,
         }
@@ -72,7 +72,10 @@ impl PartitionState {
     /// Behind the records that have entered the plan.
     fn cursor(&self, reader: &PartitionReader) -> Cursor {
         let first = self.ahead.records.front();
-        first.map_or_else(|| self.decoding_cursor(reader), |it| it.before)
+        first.map_or_else(
+            || self.decoding_cursor(reader.position().next),
+            |it| it.before,
+        )
     }
 }
 
@@ -353,7 +356,7 @@ impl Reader for TopicReader {
         let state = self.partitions.get_mut(&index).expect("it was chosen");
         self.reads += 1;
         state.last_read = self.reads;
-        self.decode(index, source, registry, batch);
+        self.decode(index, source, registry, batch, None);
         true
     }
 

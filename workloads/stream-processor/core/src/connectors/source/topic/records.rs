@@ -4,7 +4,7 @@ use quorate_kafka_client::Consumed;
 use quorate_stream_processor_operators::formats::FormatError;
 use quorate_stream_sql::Source;
 
-use super::TopicReader;
+use super::{PartitionState, TopicReader};
 use crate::connectors::dead_letter::BadRecord;
 use crate::connectors::registry::Registry;
 use crate::connectors::source::batch::ReadBatch;
@@ -17,76 +17,97 @@ use crate::connectors::source::reader::MergedReader;
 const CAUGHT_UP_MS: i64 = 5000;
 
 impl TopicReader {
-    /// Fills the batch from one partition.
+    /// Fills the batch from one partition. With `ahead`, each record moves on from the batch to the
+    /// partition's read-ahead, until that has the given size.
     pub(super) fn decode(
         &mut self,
         index: i32,
         source: &Source,
         registry: &mut Registry,
         batch: &mut ReadBatch,
+        ahead: Option<(MergeBy, usize)>,
     ) {
         let state = self.partitions.get_mut(&index).expect("it is assigned");
         let reader = self.consumer.partition_mut(index).expect("it is assigned");
         let mut changes = Vec::new();
+        let mut decode =
+            |consumed: Consumed<'_>, state: &mut PartitionState, batch: &mut ReadBatch| {
+                let (record, encoded) = match consumed {
+                    _ if batch.room == 0 => return false,
+                    Consumed::Record(record, encoded) => (record, encoded),
+                    Consumed::Unreadable { offset, reason } => {
+                        return batch.reject(BadRecord {
+                            reason: "unreadable",
+                            ..BadRecord::new(&self.topic, index, offset, reason.into())
+                        });
+                    }
+                };
+                state.timestamp = Some(record.timestamp);
+                batch.timestamp = state.timestamp;
+                batch.bytes += encoded.len();
+                changes.clear();
+                let decoded = self.decoder.decode(
+                    (&self.topic, index),
+                    &record,
+                    encoded,
+                    &registry.schemas,
+                    &mut changes,
+                );
+                let watermark = state.watermark;
+                let pushed = decoded.and_then(|ignored| {
+                    batch
+                        .push(source, &mut changes, record.timestamp, &mut state.watermark)
+                        .map_err(|error| self.decoder.invalid_time(error))?;
+                    Ok(ignored)
+                });
+                if state.watermark > watermark {
+                    state.watermark_offset = Some(record.offset);
+                }
+                let bad_record = |error, blocks| BadRecord {
+                    key: record.key.map(Vec::from),
+                    value: record.value.map(Vec::from),
+                    blocks,
+                    ..BadRecord::new(&self.topic, index, record.offset, error)
+                };
+                match pushed {
+                    Ok(ignored) => {
+                        batch.bad_records.extend(ignored.map(|error| BadRecord {
+                            reason: "partial",
+                            ..bad_record(error, false)
+                        }));
+                        true
+                    }
+                    Err(DecodeError {
+                        error: FormatError::Pending(request),
+                        ..
+                    }) => {
+                        registry.request(&request);
+                        self.awaited_schema = Some(request);
+                        false
+                    }
+                    Err(DecodeError {
+                        error: FormatError::Invalid(error),
+                        is_ignored,
+                    }) => batch.reject(bad_record(error, !is_ignored)),
+                }
+            };
         reader.consume(|consumed| {
-            let (record, encoded) = match consumed {
-                _ if batch.room == 0 => return false,
-                Consumed::Record(record, encoded) => (record, encoded),
-                Consumed::Unreadable { offset, reason } => {
-                    return batch.reject(BadRecord {
-                        reason: "unreadable",
-                        ..BadRecord::new(&self.topic, index, offset, reason.into())
-                    });
-                }
+            let Some((by, max_bytes)) = ahead else {
+                return decode(consumed, state, batch);
             };
-            state.timestamp = Some(record.timestamp);
-            batch.timestamp = state.timestamp;
-            batch.bytes += encoded.len();
-            changes.clear();
-            let decoded = self.decoder.decode(
-                (&self.topic, index),
-                &record,
-                encoded,
-                &registry.schemas,
-                &mut changes,
-            );
-            let watermark = state.watermark;
-            let pushed = decoded.and_then(|ignored| {
-                batch
-                    .push(source, &mut changes, record.timestamp, &mut state.watermark)
-                    .map_err(|error| self.decoder.invalid_time(error))?;
-                Ok(ignored)
+            if !state.ahead.has_room(max_bytes) {
+                return false;
+            }
+            let before = state.decoding_cursor(match &consumed {
+                Consumed::Record(record, _) => record.offset,
+                Consumed::Unreadable { offset, .. } => *offset,
             });
-            if state.watermark > watermark {
-                state.watermark_offset = Some(record.offset);
+            (batch.room, batch.bytes, batch.timestamp) = (1, 0, None);
+            let is_consumed = decode(consumed, state, batch);
+            if batch.room == 0 {
+                state.ahead.push(before, batch, source, by);
             }
-            let bad_record = |error, blocks| BadRecord {
-                key: record.key.map(Vec::from),
-                value: record.value.map(Vec::from),
-                blocks,
-                ..BadRecord::new(&self.topic, index, record.offset, error)
-            };
-            match pushed {
-                Ok(ignored) => {
-                    batch.bad_records.extend(ignored.map(|error| BadRecord {
-                        reason: "partial",
-                        ..bad_record(error, false)
-                    }));
-                    true
-                }
-                Err(DecodeError {
-                    error: FormatError::Pending(request),
-                    ..
-                }) => {
-                    registry.request(&request);
-                    self.awaited_schema = Some(request);
-                    false
-                }
-                Err(DecodeError {
-                    error: FormatError::Invalid(error),
-                    is_ignored,
-                }) => batch.reject(bad_record(error, !is_ignored)),
-            }
+            is_consumed
         });
         if reader.lag() == 0 {
             state.timestamp = None;
@@ -107,19 +128,12 @@ impl MergedReader for TopicReader {
             .take_if(|request| !registry.pending.contains_key(request));
         let share = max_bytes / self.partitions.len().max(1);
         for index in Vec::from_iter(self.partitions.keys().copied()) {
-            while self.awaited_schema.is_none() {
-                let state = &self.partitions[&index];
-                let reader = self.consumer.partition(index).expect("it is assigned");
-                if !reader.is_readable() || !state.ahead.has_room(share) {
-                    break;
-                }
-                let before = state.decoding_cursor(reader);
-                (scratch.room, scratch.bytes, scratch.timestamp) = (1, 0, None);
-                self.decode(index, source, registry, scratch);
-                if scratch.room == 0 {
-                    let state = self.partitions.get_mut(&index).expect("it is assigned");
-                    state.ahead.push(before, scratch, source, by);
-                }
+            let reader = self.consumer.partition(index).expect("it is assigned");
+            if self.awaited_schema.is_none()
+                && reader.is_readable()
+                && self.partitions[&index].ahead.has_room(share)
+            {
+                self.decode(index, source, registry, scratch, Some((by, share)));
             }
         }
     }
