@@ -11,8 +11,9 @@ use crate::checkpoint::files::{self, Placement, Reader};
 use crate::checkpoint::store::CheckpointStore;
 use crate::group_set::GroupSet;
 use crate::metadata::{Metadata, Segment};
+use crate::state::delta::Delta;
 use crate::state::load::{self, Unreadable};
-use crate::state::overlay::{self, Delta};
+use crate::state::overlay;
 use crate::state::snapshot::write_base;
 
 /// Work on the local store or on checkpoint files.

@@ -14,7 +14,7 @@ use quorate_rocks::RocksOptions;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_store::StateError;
-use quorate_stream_processor_core::{Config, Input};
+use quorate_stream_processor_core::{Config, Input, WriteBackStore};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
@@ -81,8 +81,9 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         max_open_files: table_fds as i32,
         write_ahead_log: false,
     };
-    let state = Arc::new(state::open(&settings.data_dir, &rocks).context("data-dir")?);
+    let state = state::open(&settings.data_dir, &rocks).context("data-dir")?;
     volume.add_store(state.space());
+    let state = Arc::new(WriteBackStore::new(state));
     let own_files = Directory::open(
         Arc::clone(group.disk()),
         "checkpoints",

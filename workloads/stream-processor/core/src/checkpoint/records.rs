@@ -6,6 +6,11 @@
 use bytes::{Buf, Bytes};
 use prost::encoding::{decode_varint, encode_varint};
 
+/// An upper bound on the size of a record, if its key and value are below 4 GiB.
+pub fn max_length(key: &[u8], value: Option<&[u8]>) -> usize {
+    10 + key.len() + value.map_or(0, <[u8]>::len)
+}
+
 /// Appends a record.
 pub fn encode(key: &[u8], value: Option<&[u8]>, out: &mut Vec<u8>) {
     encode_varint(key.len() as u64, out);

@@ -125,6 +125,7 @@ impl Execution {
         for group in (before - self.owned).iter() {
             self.connectors.remove_sources(group as u32);
             self.connectors.remove_sinks(group as u32);
+            self.state.evict(group);
             self.snapshots[group] = Default::default();
         }
         for peer in self

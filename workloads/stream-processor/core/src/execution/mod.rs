@@ -133,13 +133,14 @@ impl Execution {
             first_call_id,
             active_node: config.active_node.clone(),
         };
+        let state = Overlay::new(store, config.state_buffer_bytes / 2);
         let mut execution = Self {
             config,
             id,
             attempt: metadata.attempt,
             now,
             connectors: Connectors::new(&connected, connectors, now.unix_ms),
-            state: Overlay::new(store),
+            state,
             snapshots: vec![Default::default(); KEY_GROUPS],
             peers: Vec::new(),
             watermarks: vec![Watermark::UNKNOWN; vertices.len()],

@@ -23,6 +23,16 @@ pub(crate) fn group_of(key: &[u8]) -> usize {
     key[0].into()
 }
 
+pub(crate) fn is_marker(key: &[u8]) -> bool {
+    key.first() == Some(&MARKERS)
+}
+
+/// Whether a key is in the slot of a node.
+pub(crate) fn is_of_node(key: &[u8]) -> bool {
+    key.get(1..PREFIX_BYTES)
+        .is_some_and(|slot| slot != CONNECTOR_SLOT.to_be_bytes())
+}
+
 /// The checkpoint that a key group has reached. A crash may have left parts of later ones, which
 /// is harmless because applying a delta is idempotent.
 pub fn read_marker(

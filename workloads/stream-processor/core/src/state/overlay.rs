@@ -1,6 +1,5 @@
 //! The changes that are not in the local store yet, and the operators' view of both.
 
-use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -8,20 +7,20 @@ use bytes::Bytes;
 use quorate_store::StateStore;
 use quorate_stream_processor_operators::{Entry, State, StateError};
 
+use super::delta::{self, Delta};
 use super::keys::{self, PREFIX_BYTES};
+use super::range_cache::RangeCache;
 use crate::checkpoint::records;
 use crate::group_set::{GroupSet, KEY_GROUPS};
 
-/// The memory of an entry beyond its key and value.
-const ENTRY_OVERHEAD: usize = 80;
-
-/// One key group's changes in one epoch. `None` is a deletion.
-pub type Delta = BTreeMap<Vec<u8>, Option<Vec<u8>>>;
-
 /// Encodes deltas as records.
 pub fn encode(deltas: &[Arc<Delta>]) -> Bytes {
-    let mut out = Vec::new();
-    for (key, value) in deltas.iter().flat_map(|delta| delta.iter()) {
+    let entries = deltas.iter().flat_map(|delta| delta.iter());
+    let lengths = entries
+        .clone()
+        .map(|(key, value)| records::max_length(key, value.as_deref()));
+    let mut out = Vec::with_capacity(lengths.sum());
+    for (key, value) in entries {
         records::encode(key, value.as_deref(), &mut out);
     }
     out.into()
@@ -34,6 +33,8 @@ pub struct Overlay {
     active: Vec<Delta>,
     /// The previous epoch, until its checkpoint is complete and in the store.
     sealed: Vec<Arc<Delta>>,
+    /// Replaces `sealed` and the store for the ranges that it has.
+    cache: RangeCache,
     active_bytes: usize,
     /// The selected prefix, followed by the key of the latest call.
     key: Vec<u8>,
@@ -42,11 +43,12 @@ pub struct Overlay {
 }
 
 impl Overlay {
-    pub fn new(store: Arc<dyn StateStore>) -> Self {
+    pub fn new(store: Arc<dyn StateStore>, cache_bytes: usize) -> Self {
         Self {
             store,
             active: vec![Delta::new(); KEY_GROUPS],
             sealed: std::iter::repeat_n(Arc::default(), KEY_GROUPS).collect(),
+            cache: RangeCache::new(cache_bytes),
             active_bytes: 0,
             key: vec![0; PREFIX_BYTES],
             store_error: None,
@@ -64,6 +66,7 @@ impl Overlay {
 
     /// Ends the epoch. Returns the key groups that it changed.
     pub fn seal(&mut self) -> GroupSet {
+        self.cache.advance(&self.active);
         let changed = GroupSet::ALL.filter(|group| !self.active[group].is_empty());
         for group in changed.iter() {
             assert!(
@@ -81,6 +84,11 @@ impl Overlay {
             .iter()
             .map(|group| Arc::clone(&self.sealed[group]))
             .collect()
+    }
+
+    /// Forgets what is cached of a key group, which another worker changes from now on.
+    pub fn evict(&mut self, group: usize) {
+        self.cache.evict(group);
     }
 
     /// Adds the previous owner's changes to the sealed epoch.
@@ -117,31 +125,19 @@ impl Overlay {
         self.key.extend_from_slice(key);
         keys::group_of(&self.key)
     }
-
-    fn write(&mut self, key: &[u8], value: Option<&[u8]>) {
-        let group = self.set_key(key);
-        self.active_bytes += value.map_or(0, <[u8]>::len);
-        let Some(stored) = self.active[group].get_mut(&self.key) else {
-            self.active_bytes += self.key.len() + ENTRY_OVERHEAD;
-            self.active[group].insert(self.key.clone(), value.map(<[u8]>::to_vec));
-            return;
-        };
-        self.active_bytes -= stored.as_ref().map_or(0, Vec::len);
-        match value {
-            Some(value) => value.clone_into(stored.get_or_insert_default()),
-            None => *stored = None,
-        }
-    }
 }
 
 impl State for Overlay {
     fn get(&mut self, key: &[u8], value: &mut Vec<u8>) -> Result<bool, StateError> {
         let group = self.set_key(key);
-        if let Some(changed) = self.active[group]
+        let known = self.active[group]
             .get(&self.key)
-            .or_else(|| self.sealed[group].get(&self.key))
-        {
-            return Ok(changed.as_ref().map(|it| value.clone_from(it)).is_some());
+            .or_else(|| match self.cache.get(&self.key) {
+                Some(range) => range.get(&self.key).or(Some(&None)),
+                None => self.sealed[group].get(&self.key),
+            });
+        if let Some(known) = known {
+            return Ok(known.as_ref().map(|it| value.clone_from(it)).is_some());
         }
         let stored = self
             .store
@@ -151,19 +147,34 @@ impl State for Overlay {
     }
 
     fn put(&mut self, key: &[u8], value: &[u8]) {
-        self.write(key, Some(value));
+        let group = self.set_key(key);
+        let active = &mut self.active[group];
+        delta::set(active, &self.key, Some(value), &mut self.active_bytes);
     }
 
     fn delete(&mut self, key: &[u8]) {
-        self.write(key, None);
+        let group = self.set_key(key);
+        let active = &mut self.active[group];
+        let cached = self.cache.get(&self.key);
+        if cached.is_some_and(|range| !range.contains_key(&self.key)) {
+            // The last checkpoint lacks the key, so the next one needs no deletion.
+            delta::remove(active, &self.key, &mut self.active_bytes);
+        } else {
+            delta::set(active, &self.key, None, &mut self.active_bytes);
+        }
     }
 
     fn scan(&mut self, from: &[u8], to: &[u8], limit: usize) -> Result<Vec<Entry>, StateError> {
         let group = self.set_key(from);
         let end = [&self.key[..PREFIX_BYTES], to].concat();
+        let sealed = &*self.sealed[group];
+        let cached = match self.cache.load(&self.key, &end, &*self.store, sealed) {
+            Ok(cached) => cached,
+            Err(error) => return Err(self.failed(error)),
+        };
         let range = (Bound::Included(&self.key[..]), Bound::Excluded(&end[..]));
         let mut active = self.active[group].range::<[u8], _>(range).peekable();
-        let mut sealed = self.sealed[group].range::<[u8], _>(range).peekable();
+        let mut sealed = cached.unwrap_or(sealed).range::<[u8], _>(range).peekable();
         let mut changes = std::iter::from_fn(|| {
             let next = active.peek().map(|(key, _)| *key);
             sealed.next_if(|(key, _)| Some(*key) == next);
@@ -180,6 +191,10 @@ impl State for Overlay {
             }
             entries.len() < limit
         };
+        if cached.is_some() {
+            changes.all(|(key, value)| push(key, value.as_deref()));
+            return Ok(entries);
+        }
         let scanned = self.store.scan(&self.key, &end, &mut |key, value| {
             while let Some((changed, value)) = changes.next_if(|(changed, _)| changed[..] <= *key) {
                 let wants_more = push(changed, value.as_deref());

@@ -31,14 +31,34 @@ fn random_bytes(rng: &mut Rng, max_length: usize) -> Vec<u8> {
 
 #[test]
 fn the_overlay_equals_a_map_across_checkpoints() {
+    // Ranges are evicted at once, evicted as they grow, too large to load, or always cached.
+    for cache_bytes in [0, 2000, 25_000, 1 << 20] {
+        compare_overlay_with_map(cache_bytes);
+    }
+}
+
+#[test]
+fn an_entry_that_lives_within_one_epoch_is_not_checkpointed() {
+    let mut overlay = Overlay::new(Arc::new(MapStore::default()), 1 << 20);
+    overlay.select(0, 1).put(&[1, 7], b"timer");
+    assert_eq!(overlay.scan(&[1], &[2], 9).unwrap().len(), 1);
+    overlay.delete(&[1, 7]);
+    assert_eq!(overlay.active_bytes(), 0);
+    assert!(overlay.seal().is_empty());
+}
+
+fn compare_overlay_with_map(cache_bytes: usize) {
     let (mut rng, store) = (Rng::with_seed(1), MapStore::default());
-    let mut overlay = Overlay::new(Arc::new(store.clone()));
+    let mut overlay = Overlay::new(Arc::new(store.clone()), cache_bytes);
     let mut models: [MemoryState; 4] = Default::default();
     for step in 0..20_000 {
         if step % 100 == 0 {
             overlay.seal();
         } else if step % 100 == 70 {
             load::apply(&store, GroupSet::ALL, overlay::encode(&overlay.release())).unwrap();
+        }
+        if step % 1013 == 0 {
+            overlay.evict(rng.usize(..2));
         }
         let scope = rng.usize(..4);
         let (key, value, limit) = (
