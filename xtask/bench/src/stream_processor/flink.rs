@@ -99,16 +99,7 @@ impl Flink {
 
     /// The CPU time so far, without the JIT compiler's, which a long job stops spending.
     pub fn cpu(&self) -> Result<Duration> {
-        let mut compiling = Duration::ZERO;
-        for thread in std::fs::read_dir(format!("/proc/{}/task", self.pid()))? {
-            // Other threads can end meanwhile.
-            if let Ok(stat) = std::fs::read_to_string(thread?.path().join("stat"))
-                && stat.contains("CompilerThre")
-            {
-                compiling += usage::cpu_in(&stat)?;
-            }
-        }
-        Ok(usage::cpu(&[self.pid()])? - compiling)
+        usage::cpu_without_jit(&[self.pid()])
     }
 
     pub fn submit(&mut self, script: &str) -> Result<()> {
