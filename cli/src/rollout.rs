@@ -66,9 +66,7 @@ async fn send_command(
     command: RolloutVerb,
 ) -> anyhow::Result<Value> {
     let (resource, name) = named_target(&object.kind, object.name.as_deref())?;
-    let progress = |status: &Value| status["rollout"]["progress"].clone();
     let current = fetch(client, object).await?;
-    let before = progress(&current["status"]);
     let text = rollout::command(resource, &current, command)?;
     let namespace = client.namespace();
     client
@@ -78,7 +76,7 @@ async fn send_command(
     let acted = tokio::time::timeout(COMMAND_TIMEOUT, async {
         loop {
             let now = watch.next_object().await?["status"].take();
-            if progress(&now) != before {
+            if has_acted(command, &current["status"], &now) {
                 return Ok(now);
             }
         }
@@ -89,4 +87,54 @@ async fn send_command(
             invocation::command()
         )
     })?
+}
+
+/// Whether a status shows the result of a command that was given at the status `before`. The
+/// progress also changes by itself, for example with a canary's health.
+fn has_acted(command: RolloutVerb, before: &Value, status: &Value) -> bool {
+    let progress = &status["rollout"]["progress"];
+    let differs = |field: &str| progress[field] != before["rollout"]["progress"][field];
+    let is_new_phase = differs("since") || differs("phase");
+    match command {
+        RolloutVerb::Promote | RolloutVerb::Retry => is_new_phase,
+        // An abort stays valid through later phases, until the rollout ends or is replaced.
+        RolloutVerb::Abort if differs("begun") => true,
+        // Without a revision to roll back to, the operator pauses.
+        RolloutVerb::Abort if status["stable"].is_null() => {
+            is_new_phase && progress["phase"] == "Paused"
+        }
+        RolloutVerb::Abort => progress["phase"] == "RolledBack",
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_command_waits_for_its_own_result() {
+        let status = |phase: &str, since: &str| {
+            let progress = json!({ "phase": phase, "begun": "0", "since": since });
+            json!({ "stable": {}, "rollout": { "progress": progress } })
+        };
+        let paused = status("Paused", "1");
+        let mut unhealthy = paused.clone();
+        unhealthy["rollout"]["progress"]["unhealthySince"] = json!("2");
+        for command in [RolloutVerb::Promote, RolloutVerb::Retry, RolloutVerb::Abort] {
+            assert!(!has_acted(command, &paused, &unhealthy));
+            assert!(has_acted(command, &paused, &json!({ "stable": {} })));
+        }
+        assert!(has_acted(
+            RolloutVerb::Promote,
+            &paused,
+            &status("Paused", "3")
+        ));
+
+        let is_aborted = |now: &Value| has_acted(RolloutVerb::Abort, &status("Updating", "0"), now);
+        assert!(!is_aborted(&status("Analysing", "1")));
+        assert!(!is_aborted(&paused));
+        assert!(is_aborted(&status("RolledBack", "2")));
+    }
 }
