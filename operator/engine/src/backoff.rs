@@ -33,11 +33,11 @@ pub(crate) struct Schedule {
 }
 
 impl Backoff {
-    /// Records a decision and schedules the next reconcile.
+    /// Records a decision and schedules the next reconcile. It leaves `observed` as it was.
     pub fn schedule(
         &mut self,
         desired: &dyn AnyDesired,
-        observed: &Observed,
+        observed: &mut Observed,
         decision: &Decision<Box<dyn AnyStatus>>,
         volatile: &[&str],
         now: Timestamp,
@@ -63,6 +63,17 @@ impl Backoff {
         }
     }
 
+    /// Whether this decision repeats the one that was last scheduled.
+    pub fn is_last_outcome(
+        &self,
+        observed: &Observed,
+        decision: &Decision<Box<dyn AnyStatus>>,
+        volatile: &[&str],
+    ) -> bool {
+        self.last
+            .is_some_and(|(last, _)| last == fingerprint(observed, decision, volatile))
+    }
+
     /// The requeue delay when a reconcile is skipped; never less than `previous`.
     pub fn next_delay(&self, previous: Duration, now: Timestamp) -> Duration {
         let unchanged_for = self
@@ -80,19 +91,22 @@ fn delay(unchanged_for: Duration) -> Duration {
 /// Decisions are pure, so this decides again with the clock advanced.
 fn has_timer(
     desired: &dyn AnyDesired,
-    observed: &Observed,
+    observed: &mut Observed,
     outcome: u64,
     volatile: &[&str],
     now: Timestamp,
 ) -> bool {
     // The resync happens at the first poll after its interval.
     let horizon = RESYNC_INTERVAL + 2 * MAX_DELAY;
-    let mut later = observed.clone();
-    for response in later.members.values_mut() {
+    // In place, because a copy of the observation costs more than the decision.
+    for response in observed.members.values_mut() {
         response.at += horizon;
     }
-    let decision = desired.decide(&later, now + horizon);
-    fingerprint(&later, &decision, volatile) != outcome
+    let decision = desired.decide(observed, now + horizon);
+    for response in observed.members.values_mut() {
+        response.at -= horizon;
+    }
+    fingerprint(observed, &decision, volatile) != outcome
 }
 
 /// A hash of the decision and of the versions of the StatefulSets, pods and claims. It omits volatile status fields.

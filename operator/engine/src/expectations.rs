@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use jiff::Timestamp;
-use quorate_plan::{Action, AnyDesired, AnyStatus, Decision, Event, Object, Observed};
+use quorate_plan::{
+    Action, AnyDesired, AnyStatus, Decision, Dependencies, Event, Object, Observed, StatusResponse,
+};
 use serde_json::Value;
 
 use crate::Snapshot;
 use crate::backoff::{Backoff, RESYNC_INTERVAL, Schedule};
+use crate::steady_state::{IdleState, SteadyState};
 use crate::volatile::is_equivalent;
 
 /// The minimum interval between status writes that change only volatile fields.
-const STATUS_INTERVAL: Duration = Duration::from_secs(30);
+pub(crate) const STATUS_INTERVAL: Duration = Duration::from_secs(30);
 
 /// How often Prometheus rules are checked for drift. They are large and depend only on the spec.
 const RULES_INTERVAL: Duration = Duration::from_mins(5);
@@ -39,8 +42,8 @@ pub struct Expectations {
     emitted: Vec<Event>,
     /// `None` keeps the requeue delay of each decision.
     backoff: Option<Backoff>,
-    /// Until when the last reconcile stays valid, if its inputs do not change.
-    valid_until: Option<Timestamp>,
+    /// Present if the last reconcile stays valid while its inputs do not change.
+    pub(crate) steady: Option<SteadyState>,
     /// When the issued certificate changes next.
     pub(crate) certificate_due: Option<Timestamp>,
 }
@@ -56,8 +59,15 @@ impl Expectations {
 
     /// Whether a reconcile would do nothing now, provided that it observed the same as the last one.
     pub fn is_settled(&self, now: Timestamp) -> bool {
-        self.valid_until.is_some_and(|until| now < until)
+        self.steady
+            .as_ref()
+            .is_some_and(|steady| now < steady.until)
             && self.certificate_due.is_none_or(|due| now < due)
+    }
+
+    /// Whether the resource is in steady state, and its decision [is idle](Decision::is_idle).
+    pub fn is_idle(&self) -> bool {
+        self.steady.as_ref().is_some_and(|it| it.idle.is_some())
     }
 
     /// The requeue delay after a skipped reconcile. `previous` is the delay that led to it.
@@ -69,7 +79,7 @@ impl Expectations {
     pub(crate) fn schedule(
         &mut self,
         desired: &dyn AnyDesired,
-        observed: &Observed,
+        observed: &mut Observed,
         decision: &Decision<Box<dyn AnyStatus>>,
         volatile: &[&str],
         now: Timestamp,
@@ -83,16 +93,54 @@ impl Expectations {
         }
     }
 
-    /// Lets later reconciles be skipped until the next resync, or until a deferred status write is due.
-    pub(crate) fn settle(&mut self, is_status_current: bool, now: Timestamp) {
-        self.valid_until = Some(match is_status_current {
-            true => now + RESYNC_INTERVAL,
-            false => self.status_written.unwrap_or(now) + STATUS_INTERVAL,
+    pub(crate) fn is_last_outcome(
+        &self,
+        observed: &Observed,
+        decision: &Decision<Box<dyn AnyStatus>>,
+        volatile: &[&str],
+    ) -> bool {
+        let backoff = self.backoff.as_ref();
+        backoff.is_some_and(|backoff| backoff.is_last_outcome(observed, decision, volatile))
+    }
+
+    /// Lets later reconciles be skipped. `idle` has the dependencies of an idle decision.
+    pub(crate) fn settle(
+        &mut self,
+        members: Vec<StatusResponse>,
+        idle: Option<Dependencies>,
+        is_status_current: bool,
+        now: Timestamp,
+    ) {
+        // The decision ignored such a response, but it would not ignore an equal, newer one.
+        if members.iter().any(|response| response.is_stale(now)) {
+            return;
+        }
+        let refresh_at = self.next_status_write(now);
+        // Polls write the deferred status only of an idle resource.
+        let until = if is_status_current || idle.is_some() {
+            now + RESYNC_INTERVAL
+        } else {
+            refresh_at
+        };
+        let idle = idle.map(|dependencies| IdleState {
+            dependencies,
+            is_status_current,
+            refresh_at,
+        });
+        self.steady = Some(SteadyState {
+            until,
+            members,
+            idle,
         });
     }
 
+    /// From when on a change of only volatile fields is written.
+    pub(crate) fn next_status_write(&self, now: Timestamp) -> Timestamp {
+        self.status_written.map_or(now, |at| at + STATUS_INTERVAL)
+    }
+
     pub(crate) fn unsettle(&mut self) {
-        self.valid_until = None;
+        self.steady = None;
     }
 
     /// Describes the writes that the observation does not reflect yet, and forgets those that it does.

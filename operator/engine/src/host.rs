@@ -115,6 +115,16 @@ pub trait Host: Send {
         key: &Key,
     ) -> impl Future<Output = Result<Option<Snapshot>, HostError>> + Send;
 
+    /// Like [`Host::observe`], for a decision that will not be executed. It may omit the members
+    /// and what only [`Host::apply`] needs. It may return `None` if any object has changed.
+    fn observe_unchanged(
+        &mut self,
+        kind: &dyn AnyKind,
+        key: &Key,
+    ) -> impl Future<Output = Result<Option<Snapshot>, HostError>> + Send {
+        self.observe(kind, key)
+    }
+
     /// Creates or updates the object and returns the result. Nothing is written if nothing would change.
     /// An existing object must be owned by the resource. A StatefulSet is updated only at the uid and resourceVersion that
     /// `observe` returned, and created only if `observe` saw none.
@@ -184,4 +194,14 @@ pub trait Host: Send {
         &mut self,
         status: Value,
     ) -> impl Future<Output = Result<String, HostError>> + Send;
+
+    /// Like [`Host::write_status`], for a status that differs from that of the observed resource
+    /// only in volatile fields. The write need not trigger a reconcile.
+    fn write_counters(
+        &mut self,
+        _resource: &Value,
+        status: Value,
+    ) -> impl Future<Output = Result<String, HostError>> + Send {
+        self.write_status(status)
+    }
 }

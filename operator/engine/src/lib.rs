@@ -1,5 +1,6 @@
 //! The operator's reconcile loop, generic over a [`Host`] (Kubernetes or local processes) and independent of any async runtime. A
 //! host calls [`reconcile`] for each resource, and again after a change or the requeue delay.
+//! While only members change, [`poll()`] tells whether it can skip that.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod backoff;
@@ -7,10 +8,17 @@ mod bindings;
 mod certificate;
 mod expectations;
 mod host;
+mod member_change;
+mod poll;
 mod reconcile;
+mod steady_state;
+#[cfg(test)]
+mod tests;
 mod volatile;
 
 pub use certificate::renewed_secret;
 pub use expectations::Expectations;
 pub use host::*;
+pub use member_change::MemberChange;
+pub use poll::poll;
 pub use reconcile::{ReconcileOutcome, reconcile};

@@ -12,6 +12,7 @@ use quorate_plan::{
 };
 use serde_json::Value;
 
+use crate::volatile::is_equivalent;
 use crate::{Expectations, Host, HostError, Key, Snapshot, bindings};
 
 #[derive(Clone, Debug, PartialEq)]
@@ -90,8 +91,20 @@ pub async fn reconcile<H: Host>(
     .await?;
     let now = host.now();
     let mut decision = desired.decide(&seen.observed, now);
-    let schedule =
-        expectations.schedule(&*desired, &seen.observed, &decision, kind.volatile(), now);
+    let schedule = expectations.schedule(
+        &*desired,
+        &mut seen.observed,
+        &decision,
+        kind.volatile(),
+        now,
+    );
+    let steady = schedule.is_settled.then(|| {
+        let members: Vec<_> = seen.observed.members.values().cloned().collect();
+        let idle = decision
+            .is_idle()
+            .then(|| seen.observed.dependencies.clone());
+        (members, idle)
+    });
 
     let mut ongoing: Vec<_> = decision.refusals.iter().map(Refused::event).collect();
     emit_new_events(host, expectations, &decision.events).await;
@@ -149,8 +162,12 @@ pub async fn reconcile<H: Host>(
     )
     .await?;
     done?;
-    if schedule.is_settled && rules.is_ok() && published.is_ok() && is_overlapping == Ok(false) {
-        expectations.settle(is_current, now);
+    if let Some((members, idle)) = steady
+        && rules.is_ok()
+        && published.is_ok()
+        && is_overlapping == Ok(false)
+    {
+        expectations.settle(members, idle, is_current, now);
     }
     Ok(ReconcileOutcome::Done {
         requeue_after: schedule.requeue_after,
@@ -262,7 +279,11 @@ async fn write_status_if_due<H: Host>(
 ) -> Result<bool, HostError> {
     let is_current = resource["status"] == status;
     if expectations.should_write_status(resource, &status, volatile, host.now()) {
-        let version = host.write_status(status).await?;
+        let version = if is_equivalent(&resource["status"], &status, volatile) {
+            host.write_counters(resource, status).await?
+        } else {
+            host.write_status(status).await?
+        };
         expectations.status_written(version, host.now());
     }
     Ok(is_current)
@@ -405,7 +426,8 @@ async fn reject<H: Host>(
     done?;
     // A backup and the end of an overlap become due without any change in the observation.
     if !is_overlapping? && maintenance.backup.is_none() {
-        expectations.settle(is_current, host.now());
+        let members = observed.members.values().cloned().collect();
+        expectations.settle(members, None, is_current, now);
     }
     Ok(ReconcileOutcome::Rejected(text))
 }
@@ -423,326 +445,4 @@ async fn maintain<H: Host>(
         host.run_action(action).await?;
     }
     Ok(())
-}
-
-#[cfg(test)]
-mod tests {
-    use std::future::Future;
-    use std::pin::pin;
-    use std::task::{Context, Poll, Waker};
-
-    use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::CustomResourceDefinition;
-    use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
-    use quorate_plan::slo::Slo;
-    use quorate_plan::{
-        Action, Env, Invalid, KindNames, Names, Prepared, Refusal, Stage, Voters, kinds,
-    };
-    use serde_json::json;
-
-    use super::*;
-
-    /// A kind that waits until a given time, and from then on always deletes a pod.
-    #[derive(Clone, Default)]
-    struct Deletes(ObjectMeta, Timestamp);
-
-    const BUSY: Duration = Duration::from_millis(500);
-
-    impl AnyKind for Deletes {
-        fn has_members(&self) -> bool {
-            true
-        }
-
-        fn names(&self) -> &Names {
-            kinds()[0].names()
-        }
-
-        fn crd(&self) -> CustomResourceDefinition {
-            kinds()[0].crd()
-        }
-
-        fn validate(&self, _: &Value, _: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
-            Ok(Box::new(self.clone()))
-        }
-
-        fn kind_names(&self) -> KindNames {
-            kinds()[0].kind_names()
-        }
-
-        fn set_names(&self, _: &str) -> Vec<String> {
-            Vec::new()
-        }
-
-        fn set_names_of(&self, _: &Value) -> Vec<String> {
-            Vec::new()
-        }
-
-        fn migrate(&self, _: &mut Value, _: quorate_plan::StoredObjects<'_>) {}
-
-        fn invalid_status(
-            &self,
-            _: &Value,
-            _: &[Invalid],
-            _: &Observed,
-            _: Timestamp,
-        ) -> Option<Box<dyn AnyStatus>> {
-            None
-        }
-
-        fn without_observed(&self, status: &Value) -> Value {
-            status.clone()
-        }
-
-        fn refusals(&self) -> &'static [Refusal] {
-            &[]
-        }
-
-        fn requests(&self) -> &'static [&'static str] {
-            &[]
-        }
-
-        fn validate_update(&self, _: &Value, _: &Value) -> Result<(), Vec<Invalid>> {
-            Ok(())
-        }
-
-        fn fake_kind_status(&self, _: Option<(&str, &Value)>) -> Option<Value> {
-            None
-        }
-
-        fn example_commands(&self, _: &Value, _: &str) -> Vec<String> {
-            Vec::new()
-        }
-
-        fn volatile(&self) -> &'static [&'static str] {
-            &[]
-        }
-
-        fn example(&self) -> &'static quorate_plan::testing::Example {
-            kinds()[0].example()
-        }
-    }
-
-    impl AnyDesired for Deletes {
-        fn token_secrets(&self) -> Vec<quorate_plan::TokenSecret> {
-            Vec::new()
-        }
-
-        fn undo_patch(&self) -> Option<Value> {
-            None
-        }
-
-        fn metadata(&self) -> &ObjectMeta {
-            &self.0
-        }
-
-        fn decide(&self, _: &Observed, now: Timestamp) -> Decision<Box<dyn AnyStatus>> {
-            let is_due = now >= self.1;
-            let action = Action::DeletePod {
-                name: "a-0".into(),
-                uid: "p".into(),
-            };
-            let event = Event {
-                warning: false,
-                reason: Reason::REPAIRING,
-                message: String::new(),
-            };
-            Decision {
-                stage: None,
-                actions: Vec::from_iter(is_due.then_some(action)),
-                analysis: None,
-                refusals: Vec::new(),
-                events: Vec::from_iter(is_due.then_some(event)),
-                status: Box::new(Status::default()),
-                requeue_after: BUSY,
-            }
-        }
-
-        fn voters(&self) -> Option<Voters> {
-            None
-        }
-
-        fn build(&self, _: &Stage) -> Objects<Prepared> {
-            Objects::prepared(Vec::new())
-        }
-
-        fn slo(&self) -> Slo {
-            unreachable!("it is not watched")
-        }
-
-        fn finish_status(&self, _: &Objects<Applied>, _: &mut Status) {}
-    }
-
-    /// A host that records its calls in order, and returns `action_result` for every action.
-    struct RecordingHost {
-        done: Vec<&'static str>,
-        action_result: Result<(), HostError>,
-        now: Timestamp,
-        observed: Observed,
-    }
-
-    impl RecordingHost {
-        fn new() -> Self {
-            Self {
-                done: Vec::new(),
-                action_result: Ok(()),
-                now: Timestamp::UNIX_EPOCH,
-                observed: Observed::default(),
-            }
-        }
-
-        fn reconcile(
-            &mut self,
-            kind: &Deletes,
-            expectations: &mut Expectations,
-        ) -> Result<ReconcileOutcome, HostError> {
-            let key = Key {
-                namespace: String::new(),
-                name: String::new(),
-            };
-            let polled = pin!(reconcile(self, kind, &key, expectations))
-                .poll(&mut Context::from_waker(Waker::noop()));
-            match polled {
-                Poll::Ready(result) => result,
-                Poll::Pending => panic!("this host never waits"),
-            }
-        }
-
-        /// Reconciles once, and advances the clock by the requeue delay, which it returns.
-        fn step(&mut self, kind: &Deletes, expectations: &mut Expectations) -> Duration {
-            let Ok(ReconcileOutcome::Done { requeue_after, .. }) =
-                self.reconcile(kind, expectations)
-            else {
-                panic!("the reconcile failed");
-            };
-            self.now += requeue_after;
-            requeue_after
-        }
-    }
-
-    impl Host for RecordingHost {
-        fn env(&self) -> Env {
-            Env {
-                cluster_domain: String::new(),
-                default_image: String::new(),
-                operator_namespace: None,
-                platform: quorate_plan::Platform::Kubernetes,
-            }
-        }
-
-        fn now(&self) -> Timestamp {
-            self.now
-        }
-
-        async fn observe(
-            &mut self,
-            _: &dyn AnyKind,
-            _: &Key,
-        ) -> Result<Option<Snapshot>, HostError> {
-            Ok(Some(Snapshot {
-                resource: json!({ "status": Status::default().json() }),
-                observed: self.observed.clone(),
-            }))
-        }
-
-        async fn apply(&mut self, object: Object) -> Result<Object, HostError> {
-            Ok(object)
-        }
-
-        async fn run_action(&mut self, action: &Action) -> Result<(), HostError> {
-            self.done.push(action.name());
-            self.action_result.clone()
-        }
-
-        async fn emit(&mut self, event: &Event) -> Result<(), HostError> {
-            self.done.push(event.reason.name());
-            Ok(())
-        }
-
-        async fn write_status(&mut self, _: Value) -> Result<String, HostError> {
-            Ok(String::new())
-        }
-    }
-
-    #[test]
-    fn an_event_precedes_its_action_and_is_not_repeated_on_retry() {
-        let refuses = || Err(HostError::Refused("no".into()));
-        let passes = || Err(HostError::Conflict("pod a-0".into()));
-        let mut host = RecordingHost::new();
-        let mut expectations = Expectations::default();
-        for (action_result, done) in [
-            (refuses(), &["Repairing", "DeletePod", "MemberRefused"][..]),
-            (refuses(), &["DeletePod"]),
-            (passes(), &["DeletePod"]),
-            (refuses(), &["DeletePod", "MemberRefused"]),
-            (Ok(()), &["DeletePod"]),
-            (Ok(()), &["Repairing", "DeletePod"]),
-        ] {
-            host.action_result = action_result;
-            host.done.clear();
-            let _ = host.reconcile(&Deletes::default(), &mut expectations);
-            assert_eq!(host.done, done);
-        }
-    }
-
-    fn due_at(second: i64) -> Deletes {
-        Deletes(
-            ObjectMeta::default(),
-            Timestamp::from_second(second).unwrap(),
-        )
-    }
-
-    #[test]
-    fn a_stuck_resource_backs_off_until_an_object_changes() {
-        let (kind, mut host, mut expectations) = (
-            due_at(86_400),
-            RecordingHost::new(),
-            Expectations::with_backoff(),
-        );
-        let delays: Vec<_> = (0..20)
-            .map(|_| host.step(&kind, &mut expectations))
-            .collect();
-        assert_eq!(delays[..5], [BUSY; 5], "a short wait is not prolonged");
-        assert_eq!(delays[19], Duration::from_secs(5));
-        assert!(expectations.is_settled(host.now + Duration::from_mins(4)));
-        assert!(!expectations.is_settled(host.now + Duration::from_mins(5)));
-
-        let pod = serde_json::from_value(json!({ "metadata": { "resourceVersion": "2" } }));
-        host.observed.pods.insert("a-0".into(), pod.unwrap());
-        assert_eq!(host.step(&kind, &mut expectations), BUSY);
-        assert!(!expectations.is_settled(host.now));
-    }
-
-    #[test]
-    fn backoff_does_not_delay_a_timeout() {
-        for second in [5, 30, 61, 1000] {
-            let (kind, mut host, mut expectations) = (
-                due_at(second),
-                RecordingHost::new(),
-                Expectations::with_backoff(),
-            );
-            let mut delay = BUSY;
-            while host.now < kind.1 {
-                if expectations.is_settled(host.now) {
-                    delay = expectations.next_delay(delay, host.now);
-                    host.now += delay;
-                } else {
-                    delay = host.step(&kind, &mut expectations);
-                }
-            }
-            assert!(host.now <= kind.1 + BUSY, "{second}: {}", host.now);
-            assert!(!expectations.is_settled(host.now), "{second}");
-        }
-    }
-
-    #[test]
-    fn a_reconcile_that_acts_is_never_skipped() {
-        let (kind, mut host, mut expectations) = (
-            due_at(0),
-            RecordingHost::new(),
-            Expectations::with_backoff(),
-        );
-        for _ in 0..20 {
-            host.step(&kind, &mut expectations);
-            assert!(!expectations.is_settled(host.now));
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! The operator's informer caches of all custom resources and the objects that they own.
 
-use std::collections::BTreeSet;
+use std::collections::HashMap;
 use std::fmt::Debug;
 use std::hash::{Hash, Hasher};
 use std::marker::PhantomData;
@@ -28,7 +28,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::integrations::Integrations;
-use crate::packed::{Owner, Packed};
+use crate::packed::{Detail, Owner, Packed};
 
 /// Selects all objects that the operator manages, including claims and pods.
 const MANAGED_SELECTOR: &str = "app.kubernetes.io/managed-by=quorate";
@@ -199,12 +199,26 @@ impl Caches {
     }
 
     /// All objects of a resource, except StatefulSets.
-    pub fn objects(&self, key: &Owner) -> Vec<Object> {
-        let service_accounts = self.service_accounts.of(key).map(Object::ServiceAccount);
-        let config_maps = self.config_maps.of(key).map(Object::ConfigMap);
-        let services = self.services.of(key).map(Object::Service);
-        let network_policies = self.network_policies.of(key).map(Object::NetworkPolicy);
-        let budgets = self.budgets.of(key).map(Object::PodDisruptionBudget);
+    pub fn objects(&self, key: &Owner, detail: Detail) -> Vec<Object> {
+        let service_accounts = self
+            .service_accounts
+            .of(key, detail)
+            .map(Object::ServiceAccount);
+        let config_maps = self
+            .config_maps
+            .packed(key)
+            .into_iter()
+            .filter(|it| detail == Detail::Full || !it.key.name.ends_with("-rules"))
+            .map(|it| Object::ConfigMap(it.unpack(detail)));
+        let services = self.services.of(key, detail).map(Object::Service);
+        let network_policies = self
+            .network_policies
+            .of(key, detail)
+            .map(Object::NetworkPolicy);
+        let budgets = self
+            .budgets
+            .of(key, detail)
+            .map(Object::PodDisruptionBudget);
         service_accounts
             .chain(config_maps)
             .chain(services)
@@ -212,7 +226,7 @@ impl Caches {
             .chain(budgets)
             .chain(self.applications.iter().flat_map(|(object_type, cache)| {
                 cache
-                    .of(key)
+                    .of(key, detail)
                     .map(|it| object_type.object(it.metadata, it.data))
             }))
             .collect()
@@ -227,7 +241,7 @@ pub(crate) struct Cache<K> {
     kind: PhantomData<fn() -> K>,
 }
 
-impl<K: DeserializeOwned> Cache<K> {
+impl<K: Resource + DeserializeOwned> Cache<K> {
     fn new(store: Store<Packed>) -> Self {
         Self {
             store,
@@ -239,22 +253,22 @@ impl<K: DeserializeOwned> Cache<K> {
     /// The object of this name.
     pub fn get(&self, key: &Key) -> Option<K> {
         let at = ObjectRef::new(&key.name).within(&key.namespace);
-        self.store.get(&at).map(|object| object.unpack())
+        self.store
+            .get(&at)
+            .map(|object| object.unpack(Detail::Full))
     }
 
     /// The objects of a resource.
-    pub fn of(&self, owner: &Owner) -> impl Iterator<Item = K> {
-        self.packed(owner).into_iter().map(|object| object.unpack())
+    pub fn of(&self, owner: &Owner, detail: Detail) -> impl Iterator<Item = K> {
+        self.packed(owner)
+            .into_iter()
+            .map(move |object| object.unpack(detail))
     }
 
     fn packed(&self, owner: &Owner) -> Vec<Arc<Packed>> {
-        let references: Vec<_> = self
-            .names()
-            .range((owner.clone(), String::new())..)
-            .take_while(|(key, _)| key == owner)
-            .map(|(_, name)| ObjectRef::new(name).within(&owner.resource.namespace))
-            .collect();
-        let found = references.iter().filter_map(|at| self.store.get(at));
+        let names = self.names();
+        let references = names.0.get(owner).into_iter().flatten();
+        let found = references.filter_map(|at| self.store.get(at));
         // A relabelled object stays in the index of its former owner until the next list.
         found
             .filter(|object| object.owner.as_ref() == Some(owner))
@@ -270,34 +284,51 @@ impl<K: DeserializeOwned> Cache<K> {
     fn index(&self, event: &Event<Packed>) {
         let mut names = self.names();
         match event {
-            Event::Apply(object) | Event::InitApply(object) => names.extend(entry(object)),
-            Event::Delete(object) => {
-                if let Some(entry) = entry(object) {
-                    names.remove(&entry);
-                }
-            }
+            Event::Apply(object) | Event::InitApply(object) => names.insert(object),
+            Event::Delete(object) => names.remove(object),
             // A deletion during a watch gap shows only as an absence from the new list.
             Event::InitDone => {
-                let objects = self.store.state();
-                *names = objects.iter().filter_map(|object| entry(object)).collect();
+                names.0.clear();
+                for object in self.store.state() {
+                    names.insert(&object);
+                }
             }
             Event::Init => {}
         }
     }
 }
 
-/// Pairs of a resource and the name of one of its objects.
-type Names = BTreeSet<(Owner, String)>;
+/// The objects of each resource, ordered by name. Every poll looks them up.
+#[derive(Debug, Default)]
+struct Names(HashMap<Owner, Vec<ObjectRef<Packed>>>);
 
-fn entry(object: &Packed) -> Option<(Owner, String)> {
-    Some((object.owner.clone()?, object.key.name.clone()))
+impl Names {
+    fn insert(&mut self, object: &Packed) {
+        let Some(owner) = &object.owner else { return };
+        let Key { namespace, name } = &object.key;
+        let references = self.0.entry(owner.clone()).or_default();
+        if let Err(index) = references.binary_search_by(|at| at.name.cmp(name)) {
+            references.insert(index, ObjectRef::new(name).within(namespace));
+        }
+    }
+
+    fn remove(&mut self, object: &Packed) {
+        if let Some(owner) = &object.owner
+            && let Some(references) = self.0.get_mut(owner)
+        {
+            references.retain(|at| at.name != object.key.name);
+            if references.is_empty() {
+                self.0.remove(owner);
+            }
+        }
+    }
 }
 
 fn pack<K: Resource + Serialize>(event: Event<K>) -> Event<Packed> {
     match event {
-        Event::Apply(object) => Event::Apply(Packed::new(&object)),
-        Event::Delete(object) => Event::Delete(Packed::new(&object)),
-        Event::InitApply(object) => Event::InitApply(Packed::new(&object)),
+        Event::Apply(object) => Event::Apply(Packed::new(object)),
+        Event::Delete(object) => Event::Delete(Packed::new(object)),
+        Event::InitApply(object) => Event::InitApply(Packed::new(object)),
         Event::Init => Event::Init,
         Event::InitDone => Event::InitDone,
     }
@@ -475,7 +506,9 @@ mod tests {
         };
         let of = |instance| {
             let instance = owner("app", instance);
-            let names = cache.of(&instance).map(|pod: Pod| pod.metadata.name);
+            let names = cache
+                .of(&instance, Detail::Full)
+                .map(|pod: Pod| pod.metadata.name);
             names.flatten().collect::<Vec<_>>()
         };
         see(Event::Init);
@@ -487,7 +520,7 @@ mod tests {
             (of("x"), of("y")),
             (vec!["x-0".into(), "x-1".into()], vec!["y-0".into()])
         );
-        let other_kind_count = cache.of(&owner("other", "x")).count();
+        let other_kind_count = cache.of(&owner("other", "x"), Detail::Full).count();
         assert_eq!(
             other_kind_count, 0,
             "resources of different kinds may share a name"

@@ -14,11 +14,11 @@ use kube::api::{
 use kube::runtime::reflector::{ObjectRef, Store};
 use kube::{Api, Client, Error, Resource};
 use quorate_client::ClientCertificate;
-use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot};
+use quorate_engine::{Expectations, Host, HostError, IssuedSecret, Key, Snapshot};
 use quorate_plan::slo::{RuleOptions, RulesFormat};
 use quorate_plan::{
     Action, AnalysisRun, AnyKind, Argo, DependencyKey, Env, Event, ManagedCertificate, Object,
-    Observed, Reason, StoredObjects, TokenSecret, admin_secret_name, analysis_run,
+    Observed, Reason, StatusResponse, StoredObjects, TokenSecret, admin_secret_name, analysis_run,
     certificate_names, co_owner_reference, component, health_addresses, is_analysed,
     is_member_service, is_pod_of, label_uid, owner_reference,
 };
@@ -32,15 +32,16 @@ use crate::certificates::Certificates;
 use crate::dependencies::{DependencyPoller, Source};
 use crate::drift::{DesiredObject, DriftTracker, SyncAction, is_owned_by};
 use crate::events::Reporter;
-use crate::inputs::{Cached, Inputs};
+use crate::inputs::Inputs;
 use crate::members::{StatusPoller, admin_request, client_certificate};
 use crate::metrics::Metrics;
 use crate::nodes::NodeCache;
 use crate::orphans::{Adopter, check_not_deleted};
-use crate::packed::Owner;
+use crate::packed::{Detail, Owner};
 use crate::pod_failures::PodCreateFailures;
+use crate::status::apply_status;
 use crate::tokens::TokenSecrets;
-use crate::{CLAIMS_MANAGER, OBJECTS_MANAGER, OWNERS_MANAGER, SIZES_MANAGER, STATUS_MANAGER};
+use crate::{CLAIMS_MANAGER, OBJECTS_MANAGER, OWNERS_MANAGER, SIZES_MANAGER};
 
 /// The prefix of our annotations on claims.
 const ANNOTATION_PREFIX: &str = "quorate.dev/";
@@ -80,7 +81,11 @@ pub(crate) struct KubeHost {
     resources: Store<DynamicObject>,
     /// Kept only during a reconcile.
     seen: Option<LastObservation>,
+    /// What the last reconcile observed.
     inputs: Option<Inputs>,
+    /// Responses that ended the steady state. The reconcile that follows reuses them.
+    polled: Option<BTreeMap<String, StatusResponse>>,
+    counters_written: Option<Instant>,
     drift_tracker: DriftTracker,
     pod_failures: PodCreateFailures,
     members: StatusPoller,
@@ -97,6 +102,9 @@ pub(crate) struct KubeHost {
 
 /// How often the TLS Secret is read while no pod waits for it.
 const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(10);
+
+/// A poll within this time after a write is taken to be caused by its watch event.
+const MAX_WATCH_DELAY: Duration = Duration::from_millis(400);
 
 /// The last validation of the TLS Secret.
 struct SecretCheck {
@@ -179,6 +187,8 @@ impl KubeHost {
             resources: resources.clone(),
             seen: None,
             inputs: None,
+            polled: None,
+            counters_written: None,
             drift_tracker: DriftTracker::default(),
             pod_failures: PodCreateFailures::default(),
             members: StatusPoller::default(),
@@ -191,51 +201,125 @@ impl KubeHost {
         }
     }
 
-    /// Whether a reconcile would observe the same as the last one. It parses no cached object, and queries the members.
-    pub async fn is_unchanged(&mut self, kind: &dyn AnyKind, key: &Key) -> bool {
-        if self.pod_failures.is_due()
+    /// Returns whether the resource is still in steady state, so that no reconcile is needed.
+    pub async fn poll(
+        &mut self,
+        kind: &dyn AnyKind,
+        key: &Key,
+        expectations: &mut Expectations,
+    ) -> bool {
+        if !expectations.is_settled(self.now())
+            || self.pod_failures.is_due()
             || self.has_secret_changed(key).await
             || self
                 .dependencies
                 .has_changed(&self.shared.source(&key.namespace))
                 .await
+            || self.inputs != Some(self.cached(kind, key))
         {
             return false;
         }
-        let cached = self.cached(kind, key);
-        match &mut self.inputs {
-            Some(inputs) => inputs.poll(cached, &mut self.members).await,
-            None => false,
+        // The watch reports our own write, just before which the members were queried.
+        let written = self.counters_written.take();
+        if written.is_some_and(|at| at.elapsed() < MAX_WATCH_DELAY) {
+            return true;
         }
+        let members = self.members.poll().await;
+        match quorate_engine::poll(self, kind, key, expectations, &members).await {
+            Ok(true) => return true,
+            Ok(false) => self.polled = Some(members),
+            // The reconcile repeats the write, and reports a lasting failure.
+            Err(failure) => {
+                tracing::debug!(namespace = key.namespace, name = key.name, "{failure}")
+            }
+        }
+        false
     }
 
     /// Frees the copies of objects that the reconcile needed.
     pub fn end_reconcile(&mut self) {
         self.seen = None;
+        self.polled = None;
         self.dependencies.end_reconcile();
     }
 
-    fn cached(&self, kind: &dyn AnyKind, key: &Key) -> Cached {
-        let mut hasher = DefaultHasher::new();
+    fn cached_resource(&self, key: &Key) -> Option<Arc<DynamicObject>> {
         let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
-        if let Some(resource) = self.resources.get(&at) {
-            resource.metadata.resource_version.hash(&mut hasher);
-            if let Some(other) = self.referenced(kind, &resource) {
-                other.metadata.resource_version.hash(&mut hasher);
-            }
+        self.resources.get(&at)
+    }
+
+    fn cached(&self, kind: &dyn AnyKind, key: &Key) -> Inputs {
+        let mut hasher = DefaultHasher::new();
+        let resource = self.cached_resource(key);
+        if let Some(other) = resource.as_ref().and_then(|it| self.referenced(kind, it)) {
+            other.metadata.resource_version.hash(&mut hasher);
         }
-        let owner = Owner {
-            app: kind.kind_names().app.to_owned(),
-            resource: key.clone(),
-        };
+        let owner = Owner::new(kind, key);
         self.shared.caches.hash_versions(&owner, &mut hasher);
         self.shared.nodes.version().hash(&mut hasher);
         let source = self.shared.source(&key.namespace);
         source.cached_clients(kind, &key.name).hash(&mut hasher);
-        Cached {
+        Inputs {
+            resource_version: resource.and_then(|it| it.metadata.resource_version.clone()),
             versions: hasher.finish(),
             budget: self.shared.budgets.of(&kind.names().kind, key),
         }
+    }
+
+    fn resource_json(&self, found: &DynamicObject) -> Value {
+        let mut resource = json!(found);
+        // List items omit `apiVersion` and `kind`.
+        resource["apiVersion"] = json!(self.resource.api_version);
+        resource["kind"] = json!(self.resource.kind);
+        resource
+    }
+
+    /// The part of an observation that needs no request. `resource` is `found` as JSON.
+    fn snapshot(
+        &self,
+        kind: &dyn AnyKind,
+        owner: &Owner,
+        found: &DynamicObject,
+        mut resource: Value,
+        detail: Detail,
+    ) -> Snapshot {
+        let caches = &self.shared.caches;
+        let uid = found.metadata.uid.clone().unwrap_or_default();
+        let stateful_sets = named(
+            caches
+                .stateful_sets
+                .of(owner, detail)
+                .filter(|set| is_owned_by(&set.metadata, &uid)),
+        );
+        let pods = caches.pods.of(owner, detail);
+        let pods = named(pods.filter(|pod| {
+            is_pod_of(pod, &uid, &stateful_sets)
+                || is_pod_of(pod, label_uid(&resource), &stateful_sets)
+        }));
+        let claims = named(caches.claims.of(owner, detail));
+        let stored = StoredObjects {
+            stateful_sets: &stateful_sets,
+            claims: &claims,
+        };
+        kind.migrate(&mut resource, stored);
+        if let Some(reference) = kind.reference() {
+            let other = self.referenced(kind, found).map(|other| json!(*other));
+            (reference.resolve)(&mut resource, other.as_ref());
+        }
+        let mut objects = caches.objects(owner, detail);
+        objects.retain(|object| is_owned_by(object.metadata(), &uid));
+        let observed = Observed {
+            stateful_sets,
+            pods,
+            claims,
+            objects,
+            nodes: self.shared.nodes.nodes(),
+            argo: self.argo(&owner.resource, &resource),
+            application_types: caches.application_types(),
+            monitor_labels: self.shared.rule_options.labels.clone(),
+            ..Observed::default()
+        };
+        Snapshot { resource, observed }
     }
 
     /// The other resource that this one names. The periodic poll notices its changes.
@@ -518,27 +602,17 @@ impl Host for KubeHost {
         }
         // Before the caches are read: a change in between then shows at the next poll.
         let cached = self.cached(kind, key);
-        let at = ObjectRef::new_with(&key.name, self.resource.clone()).within(&key.namespace);
-        let Some(found) = self.resources.get(&at) else {
+        let Some(found) = self.cached_resource(key) else {
             return Ok(None);
         };
-        let mut resource = serde_json::to_value(&*found)
-            .map_err(|error| HostError::Unavailable(error.to_string()))?;
-        // List items omit `apiVersion` and `kind`.
-        resource["apiVersion"] = json!(self.resource.api_version);
-        resource["kind"] = json!(self.resource.kind);
-        let uid = found.metadata.uid.clone().unwrap_or_default();
-
+        let resource = self.resource_json(&found);
         let clients = self
             .shared
             .source(&key.namespace)
             .clients(kind, &key.name)
             .await?;
         let caches = &self.shared.caches;
-        let owner = Owner {
-            app: kind.kind_names().app.to_owned(),
-            resource: key.clone(),
-        };
+        let owner = Owner::new(kind, key);
         let adopter = Adopter::of(&self.shared.client, &owner, &resource);
         if !adopter.as_ref().is_some_and(Adopter::has_adopted) {
             self.checked_secrets.clear();
@@ -547,52 +621,29 @@ impl Host for KubeHost {
             adopter.adopt_cached(caches, &self.resource).await?;
         }
         self.adopter = adopter.filter(Adopter::has_adopted);
-        let stateful_sets = named(
-            caches
-                .stateful_sets
-                .of(&owner)
-                .filter(|set| is_owned_by(&set.metadata, &uid)),
-        );
-        let pods = caches.pods.of(&owner);
-        let pods = named(pods.filter(|pod| {
-            is_pod_of(pod, &uid, &stateful_sets)
-                || is_pod_of(pod, label_uid(&resource), &stateful_sets)
-        }));
-        let claims = named(caches.claims.of(&owner));
-        let stored = StoredObjects {
-            stateful_sets: &stateful_sets,
-            claims: &claims,
+        let Snapshot {
+            resource,
+            mut observed,
+        } = self.snapshot(kind, &owner, &found, resource, Detail::Full);
+        observed.clients = clients;
+        observed.budget = cached.budget;
+        let pods = &observed.pods;
+        self.members.set_pods(pods);
+        observed.members = match self.polled.take() {
+            Some(responses) if self.inputs.as_ref() == Some(&cached) => responses,
+            _ => self.members.poll().await,
         };
-        kind.migrate(&mut resource, stored);
-        if let Some(reference) = kind.reference() {
-            let other = self.referenced(kind, &found).map(|other| json!(*other));
-            (reference.resolve)(&mut resource, other.as_ref());
+        self.inputs = Some(cached);
+        if is_analysed(&resource) {
+            let members = health_addresses(pods);
+            observed.metrics = self.shared.member_metrics.metrics(members).await;
         }
-        let mut objects = caches.objects(&owner);
-        objects.retain(|object| is_owned_by(object.metadata(), &uid));
-        self.members.set_pods(&pods);
-        let polled = self
-            .inputs
-            .take()
-            .and_then(|inputs| inputs.into_polled(cached));
-        let members = match polled {
-            Some(responses) => responses,
-            None => self.members.poll().await,
-        };
-        self.inputs = Some(Inputs::new(cached, &members));
-        let shown = match is_analysed(&resource) {
-            true => {
-                let members = health_addresses(&pods);
-                self.shared.member_metrics.metrics(members).await
-            }
-            false => BTreeMap::new(),
-        };
         let tls = kind.tls_state(&resource);
         let named = tls.secret_to_validate();
-        let secret = self.validate_secret(named, kind, &resource, &pods).await;
-        let denials = self
+        observed.certificate_problem = self.validate_secret(named, kind, &resource, pods).await;
+        observed.denials = self
             .pod_failures
-            .of(&self.shared.client, key, &stateful_sets, &pods)
+            .of(&self.shared.client, key, &observed.stateful_sets, pods)
             .await;
 
         self.dependencies.published = resource["status"]["binding"]["name"]
@@ -602,29 +653,34 @@ impl Host for KubeHost {
             key: key.clone(),
             resource: resource.clone(),
             certificates: tls.secret().map(Into::into),
-            stateful_sets: stateful_sets.clone(),
+            stateful_sets: observed.stateful_sets.clone(),
             pods: pods.clone(),
-            claims: claims.clone(),
-            application: (!kind.has_members()).then(|| objects.clone()),
+            claims: observed.claims.clone(),
+            application: (!kind.has_members()).then(|| observed.objects.clone()),
         });
-        let observed = Observed {
-            stateful_sets,
-            pods,
-            claims,
-            objects,
-            denials,
-            certificate_problem: secret,
-            budget: cached.budget,
-            nodes: self.shared.nodes.nodes(),
-            members,
-            metrics: shown,
-            clients,
-            argo: self.argo(key, &resource),
-            application_types: self.shared.caches.application_types(),
-            monitor_labels: self.shared.rule_options.labels.clone(),
-            ..Observed::default()
-        };
         Ok(Some(Snapshot { resource, observed }))
+    }
+
+    async fn observe_unchanged(
+        &mut self,
+        kind: &dyn AnyKind,
+        key: &Key,
+    ) -> Result<Option<Snapshot>, HostError> {
+        // An edit may have arrived while the members were queried. `write_counters` would hide it.
+        let cached = self.cached(kind, key);
+        let found = self.cached_resource(key);
+        let Some(found) = found.filter(|_| self.inputs.as_ref() == Some(&cached)) else {
+            return Ok(None);
+        };
+        let owner = Owner::new(kind, key);
+        let resource = self.resource_json(&found);
+        let mut seen = self.snapshot(kind, &owner, &found, resource, Detail::Decision);
+        let source = self.shared.source(&key.namespace);
+        let secret_check = self.secret_check.as_ref();
+        seen.observed.clients = source.cached_clients(kind, &key.name);
+        seen.observed.budget = cached.budget;
+        seen.observed.certificate_problem = secret_check.and_then(|it| it.problem.clone());
+        Ok(Some(seen))
     }
 
     async fn ensure_certificate(
@@ -820,27 +876,21 @@ impl Host for KubeHost {
     }
 
     async fn write_status(&mut self, status: Value) -> Result<String, HostError> {
-        let seen = self.seen()?;
-        let wanted = json!({
-            "apiVersion": seen.resource["apiVersion"],
-            "kind": seen.resource["kind"],
-            "metadata": {
-                "name": seen.key.name,
-                "uid": seen.resource["metadata"]["uid"],
-                "resourceVersion": seen.resource["metadata"]["resourceVersion"],
-            },
-            "status": status,
-        });
-        let resources: Api<DynamicObject> = Api::namespaced_with(
-            self.shared.client.clone(),
-            &seen.key.namespace,
-            &self.resource,
-        );
-        let params = PatchParams::apply(STATUS_MANAGER).force();
-        let written = resources
-            .patch_status(&seen.key.name, &params, &Patch::Apply(&wanted))
-            .await;
-        let written = written.map_err(|error| failure(&seen.key.name, error))?;
-        Ok(written.metadata.resource_version.unwrap_or_default())
+        let resource = &self.seen()?.resource;
+        apply_status(&self.shared.client, &self.resource, resource, status).await
+    }
+
+    async fn write_counters(
+        &mut self,
+        resource: &Value,
+        status: Value,
+    ) -> Result<String, HostError> {
+        let version = apply_status(&self.shared.client, &self.resource, resource, status).await?;
+        // The write's precondition ensures that the new version has no other change.
+        if let Some(inputs) = &mut self.inputs {
+            inputs.resource_version = Some(version.clone());
+        }
+        self.counters_written = Some(Instant::now());
+        Ok(version)
     }
 }

@@ -35,6 +35,7 @@ mod pod_annotations;
 mod pod_failures;
 mod requests;
 mod settings;
+mod status;
 mod timeout;
 mod tokens;
 

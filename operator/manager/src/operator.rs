@@ -465,9 +465,7 @@ impl KindController {
         } = &mut *state;
         let (started_at, metrics) = (Instant::now(), &kind_controller.shared.metrics);
         let kind = &kind_controller.resource.kind;
-        if expectations.is_settled(Timestamp::now())
-            && host.is_unchanged(kind_controller.kind, &key).await
-        {
+        if host.poll(kind_controller.kind, &key, expectations).await {
             metrics.skipped(kind);
             *delay = expectations.next_delay(*delay, Timestamp::now());
             return Ok(Action::requeue(batched(jittered(*delay), Timestamp::now())));

@@ -17,7 +17,7 @@ use serde_json::{Value, json};
 use crate::apply::{Applier, failure};
 use crate::caches::Caches;
 use crate::drift::{APPLIED, is_owned_by};
-use crate::packed::Owner;
+use crate::packed::{Detail, Owner};
 
 const FIELD_MANAGER: &str = "quorate/adoption";
 
@@ -61,15 +61,19 @@ impl Adopter {
     /// Takes the next step of an adoption. After a write it fails with a conflict, because the
     /// caches are stale then.
     pub async fn adopt_cached(&self, caches: &Caches, api: &ApiResource) -> Result<(), HostError> {
-        let mut objects = caches.objects(&self.owner);
+        let mut objects = caches.objects(&self.owner, Detail::Full);
         objects.extend(
             caches
                 .stateful_sets
-                .of(&self.owner)
+                .of(&self.owner, Detail::Full)
                 .map(Object::StatefulSet),
         );
         if let Some(rules) = &caches.rules {
-            objects.extend(rules.of(&self.owner).map(Object::PrometheusRule));
+            objects.extend(
+                rules
+                    .of(&self.owner, Detail::Full)
+                    .map(Object::PrometheusRule),
+            );
         }
         let orphans: Vec<_> = objects
             .iter()

@@ -6,17 +6,26 @@ use std::borrow::Cow;
 use kube::Resource;
 use kube::runtime::reflector::Lookup;
 use quorate_engine::Key;
-use quorate_plan::{APP, INSTANCE};
+use quorate_plan::{APP, AnyKind, INSTANCE};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// The resource that an object belongs to, by its labels.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Owner {
     /// The kind, such as `raft-cluster`.
     pub app: String,
     /// Resources of different kinds may have the same name.
     pub resource: Key,
+}
+
+impl Owner {
+    pub fn new(kind: &dyn AnyKind, resource: &Key) -> Self {
+        Self {
+            app: kind.kind_names().app.to_owned(),
+            resource: resource.clone(),
+        }
+    }
 }
 
 /// An object, with the metadata that lookups need.
@@ -25,19 +34,29 @@ pub(crate) struct Packed {
     pub key: Key,
     pub owner: Option<Owner>,
     pub resource_version: String,
-    compressed: Box<[u8]>,
+    /// The object without its `managedFields`.
+    content: Box<[u8]>,
+    managed_fields: Box<[u8]>,
+}
+
+/// How much of a resource's objects is unpacked.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Detail {
+    Full,
+    /// Without `managedFields` and Prometheus rules. They take the longest to parse, and no
+    /// decision about members reads them.
+    Decision,
 }
 
 impl Packed {
-    pub fn new<K: Resource + Serialize>(object: &K) -> Self {
+    pub fn new<K: Resource + Serialize>(mut object: K) -> Self {
+        let managed_fields = compress(&object.meta_mut().managed_fields.take());
         let metadata = object.meta();
         let key = |name: &String| Key {
             namespace: metadata.namespace.clone().unwrap_or_default(),
             name: name.clone(),
         };
         let label = |name: &str| metadata.labels.as_ref()?.get(name);
-        let json =
-            serde_json::to_vec(object).expect("an object read from JSON can be written as JSON");
         Self {
             key: key(&metadata.name.clone().unwrap_or_default()),
             owner: label(APP)
@@ -47,17 +66,30 @@ impl Packed {
                     resource: key(instance),
                 }),
             resource_version: metadata.resource_version.clone().unwrap_or_default(),
-            // Copied, because the compressor's buffer has the size of its input.
-            compressed: lz4_flex::compress_prepend_size(&json).as_slice().into(),
+            content: compress(&object),
+            managed_fields,
         }
     }
 
     /// `K` must be the type that was packed.
-    pub fn unpack<K: DeserializeOwned>(&self) -> K {
-        let json =
-            lz4_flex::decompress_size_prepended(&self.compressed).expect("`new` compressed it");
-        serde_json::from_slice(&json).expect("an object can be read from its own JSON")
+    pub fn unpack<K: Resource + DeserializeOwned>(&self, detail: Detail) -> K {
+        let mut object: K = decompress(&self.content);
+        if detail == Detail::Full {
+            object.meta_mut().managed_fields = decompress(&self.managed_fields);
+        }
+        object
     }
+}
+
+fn compress(value: &impl Serialize) -> Box<[u8]> {
+    let json = serde_json::to_vec(value).expect("a value read from JSON can be written as JSON");
+    // Copied, because the compressor's buffer has the size of its input.
+    lz4_flex::compress_prepend_size(&json).as_slice().into()
+}
+
+fn decompress<T: DeserializeOwned>(compressed: &[u8]) -> T {
+    let json = lz4_flex::decompress_size_prepended(compressed).expect("`compress` wrote it");
+    serde_json::from_slice(&json).expect("a value can be read from its own JSON")
 }
 
 /// A store holds one kind of object, so only the name and the namespace matter.

@@ -10,6 +10,9 @@ use crate::digest::short;
 use crate::reason::Reason;
 use crate::{Action, AnalysisRun, Refusal, Stage};
 
+/// The requeue delay when idle. Members must be polled, because no watch reports a lost disk or a new leader.
+pub(crate) const IDLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
+
 /// What one reconcile does and reports.
 #[derive(Clone, Debug)]
 pub struct Decision<S> {
@@ -74,6 +77,15 @@ impl Event {
 }
 
 impl<S> Decision<S> {
+    /// Whether the members serve, and the operator neither does nor waits for anything.
+    pub fn is_idle(&self) -> bool {
+        self.requeue_after >= IDLE_REQUEUE_DELAY
+            && self.actions.is_empty()
+            && self.analysis.is_none()
+            && self.refusals.is_empty()
+            && self.events.is_empty()
+    }
+
     /// Converts the status.
     pub fn map<T>(self, status: impl FnOnce(S) -> T) -> Decision<T> {
         Decision {

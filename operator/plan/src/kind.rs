@@ -77,6 +77,9 @@ pub trait StatefulKind: Send + Sync + 'static {
     const SERVING_POOLS: usize = usize::MAX;
     /// Status fields, at any depth, that change constantly. Writes that change only these are rate-limited.
     const VOLATILE: &'static [&'static str];
+    /// Fields of a member's kind-specific status, at any depth, that client requests change. While
+    /// the decision [is idle](Decision::is_idle), they may affect only [`Self::VOLATILE`] fields.
+    const MEMBER_COUNTERS: &'static [&'static str] = &[];
     /// The refusals that this kind can report.
     const REFUSALS: &'static [Refusal] = Refusal::ALL;
     /// The names of requests to members.
@@ -526,6 +529,10 @@ pub trait AnyKind: Send + Sync {
     fn volatile(&self) -> &'static [&'static str] {
         &[]
     }
+    /// See [`StatefulKind::MEMBER_COUNTERS`].
+    fn member_counters(&self) -> &'static [&'static str] {
+        &[]
+    }
     /// See [`StatefulKind::REFUSALS`].
     fn refusals(&self) -> &'static [Refusal];
     /// See [`StatefulKind::REQUESTS`].
@@ -836,6 +843,10 @@ where
 
     fn volatile(&self) -> &'static [&'static str] {
         K::VOLATILE
+    }
+
+    fn member_counters(&self) -> &'static [&'static str] {
+        K::MEMBER_COUNTERS
     }
 
     fn refusals(&self) -> &'static [Refusal] {

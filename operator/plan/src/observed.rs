@@ -2,6 +2,7 @@
 //! from the cluster.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use jiff::Timestamp;
 use k8s_openapi::api::apps::v1::StatefulSet;
@@ -9,6 +10,9 @@ use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use quorate_wire::{CertificateProblem, MemberStatus};
 
 use crate::{Argo, BoundClient, Dependencies, Nodes, Object, ObjectType};
+
+/// An older member status is ignored.
+const MAX_STATUS_AGE: Duration = Duration::from_secs(5);
 
 /// The objects that belong to one resource, and its members' status.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -76,4 +80,9 @@ impl StatusResponse {
     /// The error of a missed poll. It omits the timeout, whose changes would rewrite the status.
     pub const TIMED_OUT: &str =
         "the status request timed out; the member is overloaded, hung or partitioned";
+
+    /// Whether decisions ignore it because of its age.
+    pub fn is_stale(&self, now: Timestamp) -> bool {
+        now.duration_since(self.at).unsigned_abs() > MAX_STATUS_AGE
+    }
 }

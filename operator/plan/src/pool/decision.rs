@@ -6,13 +6,11 @@ use std::time::Duration;
 use super::gate::PhaseResult;
 use super::member_set::MemberSet;
 use super::step::SetChange;
+use crate::decision::IDLE_REQUEUE_DELAY;
 use crate::{Decision, PoolStage, ShortName, Stage};
 
 /// The requeue delay while a change is in progress.
 const BUSY_REQUEUE_DELAY: Duration = Duration::from_millis(500);
-
-/// The requeue delay when idle. Members must be polled, because no watch reports a lost disk or a new leader.
-const IDLE_REQUEUE_DELAY: Duration = Duration::from_secs(5);
 
 /// Builds the decision. `degraded_event` is emitted after the phases' events.
 pub(crate) fn build_decision<S>(

@@ -18,9 +18,6 @@ use crate::common::overrides::MEMBER;
 use crate::common::owner::IMAGE;
 use crate::planted::planted;
 
-/// An older member status is ignored.
-const MAX_STATUS_AGE: Duration = Duration::from_secs(5);
-
 /// Waiting reasons of a container that fails to start. Transient ones such as `ContainerCreating` are excluded.
 const START_FAILURE_REASONS: [&str; 8] = [
     "CrashLoopBackOff",
@@ -288,7 +285,7 @@ fn fresh_status<'a>(
     if pod.metadata.deletion_timestamp.is_some() {
         return Err("it is terminating");
     }
-    if now.duration_since(response.at).unsigned_abs() > MAX_STATUS_AGE {
+    if response.is_stale(now) {
         return Err("its last status is stale");
     }
     if status.cluster != cluster_id {

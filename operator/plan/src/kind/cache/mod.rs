@@ -62,6 +62,8 @@ impl StatefulKind for Caches {
     const BINARY: &'static str = "quorate-cache";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["keys", "usedPercent", "hitPercent"];
+    const MEMBER_COUNTERS: &'static [&'static str] =
+        &["keys", "usedBytes", "hits", "misses", "evicted", "clients"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;

@@ -91,6 +91,7 @@ impl StatefulKind for CommitLogs {
     const BINARY: &'static str = "quorate-commit-log";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["partitions", "laggingPartitions"];
+    const MEMBER_COUNTERS: &'static [&'static str] = &["clients"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;

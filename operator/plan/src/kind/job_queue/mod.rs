@@ -53,6 +53,7 @@ impl StatefulKind for JobQueues {
     const POOLS: &'static [PoolName] = &DEFAULT_POOLS;
     const SERVING_POOLS: usize = 1;
     const VOLATILE: &'static [&'static str] = &["runningJobs", "pendingJobs"];
+    const MEMBER_COUNTERS: &'static [&'static str] = &["pendingJobs"];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;

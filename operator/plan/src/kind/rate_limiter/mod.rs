@@ -49,6 +49,7 @@ impl StatefulKind for RateLimiters {
     const BINARY: &'static str = "quorate-rate-limiter";
     const POOLS: &'static [PoolName] = &[POOL];
     const VOLATILE: &'static [&'static str] = &["counters", "refused"];
+    const MEMBER_COUNTERS: &'static [&'static str] = &["counters", "allowed", "refused"];
     const REQUESTS: &'static [&'static str] = &GroupRequest::NAMES;
     #[cfg(feature = "testing")]
     const EXAMPLE: &'static crate::testing::Example = &example::EXAMPLE;

@@ -89,6 +89,14 @@ impl StatefulKind for StreamProcessors {
         "watermark",
         "watermarkHeldBy",
     ];
+    const MEMBER_COUNTERS: &'static [&'static str] = &[
+        "lagRecords",
+        "lateRecords",
+        "undecodableRecords",
+        "lastCheckpoint",
+        "watermarkMs",
+        "watermarkHeldBy",
+    ];
     const REQUESTS: &'static [&'static str] = &REQUESTS;
     const REFERENCE: Option<Reference> = Some(commit_log::REFERENCE);
     #[cfg(feature = "testing")]
