@@ -21,24 +21,38 @@ use crate::store::{ObjectKey, StoreError};
 /// The annotation with the directory of a claim's data.
 pub(crate) const FOLDER_ANNOTATION: &str = "quorate.dev/folder";
 
-/// Runs every controller once. Any change triggers another run.
-pub(crate) fn run_controllers(node: &Node) {
+/// Runs every controller once. Any change triggers another run. Returns false if one is needed even
+/// without a change.
+pub(crate) fn run_controllers(node: &Node) -> bool {
+    let mut is_synced = true;
     for set in node.store.list("statefulsets", None) {
+        // `minReadySeconds` passes without a change of any object.
+        let count = |field: &str| set["status"][field].as_i64().unwrap_or(0);
+        is_synced &= count("availableReplicas") == count("readyReplicas");
         if let Err(error) = sync_set(node, &set) {
             node.notify_once(format!(
                 "StatefulSet {}: {error}",
                 set["metadata"]["name"].as_str().unwrap_or_default()
             ));
+            is_synced = false;
         }
     }
     for (key, uid) in node.store.orphans() {
         // A conflict or a missing object is a race; the next run sees the new state.
-        let _ = node.store.delete(&key, Some(&uid));
+        is_synced &= node.store.delete(&key, Some(&uid)).is_ok();
     }
-    finalize_claims(node);
+    let terminating = node.store.filter("persistentvolumeclaims", None, |claim| {
+        !claim["metadata"]["deletionTimestamp"].is_null()
+    });
+    if !terminating.is_empty() {
+        finalize_claims(node, &terminating);
+        is_synced = false;
+    }
     if let Err(error) = publish_names(node) {
         node.notify_once(format!("cannot update the members' hosts file: {error}"));
+        is_synced = false;
     }
+    is_synced
 }
 
 fn sync_set(node: &Node, object: &Value) -> anyhow::Result<()> {
@@ -202,15 +216,9 @@ fn apply_change(node: &Node, namespace: &str, change: Change) -> anyhow::Result<
 }
 
 /// Removes terminating claims that no pod uses. The data is deleted before the object, so a removed claim leaves nothing behind.
-fn finalize_claims(node: &Node) {
-    let terminating = node.store.filter("persistentvolumeclaims", None, |claim| {
-        !claim["metadata"]["deletionTimestamp"].is_null()
-    });
-    if terminating.is_empty() {
-        return;
-    }
+fn finalize_claims(node: &Node, terminating: &[Value]) {
     let pods = node.store.list("pods", None);
-    for claim in &terminating {
+    for claim in terminating {
         let (namespace, name, uid) = identity(claim);
         let used = pods
             .iter()

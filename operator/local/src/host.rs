@@ -7,13 +7,13 @@ use std::sync::Arc;
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::{Pod, Secret};
 use quorate_client::{Client, ClientCertificate, Resolver, Timeouts};
-use quorate_engine::{Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
+use quorate_engine::{Expectations, Host, HostError, IssuedSecret, Key, Snapshot, renewed_secret};
 use quorate_plan::slo::budget;
 use quorate_plan::{
-    APP, Action, AnyKind, BoundClient, DependencyKey, Env, Event, INSTANCE, ManagedCertificate,
-    Object, Observed, Reference, StoredObjects, TlsState, TokenSecret, admin_address,
-    admin_secret_name, certificate_names, co_owner_reference, is_analysed, is_pod_of,
-    owner_reference,
+    APP, Action, AnyKind, BoundClient, DependencyKey, Env, ErrorBudget, Event, INSTANCE,
+    ManagedCertificate, Object, Observed, Reference, StoredObjects, TlsState, TokenSecret,
+    admin_address, admin_secret_name, certificate_names, co_owner_reference, is_analysed,
+    is_pod_of, owner_reference,
 };
 use quorate_wire::{CertificateProblem, MemberRequest};
 use serde_json::{Value, json};
@@ -32,6 +32,10 @@ pub(crate) struct LocalHost {
     seen: Option<(ObjectKey, Value)>,
     /// uid and resourceVersion of the StatefulSets as they were observed last.
     sets: BTreeMap<String, (Value, Value)>,
+    /// The pods and the error budget as they were observed last.
+    pods: Vec<ObjectKey>,
+    budget: Option<ErrorBudget>,
+    has_certificate_problem: bool,
     tls: TlsState,
     /// The admin client, and the certificate that it was built with.
     client: Option<(Option<ClientCertificate>, Client)>,
@@ -43,6 +47,9 @@ impl LocalHost {
             node: Arc::clone(node),
             seen: None,
             sets: BTreeMap::new(),
+            pods: Vec::new(),
+            budget: None,
+            has_certificate_problem: false,
             tls: TlsState::default(),
             client: None,
         }
@@ -58,6 +65,45 @@ impl LocalHost {
             resource,
             resource["metadata"]["uid"].as_str().unwrap_or_default(),
         ))
+    }
+
+    /// Returns whether the resource is still in steady state, given that no object has changed.
+    pub async fn poll(
+        &mut self,
+        kind: &dyn AnyKind,
+        key: &Key,
+        expectations: &mut Expectations,
+    ) -> bool {
+        // Time alone ends or worsens a certificate's problem.
+        if self.has_certificate_problem
+            || self.budget != self.current_budget(kind, &key.namespace, &key.name)
+        {
+            return false;
+        }
+        let response =
+            |pod: &ObjectKey| Some((pod.name.clone(), self.node.members.latest_status(pod)?));
+        let members: BTreeMap<_, _> = self.pods.iter().filter_map(response).collect();
+        // The reconcile repeats a failed write, and reports a lasting failure.
+        quorate_engine::poll(self, kind, key, expectations, &members).await == Ok(true)
+    }
+
+    fn current_budget(
+        &self,
+        kind: &dyn AnyKind,
+        namespace: &str,
+        name: &str,
+    ) -> Option<ErrorBudget> {
+        self.node.objectives.read(|results, is_complete| {
+            budget(&kind.names().kind, namespace, name, results, is_complete)
+        })
+    }
+
+    /// Remembers the resource after a write of its status, and returns its resourceVersion.
+    fn record_written(&mut self, key: ObjectKey, stored: Value) -> String {
+        let version = stored["metadata"]["resourceVersion"].as_str();
+        let version = version.expect("the store sets it").to_owned();
+        self.seen = Some((key, stored));
+        version
     }
 
     /// The resource and its resourceVersion, if it was last seen paused and without a StatefulSet.
@@ -259,11 +305,10 @@ impl Host for LocalHost {
                     });
             observed.clients.extend(found.into_iter().flatten());
         }
-        let owner_kind = &kind.names().kind;
-        let objectives = &self.node.objectives;
-        observed.budget = objectives.read(|results, is_complete| {
-            budget(owner_kind, &key.namespace, &key.name, results, is_complete)
-        });
+        observed.budget = self.current_budget(kind, &key.namespace, &key.name);
+        self.budget = observed.budget;
+        let pod_key = |name: &String| ObjectKey::new("pods", &key.namespace, name);
+        self.pods = observed.pods.keys().map(pod_key).collect();
         let version = |set: &Option<String>| json!(set);
         self.sets = observed
             .stateful_sets
@@ -283,6 +328,7 @@ impl Host for LocalHost {
         }
         self.tls = kind.tls_state(&resource);
         observed.certificate_problem = self.validate_secret(kind, &resource, &observed.pods);
+        self.has_certificate_problem = observed.certificate_problem.is_some();
         self.seen = Some((key, resource.clone()));
         Ok(Some(Snapshot { resource, observed }))
     }
@@ -515,12 +561,22 @@ impl Host for LocalHost {
                 resource["status"] = status
             })
             .map_err(failure)?;
-        let version = stored["metadata"]["resourceVersion"]
-            .as_str()
-            .unwrap_or_default()
-            .to_owned();
         let key = key.clone();
-        self.seen = Some((key, stored));
-        Ok(version)
+        Ok(self.record_written(key, stored))
+    }
+
+    async fn write_counters(
+        &mut self,
+        resource: &Value,
+        status: Value,
+    ) -> Result<String, HostError> {
+        let key = self.resource()?.0.clone();
+        let version = resource["metadata"]["resourceVersion"].as_str();
+        let stored = self
+            .node
+            .store
+            .set_counters(&key, version, status)
+            .map_err(failure)?;
+        Ok(self.record_written(key, stored))
     }
 }

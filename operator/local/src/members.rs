@@ -1,4 +1,5 @@
-//! Polls the status endpoint of each process that `quorate up` runs, several times per second.
+//! Polls the status endpoint of each process that `quorate up` runs: once a second while
+//! every resource is idle, and more often otherwise.
 
 use std::collections::BTreeMap;
 use std::pin::pin;
@@ -8,8 +9,8 @@ use std::time::{Duration, Instant};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Pod;
 use quorate_client::{Client, Error, TlsError};
+use quorate_engine::MemberChange;
 use quorate_plan::{StatusResponse, health_address, health_addresses};
-use quorate_wire::MemberStatus;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
@@ -17,6 +18,8 @@ use crate::store::ObjectKey;
 
 /// Keeps the displayed leader and pids less than a second old, including one reconcile.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
+/// How long that interval holds after a reconcile. A busy resource's next one comes sooner.
+const ACTIVE_PERIOD: Duration = Duration::from_secs(6);
 /// As long as the readiness probe waits, so that every member that passes it can respond.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// A response is overdue after twice the member's recent latency, but not before this time.
@@ -29,6 +32,7 @@ pub(crate) struct Members {
     responses: Mutex<BTreeMap<ObjectKey, StatusResponse>>,
     changed: watch::Sender<()>,
     state_changed: watch::Sender<()>,
+    last_active: watch::Sender<Instant>,
 }
 
 impl Members {
@@ -38,6 +42,7 @@ impl Members {
             responses: Mutex::default(),
             changed: watch::Sender::new(()),
             state_changed: watch::Sender::new(()),
+            last_active: watch::Sender::new(Instant::now()),
         })
     }
 
@@ -46,7 +51,7 @@ impl Members {
         self.changed.subscribe()
     }
 
-    /// Like [`Self::changes`], but ignores counters.
+    /// Like [`Self::changes`], but ignores counters and the kind-specific status.
     pub fn state_changes(&self) -> watch::Receiver<()> {
         self.state_changed.subscribe()
     }
@@ -74,33 +79,39 @@ impl Members {
     }
 
     fn record(&self, key: &ObjectKey, response: StatusResponse) {
-        let old = self.responses().insert(key.clone(), response.clone());
-        let old = old.filter(|old| old.pod_uid == response.pod_uid);
-        if old
-            .as_ref()
-            .is_some_and(|old| old.status == response.status)
-        {
-            return;
+        let change = {
+            let mut responses = self.responses();
+            let change = responses.get(key).map_or(MemberChange::State, |old| {
+                MemberChange::between(old, &response, &[])
+            });
+            responses.insert(key.clone(), response);
+            change
+        };
+        if change != MemberChange::None {
+            self.changed.send_replace(());
         }
-        self.changed.send_replace(());
-        let state = |response: StatusResponse| response.status.map(without_counters);
-        if old.map(state) != Some(state(response)) {
+        if change == MemberChange::State {
             self.state_changed.send_replace(());
         }
     }
-}
 
-/// Leaves out what every request changes. A kind's own status is opaque here, so all of it goes.
-fn without_counters(mut status: MemberStatus) -> MemberStatus {
-    status.kind_status = None;
-    status.summary.retain(|pair| !pair.is_volatile);
-    for group in &mut status.groups {
-        (group.last, group.commit, group.applied) = (0, 0, 0);
-        for member in &mut group.configuration.members {
-            member.match_index = None;
+    /// Makes polls frequent for a while, because a decision may depend on them.
+    pub fn set_active(&self) {
+        self.last_active.send_replace(Instant::now());
+    }
+
+    async fn wait_for_next_poll(&self) {
+        let mut last_active = self.last_active.subscribe();
+        let is_active = last_active.borrow_and_update().elapsed() < ACTIVE_PERIOD;
+        if is_active {
+            tokio::time::sleep(POLL_INTERVAL).await;
+        } else {
+            // At each full second, so that the polls of all members share one wake-up.
+            let past = Duration::new(0, Timestamp::now().subsec_nanosecond().unsigned_abs());
+            let _ =
+                tokio::time::timeout(Duration::from_secs(1) - past, last_active.changed()).await;
         }
     }
-    status
 }
 
 /// Polls a pod's member until the result is dropped.
@@ -143,7 +154,7 @@ pub(crate) fn poll_member(members: &Arc<Members>, key: &ObjectKey, pod: &Pod) ->
                 Error::TimedOut { .. } => StatusResponse::TIMED_OUT.to_owned(),
                 error => error.to_string(),
             }));
-            tokio::time::sleep(POLL_INTERVAL).await;
+            members.wait_for_next_poll().await;
         }
     });
     task

@@ -25,12 +25,14 @@ use crate::supervisor::Supervisor;
 const MIN_RECONCILE_INTERVAL: Duration = Duration::from_millis(200);
 /// The same for a resource with no change in progress, if only members' counters have changed.
 const COUNTER_INTERVAL: Duration = Duration::from_secs(2);
-/// Maximum time between reconciles when nothing changes.
+/// Maximum time between reconciles, or polls in steady state, when nothing changes.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(5);
 /// The same for a resource that is paused and has no StatefulSet.
 const DORMANT_RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-/// Maximum time between runs of the built-in controllers.
+/// Maximum time between runs of the built-in controllers while they retry or wait for something.
 const CONTROLLER_INTERVAL: Duration = Duration::from_secs(1);
+/// The same otherwise.
+const IDLE_CONTROLLER_INTERVAL: Duration = Duration::from_secs(30);
 /// Changes come in bursts, and one run of the built-in controllers handles all of them.
 const CONTROLLER_DEBOUNCE: Duration = Duration::from_millis(50);
 /// The delay after a host error.
@@ -39,7 +41,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// Runs everything until `run` says otherwise and every pod's process has ended.
 pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) {
     stop_orphaned_processes(&node).await;
-    let mut changes = node.store.changes();
+    let mut changes = node.store.state_changes();
     let mut supervisors: JoinSet<ObjectKey> = JoinSet::new();
     let mut supervised = BTreeSet::new();
     let mut resources = Reconcilers::default();
@@ -48,9 +50,12 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) 
         changes.mark_unchanged();
         run.mark_unchanged();
         let supervising = *run.borrow() == RunMode::Supervise;
+        let mut interval = CONTROLLER_INTERVAL;
         if supervising && node.store.check_not_moved().is_ok() {
-            run_controllers(&node);
-            proxies.sync(&node);
+            let is_synced = run_controllers(&node);
+            if proxies.sync(&node) && is_synced {
+                interval = IDLE_CONTROLLER_INTERVAL;
+            }
             resources.sync(&node);
             let unsupervised = node.store.select("pods", None, |pod| {
                 let key = ObjectKey::of("pods", pod).ok()?;
@@ -74,8 +79,7 @@ pub(crate) async fn operate(node: Arc<Node>, mut run: watch::Receiver<RunMode>) 
         tokio::select! {
             _ = changes.changed() => sleep(CONTROLLER_DEBOUNCE).await,
             _ = run.changed() => {}
-            // `minReadySeconds` passes without a change of any object.
-            () = sleep(CONTROLLER_INTERVAL), if supervising => {}
+            () = sleep(interval), if supervising => {}
             Some(ended) = supervisors.join_next() => {
                 if let Ok(key) = ended {
                     supervised.remove(&key);
@@ -152,13 +156,14 @@ impl Reconcilers {
 
 async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: Key) {
     let (mut host, mut expectations) = (LocalHost::new(&node), Expectations::with_backoff());
-    let (mut objects, mut members) = (node.store.changes(), node.members.changes());
+    let (mut objects, mut members) = (node.store.state_changes(), node.members.changes());
     let mut states = node.members.state_changes();
     loop {
         objects.mark_unchanged();
         states.mark_unchanged();
         members.mark_unchanged();
-        let started_at = Instant::now();
+        node.members.set_active();
+        let mut started_at = Instant::now();
         let mut span = Span::reconcile(&kind.names().kind, &key.namespace, &key.name);
         let result = span
             .scope(reconcile(&mut host, kind, &key, &mut expectations))
@@ -198,17 +203,27 @@ async fn reconcile_on_change(node: Arc<Node>, kind: &'static dyn AnyKind, key: K
             let _ = timeout(DORMANT_RESYNC_INTERVAL, edited).await;
             continue;
         }
-        let counters_changed = async {
-            if pause >= COUNTER_INTERVAL {
-                sleep_until(started_at + COUNTER_INTERVAL).await;
+        // Members that the operator waits for need the frequent polls that a reconcile asks for.
+        let may_skip = expectations.is_idle() || !kind.has_members();
+        loop {
+            let counters_changed = async {
+                if pause >= COUNTER_INTERVAL {
+                    sleep_until(started_at + COUNTER_INTERVAL).await;
+                }
+                members.changed().await
+            };
+            tokio::select! {
+                biased;
+                _ = objects.changed() => break,
+                _ = states.changed() => {}
+                _ = counters_changed, if kind.has_members() => {}
+                () = sleep(pause) => {}
             }
-            members.changed().await
-        };
-        tokio::select! {
-            () = sleep(pause) => {}
-            _ = objects.changed() => {}
-            _ = states.changed() => {}
-            _ = counters_changed => {}
+            members.mark_unchanged();
+            started_at = Instant::now();
+            if !may_skip || !host.poll(kind, &key, &mut expectations).await {
+                break;
+            }
         }
     }
 }

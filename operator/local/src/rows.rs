@@ -1,5 +1,7 @@
 //! The rows of the tables in which the CLI lists resources and their members (pods) under `quorate up`.
 
+use std::collections::BTreeMap;
+
 use quorate_wire::{MemberState, MemberStatus, SummaryPair};
 use serde_json::Value;
 
@@ -37,21 +39,43 @@ pub fn member_rows(node: &Node) -> Vec<MemberRow> {
     let resources = node.select_resources(|resource_type, object| {
         let text = |field: &str| object["metadata"][field].as_str().map(str::to_owned);
         let label = format!("{}/{}", resource_type.singular, text("name")?);
-        Some((label, text("namespace")?, text("uid")?))
+        Some((label, text("uid")?))
     });
-    for (label, namespace, uid) in &resources {
-        let owned = |plural: &str, uid: &str| node.owned(plural, namespace, uid);
-        let sets = owned("statefulsets", uid);
-        let pods: Vec<Value> = sets
-            .iter()
-            .flat_map(|set| owned("pods", set["metadata"]["uid"].as_str().unwrap_or_default()))
-            .collect();
-        rows.extend(pods.iter().map(|pod| {
-            let status = status_of(node, namespace, pod);
-            row(label, pod, status.as_ref())
-        }));
+    // This runs twice a second, so it reads each object once and copies none.
+    let mut sets: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for (owner, uid) in node.store.select("statefulsets", None, |set| {
+        Some((
+            controller(set)?,
+            set["metadata"]["uid"].as_str()?.to_owned(),
+        ))
+    }) {
+        sets.entry(owner).or_default().push(uid);
+    }
+    let mut pods: BTreeMap<String, Vec<MemberRow>> = BTreeMap::new();
+    for (owner, row) in node.store.select("pods", None, |pod| {
+        let status = status_of(node, pod["metadata"]["namespace"].as_str()?, pod);
+        Some((controller(pod)?, row(pod, status.as_ref())))
+    }) {
+        pods.entry(owner).or_default().push(row);
+    }
+    for (label, uid) in &resources {
+        for set in sets.get(uid).into_iter().flatten() {
+            for row in pods.remove(set).into_iter().flatten() {
+                rows.push(MemberRow {
+                    resource: label.clone(),
+                    ..row
+                });
+            }
+        }
     }
     rows
+}
+
+/// The uid of the object's controlling owner.
+fn controller(object: &Value) -> Option<String> {
+    let mut owners = object["metadata"]["ownerReferences"].as_array()?.iter();
+    let owner = owners.find(|owner| owner["controller"] == true)?;
+    Some(owner["uid"].as_str()?.to_owned())
 }
 
 fn status_of(node: &Node, namespace: &str, pod: &Value) -> Option<MemberStatus> {
@@ -66,11 +90,12 @@ fn status_of(node: &Node, namespace: &str, pod: &Value) -> Option<MemberStatus> 
         .ok()
 }
 
-fn row(resource: &str, pod: &Value, status: Option<&MemberStatus>) -> MemberRow {
+/// The row of a pod, without its resource.
+fn row(pod: &Value, status: Option<&MemberStatus>) -> MemberRow {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let container = &pod["status"]["containerStatuses"][0];
     MemberRow {
-        resource: resource.to_owned(),
+        resource: String::new(),
         namespace: text(&pod["metadata"]["namespace"]),
         pod: text(&pod["metadata"]["name"]),
         state: state(pod).to_owned(),
@@ -174,7 +199,7 @@ mod tests {
             ..healthy_member()
         };
         let pod = json!({ "metadata": { "name": "a-1" }, "status": { "reason": "Running", "containerStatuses": [{ "restartCount": 2, "ready": true }] } });
-        let shown = |status: Option<&MemberStatus>| row("k/a", &pod, status).summary;
+        let shown = |status: Option<&MemberStatus>| row(&pod, status).summary;
         for state in [MemberState::Running, MemberState::Empty] {
             let serving = shown(Some(&status(state)));
             assert_eq!(serving, [SummaryPair::steady("shards", 7)]);
@@ -182,7 +207,7 @@ mod tests {
         let damaged = shown(Some(&status(MemberState::Damaged)));
         assert_eq!(damaged, [SummaryPair::steady("role", "Damaged")]);
         assert_eq!(shown(None), []);
-        assert_eq!(row("k/a", &pod, None).restarts, 2);
+        assert_eq!(row(&pod, None).restarts, 2);
     }
 
     #[test]

@@ -26,16 +26,19 @@ const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 pub(crate) struct ServiceProxies(BTreeMap<(ObjectKey, SocketAddr), JoinSet<()>>);
 
 impl ServiceProxies {
-    /// Starts and stops listeners to match the Services.
-    pub fn sync(&mut self, node: &Arc<Node>) {
+    /// Starts and stops listeners to match the Services. Returns whether all of them listen.
+    pub fn sync(&mut self, node: &Arc<Node>) -> bool {
+        let mut is_synced = true;
         let mut previous = std::mem::take(self);
         let is_proxied = |it: &Value| it["metadata"]["annotations"][LOCAL_PROXY].is_string();
         for service in node.store.filter("services", None, is_proxied) {
             if let Err(error) = self.listen(node, &service, &mut previous) {
                 let name = &service["metadata"]["name"];
                 node.notify_once(format!("cannot serve the Service {name}: {error}"));
+                is_synced = false;
             }
         }
+        is_synced
     }
 
     fn listen(

@@ -30,6 +30,7 @@ pub struct Store {
     load_warnings: Vec<String>,
     state: Mutex<State>,
     changed: watch::Sender<u64>,
+    state_changed: watch::Sender<()>,
 }
 
 #[derive(Debug, Default)]
@@ -63,6 +64,7 @@ impl Store {
                 write_error: None,
             }),
             changed: watch::Sender::new(0),
+            state_changed: watch::Sender::new(()),
         })
     }
 
@@ -83,6 +85,11 @@ impl Store {
     /// A receiver that is notified of every change.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
+    }
+
+    /// Like [`Store::changes`], but ignores [`Store::set_counters`].
+    pub(crate) fn state_changes(&self) -> watch::Receiver<()> {
+        self.state_changed.subscribe()
     }
 
     /// The watch events after `version`, and the current version; `None` if `version` has expired.
@@ -270,6 +277,19 @@ impl Store {
         self.persist(&mut state, key.clone(), object)
     }
 
+    /// Replaces the status of this version of a resource by one that differs only in counters.
+    pub(crate) fn set_counters(
+        &self,
+        key: &ObjectKey,
+        resource_version: Option<&str>,
+        status: Value,
+    ) -> Result<Value, StoreError> {
+        let mut state = self.lock();
+        let mut object = state.checked(key, None, resource_version)?.clone();
+        object["status"] = status;
+        self.write_version(&mut state, key.clone(), object)
+    }
+
     /// Requests deletion. A pod is removed when its process has exited, a claim when no pod uses it, and any other object at
     /// once.
     pub fn delete(&self, key: &ObjectKey, uid: Option<&str>) -> Result<(), StoreError> {
@@ -305,6 +325,7 @@ impl Store {
         object["metadata"]["resourceVersion"] = json!(version.to_string());
         state.history.push(version, key.clone(), "DELETED", &object);
         self.changed.send_modify(|count| *count += 1);
+        self.state_changed.send_replace(());
         Ok(())
     }
 
@@ -349,11 +370,22 @@ impl Store {
         &self,
         state: &mut State,
         key: ObjectKey,
-        mut object: Value,
+        object: Value,
     ) -> Result<Value, StoreError> {
         if state.objects.get(&key) == Some(&object) {
             return Ok(object);
         }
+        let stored = self.write_version(state, key, object)?;
+        self.state_changed.send_replace(());
+        Ok(stored)
+    }
+
+    fn write_version(
+        &self,
+        state: &mut State,
+        key: ObjectKey,
+        mut object: Value,
+    ) -> Result<Value, StoreError> {
         let version = next_version(state.version);
         metadata_mut(&mut object)?.insert("resourceVersion".into(), json!(version.to_string()));
         // All objects but the transient ones must survive a machine crash.

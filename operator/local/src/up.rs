@@ -311,10 +311,8 @@ fn listen(dir: &StateDir) -> anyhow::Result<UnixListener> {
 async fn rotate_logs(node: Arc<Node>) {
     loop {
         tokio::time::sleep(ROTATE_INTERVAL).await;
-        for pod in node.store.list("pods", None) {
-            let Ok(key) = ObjectKey::of("pods", &pod) else {
-                continue;
-            };
+        let key_of = |pod: &Value| ObjectKey::of("pods", pod).ok();
+        for key in node.store.select("pods", None, key_of) {
             if let Err(error) = rotate(node.pod_files(&key).log()) {
                 node.notify_once(format!("{}: cannot rotate its log: {error}", key.name));
             }
