@@ -65,6 +65,13 @@ pub struct ErrorBudget {
     pub is_burning: Option<bool>,
 }
 
+impl ErrorBudget {
+    /// The remaining share as the status shows it. Decisions read nothing more precise.
+    pub fn remaining_percent(&self) -> Option<f64> {
+        self.remaining.map(|share| (share * 100.0).floor())
+    }
+}
+
 /// A member's response to `GET /status`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct StatusResponse {

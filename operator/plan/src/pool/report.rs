@@ -27,8 +27,8 @@ pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut 
 
 /// Writes the remaining error budget in whole percents, to avoid constant status writes.
 pub fn report_budget(budget: Option<crate::ErrorBudget>, status: &mut Status) {
-    let left = budget.and_then(|budget| budget.remaining);
-    status.budget_left = left.map(|left| format!("{:.0}%", (left * 100.0).floor()));
+    let left = budget.and_then(|budget| budget.remaining_percent());
+    status.budget_left = left.map(|left| format!("{left:.0}%"));
     status.error_budget_remaining = status.budget_left.clone();
 }
 
