@@ -40,6 +40,8 @@ impl Kafka {
 
     fn java(&self, class: &str, arguments: &[&str]) -> Command {
         let mut java = Command::new("java");
+        // The benchmark subtracts the time of the compiler threads, so they must not exit.
+        java.arg("-XX:-UseDynamicNumberOfCompilerThreads");
         java.args(["-Xmx1G", "-cp"]).arg(self.libraries.join("*"));
         java.arg(class).args(arguments);
         java

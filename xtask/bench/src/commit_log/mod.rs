@@ -66,7 +66,7 @@ impl Bench {
         let (kafka, clients) = (Kafka::get()?, Clients::build(&release)?);
         let mut out = Output::default();
         out.line(&format!(
-            "{} cores for brokers and clients, acks=all, Kafka {}, the median of {} alternating rounds; CPU of all brokers, RSS of the largest",
+            "{} cores for brokers and clients, acks=all, Kafka {}, the median of {} alternating rounds; CPU of all brokers without JIT compilation, RSS of the largest",
             std::thread::available_parallelism()?,
             Kafka::VERSION,
             self.rounds
@@ -214,17 +214,17 @@ impl Bench {
         // Flush the previous run's dirty pages, so that they do not slow this run's syncs.
         rustix::fs::sync();
         let run = || clients.run(scenario, &system.address, topic, records);
-        let mut before = usage::cpu(&system.pids)?;
+        let mut before = usage::cpu_without_jit(&system.pids)?;
         let found = match scenario.replay {
             Some(partitions) => {
                 replay::evict(folder)?;
                 let p99_before = run()?.p99();
-                before = usage::cpu(&system.pids)?;
+                before = usage::cpu_without_jit(&system.pids)?;
                 replay::beside(clients, &system.address, partitions, p99_before, run)?
             }
             None => run()?,
         };
-        let used = usage::cpu(&system.pids)?.saturating_sub(before);
+        let used = usage::cpu_without_jit(&system.pids)?.saturating_sub(before);
         let records = records + found.replayed.records;
         Ok((found, used.as_secs_f64() * 1e6 / records as f64))
     }
