@@ -24,8 +24,10 @@ impl World {
         };
         let known = process.worker.metadata();
         if known.attempt > 0 && !self.nodes[at].is_paused() {
-            // The ID is the first checkpoint that the member has not seen begin.
+            // The ID is the first checkpoint that is not complete, and that the member has not
+            // seen begin.
             let epoch = known.checkpoint.epoch + 1 + u64::from(known.barrier.is_some());
+            let epoch = epoch.max(self.kind.metadata.checkpoint.epoch + 1);
             let request = if self.rng.u8(..4) == 0 {
                 Request::Checkpoint
             } else {
@@ -44,6 +46,11 @@ impl World {
                 checkpoint.epoch
             ),
             Response::Savepoint(savepoint) => {
+                assert!(
+                    (min_epoch..=completed).contains(&savepoint.epoch()),
+                    "the requested savepoint is {}, not in {min_epoch}..={completed}",
+                    savepoint.epoch()
+                );
                 let process = self.nodes[at].process.as_mut().expect("the process runs");
                 let metadata = process.worker.metadata().clone();
                 if process.savepoint.is_none() {
