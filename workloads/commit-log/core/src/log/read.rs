@@ -189,10 +189,17 @@ fn read_length(segment: &Segment, position: u64, max_bytes: usize) -> usize {
     if segment.bytes - position <= unaligned as u64 {
         return unaligned;
     }
-    let last = segment.index.before_position(position + max_bytes as u64);
-    last.map(|mark| mark.position as u64 - position)
-        .filter(|aligned| *aligned >= MIN_ALIGNED_BYTES)
-        .map_or(unaligned, |aligned| aligned as usize)
+    let last_entry_within = |bytes: usize| {
+        let last = segment.index.before_position(position + bytes as u64);
+        last.expect("the read starts at an entry").position as u64 - position
+    };
+    let aligned = last_entry_within(max_bytes);
+    if aligned >= MIN_ALIGNED_BYTES {
+        return aligned as usize;
+    }
+    // A batch that starts after this would have an entry, so the rest is a batch that does not fit.
+    let last_start = last_entry_within(unaligned) + INDEX_INTERVAL_BYTES;
+    unaligned.min(last_start as usize + BatchHeader::BYTES)
 }
 
 /// The first record of a batch that is not older than `time`, nor before `start`.

@@ -125,6 +125,18 @@ fn a_large_read_ends_at_an_index_entry() {
 }
 
 #[test]
+fn a_read_returns_all_small_batches_before_one_that_does_not_fit() {
+    let mut log = create(&MemFs::default(), 1 << 30);
+    for bytes in [10_000; 13].into_iter().chain([900_000, 1]) {
+        append(&mut log, 1, bytes).unwrap();
+    }
+    for (from, at_least_one, count) in [(0, false, 13), (13, false, 0), (13, true, 1)] {
+        let read = log.reader().read(from, 15, 400_000, at_least_one).unwrap();
+        assert_eq!(batches(&read).len(), count, "from {from}");
+    }
+}
+
+#[test]
 fn a_crash_keeps_flushed_records_and_no_partial_batch() {
     let mut cut = 0;
     for seed in 0..300 {
