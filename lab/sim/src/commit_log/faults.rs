@@ -9,9 +9,10 @@ use quorate_store::FileSystem;
 
 use super::files::{active_segments, content, log_dir};
 use super::state::{
-    BACKUP, COMPACTION, Damaged, Event, REBALANCE, RECORD_DELETION, TRANSACTION_END, World,
+    BACKUP, COMPACTION, Damaged, Event, REBALANCE, RECORD_DELETION, TRANSACTION_END, TRUNCATION,
+    World,
 };
-use crate::harness::Phase;
+use crate::harness::{ELECTION, Phase};
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
@@ -33,6 +34,9 @@ impl World {
         let operations = Vec::from_iter(operations.into_iter().flatten());
         if !operations.is_empty() && self.rng.bool() {
             self.draw_aim_from(&operations);
+        } else if self.rng.u8(..4) == 0 {
+            // These occur only after another fault, so most seeds that aim at them miss.
+            self.draw_aim_from(&[ELECTION, TRUNCATION]);
         }
     }
 

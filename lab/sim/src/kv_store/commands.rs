@@ -155,6 +155,9 @@ impl World {
         if is_fatal && self.is_running(coordinator, generation) && self.rng.u8(..4) == 0 {
             self.counters.add(step);
             self.after(0, Event::Crash(coordinator));
+        } else if is_fatal && COMMIT_STEPS[..2].contains(&step) && self.rng.u8(..4) == 0 {
+            // It asks to commit after recovery has aborted its transaction.
+            self.after(0, Event::Pause(coordinator));
         }
     }
 

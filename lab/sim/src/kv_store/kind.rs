@@ -149,6 +149,7 @@ impl Kind for KvStore {
             Event::Raft(at, group, id, request) => world.replica_request(at, group, id, request),
             Event::Sync { at, store, id } => world.sync_store(at, store, id),
             Event::Crash(at) => world.crash(at),
+            Event::Pause(at) => world.pause(at),
             Event::FreeSpace(at) => world.set_disk_full(at, false),
             Event::Reconcile => world.reconcile(),
             Event::Backup => world.start_backup(),

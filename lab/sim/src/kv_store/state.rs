@@ -133,6 +133,7 @@ pub enum Event {
         id: u64,
     },
     Crash(usize),
+    Pause(usize),
     FreeSpace(usize),
     Reconcile,
     Backup,

@@ -120,7 +120,9 @@ fn transactional_id(frame: &[u8]) -> &[u8] {
     let is_flexible = frame[7] >= if frame[5] == PRODUCE { 9 } else { 3 };
     // Either a 16-bit length, or empty tagged fields and the length plus one.
     let rest = &frame[14 + usize::from(frame[13])..];
-    &rest[2..][..usize::from(rest[1]) - usize::from(is_flexible)]
+    let length = rest[1] as i8 - i8::from(is_flexible);
+    // It is null, with length -1, for a write outside a transaction.
+    &rest[2..][..length.max(0) as usize]
 }
 
 fn timeout(id: u64) -> Reply {
