@@ -5,7 +5,7 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
 use quorate_engine::Snapshot;
 use quorate_plan::testing::group::{FakeGroup, format_id};
-use quorate_plan::{Action, GROUP_MARK, INCARNATION};
+use quorate_plan::{Action, GROUP_MARK, INCARNATION, StoredObjects};
 use quorate_statefulset_model::{is_synced, ordinal, pod_name};
 use quorate_wire::{MemberRequest, MemberState, MemberStatus, Suffrage};
 
@@ -122,6 +122,12 @@ impl Members for Group {
     }
 
     fn observe(&mut self, cluster: &mut Cluster, seen: &mut Snapshot, at: i64) {
+        // As in the real hosts, an adopted or rebuilt cluster's ID comes from its claims.
+        let stored = StoredObjects {
+            stateful_sets: &seen.observed.stateful_sets,
+            claims: &seen.observed.claims,
+        };
+        cluster.kind.migrate(&mut seen.resource, stored);
         self.checker
             .on_observe(&ClusterState::of(cluster, &self.nodes), seen, at);
         let is_formed = self.nodes.group.configuration().is_some();

@@ -165,7 +165,7 @@ fn check_marks(
         );
         ensure!(id.is_some(), "it is adopted without its cluster ID");
     }
-    if let Some(id) = id.filter(|id| Some(id.as_str()) != cluster_id(group)) {
+    if let Some(id) = id.filter(|id| cluster_id(group).is_some_and(|it| it != id.as_str())) {
         ensure!(
             group.survivor.is_some(),
             "the disks are not of cluster {id}"
