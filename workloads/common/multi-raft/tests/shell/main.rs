@@ -8,5 +8,6 @@ mod disk;
 mod identities;
 mod lifecycle;
 mod many_groups;
+mod scheduling;
 mod traces;
 mod versions;
