@@ -104,7 +104,8 @@ impl Coordinator {
         if old.attempt != self.metadata.attempt {
             self.begun_at = None;
         }
-        if old.checkpoint != self.metadata.checkpoint {
+        // A new job gets the usual time for its first checkpoint before it counts as blocked.
+        if old.checkpoint != self.metadata.checkpoint || old.attempt == 0 {
             self.completed_at = now;
         }
         if old.barrier.is_none() && self.metadata.barrier.is_some() {
