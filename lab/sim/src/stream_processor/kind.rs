@@ -114,6 +114,7 @@ impl Kind for StreamProcessor {
             oracle: Oracle::new(&parameters),
             call_loss: rng.u32(..40) * u32::from(parameters.has_failures && rng.bool()),
             checkpointed_at: 0,
+            checkpoint_requests: Vec::new(),
             upgraded_epoch: None,
             has_failed: false,
             has_been_silent: false,

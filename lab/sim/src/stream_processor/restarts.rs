@@ -21,7 +21,7 @@ struct ReportHeader {
 
 impl World {
     /// The failure timeout in true time, on the fastest clock.
-    fn failure_timeout(&self) -> Time {
+    pub(super) fn failure_timeout(&self) -> Time {
         micros(self.kind.parameters.failure_timeout()) * 99 / 100
     }
 

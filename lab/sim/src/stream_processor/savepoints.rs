@@ -9,12 +9,14 @@ use quorate_stream_processor_core::{Config, Effect, FEATURE_LEVEL, Input, Now, R
 use quorate_wire::stream_processor::{Job, JobPhase};
 
 use super::checkpoint::CheckpointState;
-use super::state::{Event, World};
+use super::state::{CheckpointRequest, Event, World};
 use crate::queue::ms;
 
 /// The time between two polls of a restored job, and how long that job may go without new output.
 const STEP_MS: u64 = 10;
 const RESTORE_TIMEOUT_MS: u64 = 10_000;
+/// How many failure timeouts a request waits for its checkpoint.
+const REQUEST_TIMEOUTS: u64 = 5;
 
 impl World {
     pub(super) fn request_savepoint(&mut self, victim: usize) {
@@ -24,33 +26,51 @@ impl World {
         };
         let known = process.worker.metadata();
         if known.attempt > 0 && !self.nodes[at].is_paused() {
-            // The ID is the first checkpoint that is not complete, and that the member has not
-            // seen begin.
-            let epoch = known.checkpoint.epoch + 1 + u64::from(known.barrier.is_some());
-            let epoch = epoch.max(self.kind.metadata.checkpoint.epoch + 1);
+            let id = self.kind.checkpoint_requests.len() as u64;
+            let sent_at = self.now();
+            self.kind.checkpoint_requests.push(CheckpointRequest {
+                sent_at,
+                completed: self.kind.metadata.checkpoint.epoch,
+                attempt: known.attempt,
+                begun: known.checkpoint.epoch + u64::from(known.barrier.is_some()),
+            });
             let request = if self.rng.u8(..4) == 0 {
                 Request::Checkpoint
             } else {
                 Request::Savepoint
             };
-            self.step_worker(at, Input::Request(epoch, request));
+            self.step_worker(at, Input::Request(id, request));
         }
     }
 
-    pub(super) fn on_worker_response(&mut self, at: usize, min_epoch: u64, response: Response) {
-        let completed = self.kind.metadata.checkpoint.epoch;
+    /// A request is answered with a checkpoint that began after it.
+    fn check_is_fresh(&self, id: u64, epoch: u64) {
+        let request = &self.kind.checkpoint_requests[id as usize];
+        let metadata = &self.kind.metadata;
+        // A new attempt takes an aborted checkpoint's epoch again.
+        assert!(
+            (request.completed + 1..=metadata.checkpoint.epoch).contains(&epoch)
+                && (epoch > request.begun || metadata.attempt > request.attempt),
+            "stale checkpoint: {request:?} gets epoch {epoch}"
+        );
+    }
+
+    /// A savepoint falls back to the last checkpoint if the job has halted or takes too long.
+    fn may_use_last_checkpoint(&self, at: usize, id: u64) -> bool {
+        let sent_at = self.kind.checkpoint_requests[id as usize].sent_at;
+        let process = self.nodes[at].process.as_ref().expect("the process runs");
+        let phase = process.worker.status().job.map(|it| it.phase);
+        matches!(phase, None | Some(JobPhase::Paused | JobPhase::Stopped))
+            || self.now() >= sent_at + REQUEST_TIMEOUTS * self.failure_timeout()
+    }
+
+    pub(super) fn on_worker_response(&mut self, at: usize, id: u64, response: Response) {
         match response {
-            Response::Checkpoint(checkpoint) => assert!(
-                (min_epoch..=completed).contains(&checkpoint.epoch),
-                "the requested checkpoint is {}, not in {min_epoch}..={completed}",
-                checkpoint.epoch
-            ),
+            Response::Checkpoint(checkpoint) => self.check_is_fresh(id, checkpoint.epoch),
             Response::Savepoint(savepoint) => {
-                assert!(
-                    (min_epoch..=completed).contains(&savepoint.epoch()),
-                    "the requested savepoint is {}, not in {min_epoch}..={completed}",
-                    savepoint.epoch()
-                );
+                if !self.may_use_last_checkpoint(at, id) {
+                    self.check_is_fresh(id, savepoint.epoch());
+                }
                 let process = self.nodes[at].process.as_mut().expect("the process runs");
                 let metadata = process.worker.metadata().clone();
                 if process.savepoint.is_none() {

@@ -57,6 +57,8 @@ pub struct StreamProcessor {
     pub(super) fewest_replicas: u32,
     /// When the last checkpoint completed.
     pub(super) checkpointed_at: Time,
+    /// By request ID.
+    pub(super) checkpoint_requests: Vec<CheckpointRequest>,
     /// The first epoch that ran at the highest feature level.
     pub(super) upgraded_epoch: Option<u64>,
     /// Whether the producer has started.
@@ -67,6 +69,17 @@ pub struct StreamProcessor {
     /// A cluster with the last savepoint, and whether its job has a new `reset`.
     pub(super) restored: Option<(Cluster, bool)>,
     pub(super) oracle: Oracle,
+}
+
+/// A request for a checkpoint or a savepoint, with the job's state at that time.
+#[derive(Debug)]
+pub(super) struct CheckpointRequest {
+    pub sent_at: Time,
+    /// The epoch of the last checkpoint.
+    pub completed: u64,
+    /// The attempt that the member knew, and the last checkpoint that it had seen begin.
+    pub attempt: u64,
+    pub begun: u64,
 }
 
 pub(crate) struct Process {
