@@ -80,7 +80,7 @@ impl Driver {
         let mut effects = Vec::new();
         let mut timer = pin!(tokio::time::sleep(IDLE));
         loop {
-            let deadline = (self.origin + self.deadline()).into();
+            let deadline = self.origin + self.deadline();
             self.inbox
                 .gather(&mut inputs, timer.as_mut(), deadline, self.state.proposals)
                 .await;
@@ -122,7 +122,7 @@ impl Driver {
         for delivery in inputs.deliveries.drain(..) {
             self.handle_delivery(delivery, now, effects);
         }
-        for call in inputs.calls.drain(..).chain(inputs.batched.drain(..)) {
+        for call in inputs.calls.drain(..) {
             self.handle_call(call, now, effects);
         }
         if self

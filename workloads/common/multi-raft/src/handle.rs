@@ -13,6 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
+use crate::batch_queue::BatchQueue;
 use crate::budget::{Permit, RequestBudget};
 use crate::events::{Callback, Event, Events};
 use crate::fatal::Fatal;
@@ -80,7 +81,7 @@ impl Call {
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) calls: mpsc::UnboundedSender<Call>,
-    pub(crate) batched: mpsc::UnboundedSender<Call>,
+    pub(crate) batched: Arc<BatchQueue<Call>>,
     pub(crate) events: Events,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) max_command_bytes: usize,
@@ -180,14 +181,19 @@ impl Handle {
             _permit: permit,
         };
         let may_wait = pending.kind == PROPOSAL && !self.options.batch_delay.is_zero();
-        let queue = if may_wait { &self.batched } else { &self.calls };
-        if let Err(unsent) = queue.send(Call {
+        let call = Call {
             group,
             request,
             trace,
             pending,
-        }) {
-            unsent.0.refuse();
+        };
+        let queued = if may_wait {
+            self.batched.push(call.pending.started, call)
+        } else {
+            self.calls.send(call).map_err(|unsent| unsent.0)
+        };
+        if let Err(unsent) = queued {
+            unsent.refuse();
         }
     }
 

@@ -13,6 +13,7 @@
 
 mod access;
 pub mod admin;
+mod batch_queue;
 mod budget;
 mod commit_notices;
 pub mod data;

@@ -26,8 +26,8 @@ pub struct Options {
     pub tls: Option<Arc<Tls>>,
     /// The volume's measurements. Without them, no write is refused for lack of space.
     pub free_space: Option<watch::Receiver<FreeSpace>>,
-    /// How long a proposal may wait to form a batch, while several others are in flight. Unless it
-    /// is zero, other requests may overtake proposals.
+    /// How long a proposal may wait to form a batch under concurrent load. Unless it is zero,
+    /// other requests may overtake proposals.
     pub batch_delay: Duration,
     /// How often the round-trip time to each connected peer is measured, if at all.
     pub probe_interval: Option<Duration>,

@@ -12,6 +12,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use crate::batch_queue::BatchQueue;
 use crate::budget::RequestBudget;
 use crate::driver::Driver;
 use crate::event_loop::EventLoop;
@@ -108,7 +109,7 @@ pub async fn start(
     let events = Events(events);
     let (delivery_sender, deliveries) = mpsc::channel(options.transport.incoming_frames);
     let (calls, inbox_calls) = mpsc::unbounded_channel();
-    let (batched, inbox_batched) = mpsc::unbounded_channel();
+    let batched = Arc::new(BatchQueue::new(options.batch_delay));
     let budget = RequestBudget::new(
         options.core.max_pending_requests,
         options.core.max_pending_bytes,
@@ -136,9 +137,7 @@ pub async fn start(
             events: inbox_events,
             deliveries,
             calls: inbox_calls,
-            batched: inbox_batched,
-            batch_delay: options.batch_delay,
-            last_batch: origin.into(),
+            batched: Arc::clone(&batched),
         },
         budget: Arc::clone(&budget),
         writer,
@@ -168,7 +167,7 @@ pub async fn start(
         peer_listener: Arc::new(peer_listener),
         listener,
         options: Arc::clone(&options),
-        calls: [calls.clone(), batched.clone()],
+        calls: calls.clone(),
     };
     let supervisor = tokio::spawn(supervise(
         parts,
@@ -222,8 +221,8 @@ struct Parts {
     peer_listener: Arc<PeerListener>,
     listener: TcpListener,
     options: Arc<Options>,
-    /// Keeps the queues open when the workload has dropped its handles: a closed queue is always ready.
-    calls: [mpsc::UnboundedSender<Call>; 2],
+    /// Keeps the queue open when the workload has dropped its handles: a closed queue is always ready.
+    calls: mpsc::UnboundedSender<Call>,
 }
 
 /// Runs all tasks until the driver ends, then stops the others in an order that loses no data.
