@@ -7,6 +7,8 @@ use bytes::Bytes;
 use quorate_geo_store_core::api::{
     Command, Error, Operation, Outcome, ReadLevel, Request, Step, WriteLevel,
 };
+use quorate_geo_store_core::redis::Pipeline;
+use quorate_resp::Version;
 
 use crate::backup::ReplicaSnapshot;
 use crate::handle::Protocol;
@@ -55,6 +57,47 @@ async fn concurrent_increments_survive_a_restart() {
     ));
     let member = member.restart().await;
     assert_eq!(add(&member, 1).await, Ok(1001));
+}
+
+/// Increments `n` and enough other counters for a batch that may be deferred.
+async fn add_in_large_batch(member: &TestMember) {
+    let mut pipeline = Pipeline::new(0, Version::Resp2);
+    for key in b'a'..=b'z' {
+        pipeline = pipeline.with(&[b"incr".as_slice(), [key].as_slice()]);
+    }
+    let request = Request {
+        command: pipeline.into(),
+        write: WriteLevel::Quorum,
+        read: ReadLevel::One,
+        session: None,
+    };
+    member.handle.call(Protocol::Http, request).await.unwrap();
+}
+
+#[tokio::test]
+async fn deferred_writes_survive_a_restart() {
+    let member = TestMember::start().await;
+    member
+        .wait_for(|it| it.status.unmigrated_partitions == 0)
+        .await;
+    for _ in 0..3 {
+        add_in_large_batch(&member).await;
+    }
+    assert!(member.runtime.store.has_dirty_rows());
+    let member = member.restart().await;
+    assert_eq!(add(&member, 1).await, Ok(4));
+}
+
+#[tokio::test]
+async fn no_write_is_deferred_while_a_rollback_is_possible() {
+    // A store with an ID keeps the format of 0.4.0 until its topology allows hash tags.
+    let flags = "--free-space-reserve-bytes=0 --store-id=s1";
+    let [member] = TestMember::start_regions(["eu"], flags).await;
+    for _ in 0..3 {
+        add_in_large_batch(&member).await;
+    }
+    assert!(!member.runtime.store.has_dirty_rows());
+    assert_eq!(add(&member, 1).await, Ok(4));
 }
 
 #[tokio::test]

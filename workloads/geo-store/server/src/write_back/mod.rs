@@ -67,6 +67,11 @@ impl WriteBackStore {
         self.commit(|state| state.log.tick(&mut state.cache, has_space))
     }
 
+    #[cfg(test)]
+    pub fn has_dirty_rows(&self) -> bool {
+        self.state().unwrap().cache.dirty_bytes() > 0
+    }
+
     fn commit(&self, step: impl FnOnce(&mut State) -> Batch) -> Result<(), StateError> {
         let mut state = self.state()?;
         let batch = step(&mut state);
