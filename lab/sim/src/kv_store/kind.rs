@@ -13,6 +13,7 @@ use crate::harness::{
     Config, DataShape, ELECTION, GroupEvent, Guarantee, Kind, MEMBERSHIP_CHANGE, Phase,
     SNAPSHOT_TRANSFER, draw_raft_limits,
 };
+use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
 
 impl Kind for KvStore {
@@ -117,6 +118,10 @@ impl Kind for KvStore {
         }
         if world.kind.parameters.slowness > 0 {
             world.slow_down(world.kind.parameters.slowness);
+        }
+        if world.kind.parameters.has_frequent_merges {
+            world.nemesis.duration = world.nemesis.duration.max(ms(1500));
+            world.draw_aim_from(&[MERGE]);
         }
         if world.kind.parameters.has_strong_requests {
             world.draw_workloads();

@@ -28,6 +28,8 @@ pub(super) struct Parameters {
     pub has_backups: bool,
     pub has_strong_requests: bool,
     pub has_stream: bool,
+    /// Whether small ranges split by load and merge again while the faults last.
+    pub has_frequent_merges: bool,
     /// Whether each process draws its own queue sizes and retry intervals.
     pub has_small_limits: bool,
     /// Convergence takes longer than the faults, and the safety checks do not need it.
@@ -87,6 +89,7 @@ impl Parameters {
             has_backups: rng.bool(),
             has_strong_requests: true,
             has_stream: false,
+            has_frequent_merges: false,
             has_small_limits: false,
             awaits_convergence: true,
             slowness: 0,
@@ -143,6 +146,13 @@ impl Parameters {
         drawn.has_stream = rng.u8(..3) == 0;
         if rng.u8(..16) == 0 {
             return drawn.slow(ms(rng.u64(8..=20)));
+        }
+        let placement = &mut drawn.placement;
+        if placement.merge_delay == millis(20) && placement.split_requests_per_second == 40 {
+            drawn.has_frequent_merges = true;
+            placement.split_bytes = 8000;
+            placement.merge_bytes = 2000;
+            placement.load_window = millis(80);
         }
         drawn.batch_bytes = draw_size(rng, 16 << 10);
         drawn.has_small_limits = drawn.has_failures && rng.bool();
