@@ -152,7 +152,8 @@ impl Parameters {
             drawn.has_frequent_merges = true;
             placement.split_bytes = 8000;
             placement.merge_bytes = 2000;
-            placement.load_window = millis(80);
+            placement.load_window = millis(30);
+            placement.split_requests_per_second = 160;
         }
         drawn.batch_bytes = draw_size(rng, 16 << 10);
         drawn.has_small_limits = drawn.has_failures && rng.bool();
