@@ -188,8 +188,9 @@ impl World {
             if self.kind.updates[partition].has_losses || self.kind.may_have_lost_moved_updates() {
                 continue;
             }
-            let at = replicas[partition][0];
-            let item = read(self.replica(at), key.clone(), now_ms);
+            // The partition may be empty if the key was pruned before it could move there.
+            let at = replicas[partition].first();
+            let item = at.and_then(|at| read(self.replica(*at), key.clone(), now_ms));
             let change = if is_renewed { "renewed" } else { "shortened" };
             assert_eq!(
                 has_first(item.as_ref()),
