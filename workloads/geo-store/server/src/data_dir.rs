@@ -24,15 +24,12 @@ pub const STATE: &str = "state";
 const WRITE_BUFFER_BYTES: usize = 16 << 20;
 /// How long the redo log must be idle before it is emptied.
 const WRITE_BACK_AFTER: Duration = Duration::from_secs(30);
-/// RocksDB's options for point reads that miss the caches.
+/// Overrides of the shared RocksDB options.
 const TUNING: &str = concat!(
     // Level 0 is short-lived, and much of it is the redo log.
     "compression_per_level=kNoCompression:kLZ4Compression;",
-    // A block that shrinks by less than a quarter is not worth decompressing for each read.
-    "compression_opts={max_compressed_bytes_per_kb=768};",
     // Fewer index and filter partitions, which a read finds with fewer cache misses.
-    "block_based_table_factory={metadata_block_size=16384;",
-    "data_block_index_type=kDataBlockBinaryAndHash;block_restart_interval=8}",
+    "block_based_table_factory={metadata_block_size=16384}",
 );
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
