@@ -16,6 +16,9 @@ use super::delta::{self, Delta};
 use super::keys::{self, PREFIX_BYTES};
 use crate::group_set::KEY_GROUPS;
 
+/// The cache belongs to the fixed part of a member's memory, whatever its state buffer.
+const MAX_BYTES: usize = 8 << 20;
+
 /// The bytes that the keys of a range share.
 type Prefix = [u8; PREFIX_BYTES + 1];
 
@@ -53,6 +56,7 @@ pub struct RangeCache {
 
 impl RangeCache {
     pub fn new(max_bytes: usize) -> Self {
+        let max_bytes = max_bytes.min(MAX_BYTES);
         Self {
             groups: (0..KEY_GROUPS).map(|_| BTreeMap::new()).collect(),
             free_bytes: max_bytes,
