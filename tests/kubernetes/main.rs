@@ -42,7 +42,6 @@ mod kinds;
 mod kv_store;
 mod lab;
 mod machine;
-mod many;
 mod misconfiguration;
 mod monitoring;
 mod network;

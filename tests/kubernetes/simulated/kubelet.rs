@@ -33,19 +33,8 @@ pub const CLASS: &str = "simulated";
 /// These nodes are unschedulable, so no other pods land on them.
 const NODES: [&str; 3] = ["simulated1", "simulated2", "simulated3"];
 const TICK: Duration = Duration::from_millis(100);
-/// A tick visits every pod, so it is one [`TICK`] longer for each this many pods.
-const PODS_PER_TICK: usize = 400;
 /// Well within the node grace period.
 const HEARTBEAT: Duration = Duration::from_secs(2);
-
-/// What binds the claims of simulated pods.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Provisioner {
-    /// The kubelet creates a volume for each claim, and Kubernetes binds it.
-    Kubelet,
-    /// The test binds them. Until then a pod is unschedulable.
-    Test,
-}
 
 /// Runs until it is dropped.
 pub struct Kubelet {
@@ -56,11 +45,6 @@ pub struct Kubelet {
 impl Kubelet {
     /// Registers the simulated nodes, and starts the kubelet.
     pub async fn start(client: &Client) -> Result<Self> {
-        Self::start_with(client, Provisioner::Kubelet).await
-    }
-
-    /// Like [`Kubelet::start`], with a choice of the provisioner.
-    pub async fn start_with(client: &Client, provisioner: Provisioner) -> Result<Self> {
         let nodes: Api<Node> = Api::all(client.clone());
         for node in NODES {
             let node = json!({ "metadata": { "name": node }, "spec": { "unschedulable": true } });
@@ -70,7 +54,6 @@ impl Kubelet {
         let mut tasks = JoinSet::new();
         let work = Arc::new(SyncLoop {
             client: client.clone(),
-            provisioner,
             pods: cached(client, &mut tasks),
             claims: cached(client, &mut tasks),
             members: Arc::default(),
@@ -144,7 +127,6 @@ struct Running {
 
 struct SyncLoop {
     client: Client,
-    provisioner: Provisioner,
     pods: Store<Pod>,
     claims: Store<PersistentVolumeClaim>,
     members: Arc<Mutex<Members>>,
@@ -174,8 +156,7 @@ impl SyncLoop {
                     });
                 }
             }
-            let ticks = 1 + self.pods.len() / PODS_PER_TICK;
-            tokio::time::sleep(TICK * u32::try_from(ticks).unwrap()).await;
+            tokio::time::sleep(TICK).await;
             self.members.lock().unwrap().step();
             while let Some(Ok(uid)) = syncs.try_join_next() {
                 in_flight.remove(&uid);
@@ -192,9 +173,6 @@ impl SyncLoop {
             return self.stop_member(&pods, name, uid).await;
         }
         if pod.spec.as_ref().context("no spec")?.node_name.is_none() {
-            if self.provisioner == Provisioner::Test && !is_bound(&*self.claim(namespace, name)?) {
-                return mark_unschedulable(&pods, pod, name).await;
-            }
             return bind(&pods, pod, name).await;
         }
         let known = self.running.lock().unwrap().get(uid).map(|it| {
@@ -298,28 +276,6 @@ impl SyncLoop {
 
 fn is_bound(claim: &PersistentVolumeClaim) -> bool {
     claim.status.as_ref().and_then(|it| it.phase.as_deref()) == Some("Bound")
-}
-
-/// Sets the condition that kube-scheduler gives a pod with an unbound claim.
-async fn mark_unschedulable(pods: &Api<Pod>, pod: &Pod, name: &str) -> Result<()> {
-    if pod
-        .status
-        .as_ref()
-        .is_some_and(|it| it.conditions.is_some())
-    {
-        return Ok(());
-    }
-    let condition = json!({
-        "type": "PodScheduled", "status": "False", "reason": "Unschedulable", "lastTransitionTime": Timestamp::now(),
-        "message": "0/3 nodes are available: pod has unbound immediate PersistentVolumeClaims.",
-    });
-    let patch = Patch::Merge(json!({
-        "metadata": { "resourceVersion": pod.metadata.resource_version },
-        "status": { "conditions": [condition] },
-    }));
-    pods.patch_status(name, &PatchParams::default(), &patch)
-        .await?;
-    Ok(())
 }
 
 async fn bind(pods: &Api<Pod>, pod: &Pod, name: &str) -> Result<()> {

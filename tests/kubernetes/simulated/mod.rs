@@ -5,4 +5,4 @@ mod kubelet;
 mod members;
 mod server;
 
-pub use kubelet::{CLASS, Kubelet, Provisioner, SCHEDULER};
+pub use kubelet::{CLASS, Kubelet, SCHEDULER};
