@@ -8,6 +8,7 @@ import ssl
 import subprocess
 import tempfile
 import threading
+import time
 from base64 import b64decode
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
@@ -58,8 +59,10 @@ class Api:
         raise TimeoutError(f"{path}?{selector}: {last and last.get('status')}")
 
     def _write(self, method: str, path: str, content_type: str, body: Any) -> bytes:
-        if not hasattr(self._local, "connection"):
+        # The API server closes a connection that was idle for 90 s.
+        if time.monotonic() >= getattr(self._local, "reconnect_at", 0):
             self._local.connection = self._connect()
+        self._local.reconnect_at = time.monotonic() + 60
         connection = self._local.connection
         connection.request(method, path, json.dumps(body), {"Content-Type": content_type})
         return _checked(connection, path).read()
