@@ -84,7 +84,8 @@ impl Listeners {
             return Err(io::Error::other("the broker has no external address yet"));
         }
         let from = incoming.from;
-        let handshake = async {
+        // Boxed, or every connection's task would keep the space of the TLS handshake's state.
+        let handshake = Box::pin(async {
             match (incoming.handshake().await?, &self.client_tls) {
                 (Conn::Left(tcp), Some(tls)) => tls
                     .accept(tcp)
@@ -92,7 +93,7 @@ impl Listeners {
                     .inspect_err(|error| tracing::info!(%from, %error, "a TLS handshake failed")),
                 (conn, _) => Ok((conn, None)),
             }
-        };
+        });
         let (conn, subject) = tokio::select! {
             conn = handshake => conn?,
             () = stop.cancelled() => return Ok(()),
