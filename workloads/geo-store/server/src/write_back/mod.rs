@@ -39,6 +39,8 @@ struct State {
     log: RedoLog,
     /// Whether a write has failed, which leaves the cache ahead of the store.
     has_failed: bool,
+    /// Whether the store itself is known to have a format that releases without the log refuse.
+    is_format_stored: bool,
 }
 
 impl WriteBackStore {
@@ -52,14 +54,19 @@ impl WriteBackStore {
                 cache,
                 log,
                 has_failed: false,
+                is_format_stored: false,
             })),
         })
     }
 
     /// Like [`StateStore::write`], but may defer overwrites. Releases up to 0.4.0 ignore the log,
-    /// so the store must have a format that they refuse.
+    /// so this batch or an earlier one must set a format that they refuse.
     pub fn write_deferred(&self, batch: Batch) -> Result<(), StateError> {
-        self.commit(|state| state.log.append(&mut state.cache, batch, true))
+        self.commit(|state| {
+            // The format is a row too. If it were deferred, they would still open the store.
+            let may_defer = std::mem::replace(&mut state.is_format_stored, true);
+            state.log.append(&mut state.cache, batch, may_defer)
+        })
     }
 
     /// Shortens a log that is no longer in use. Without space, it only drops obsolete records.

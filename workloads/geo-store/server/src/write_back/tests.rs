@@ -153,6 +153,15 @@ fn plain_writes_leave_a_store_that_older_releases_read() {
 }
 
 #[test]
+fn older_releases_see_the_new_format_before_any_write_is_deferred() {
+    let disk = MapStore::default();
+    let store = WriteBackStore::open(disk.clone(), LIMITS).unwrap();
+    store.write(put("format", "old")).unwrap();
+    store.write_deferred(put("format", "new")).unwrap();
+    assert_eq!(disk.get(b"format").unwrap().unwrap(), "new");
+}
+
+#[test]
 fn an_idle_log_is_written_back_once_there_is_space() {
     let (disk, store) = with_dirty_row();
     for has_space in [true, false, false] {
