@@ -13,6 +13,7 @@
 mod record;
 mod redo_log;
 mod row_cache;
+mod slab;
 #[cfg(test)]
 mod tests;
 
@@ -23,7 +24,8 @@ use quorate_store::{Batch, Read, StateError, StateStore};
 
 pub use redo_log::Limits;
 use redo_log::RedoLog;
-use row_cache::{RowCache, RowState};
+use row_cache::RowCache;
+use slab::RowState;
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> bool;
 

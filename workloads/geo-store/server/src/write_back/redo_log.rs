@@ -6,7 +6,8 @@ use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError};
 
 use super::record;
-use super::row_cache::{self, RowCache, RowState, Slot};
+use super::row_cache::{self, RowCache};
+use super::slab::{RowState, Slot};
 
 /// The log is a ring of this many keys, which is a part of the stored format. Deleting retired
 /// records instead would leave runs of tombstones, which trigger compactions.
@@ -80,6 +81,7 @@ impl RedoLog {
         while !entries.is_empty() {
             let (key, value) = record::take_entry(&mut entries).ok_or_else(record::malformed)?;
             match (cache.find(key), value) {
+                (_, Some(value)) if !row_cache::fits(key, value) => return Err(record::malformed()),
                 (found, Some(value)) => slots.push(cache.put(found, key, value, dirty)),
                 (Some(slot), None) => cache.remove(slot),
                 (None, None) => {}
@@ -102,6 +104,10 @@ impl RedoLog {
             encoded: Vec::new(),
             slots: Vec::new(),
         };
+        if defers && let Some(last) = self.records.back() {
+            // Consecutive batches are alike, so this saves most copies of a growing record.
+            open.encoded.reserve(last.bytes.next_power_of_two());
+        }
         batch.writes.retain(|write| !open.absorb(cache, write));
         if !open.slots.is_empty() {
             self.idle_ticks = 0;
@@ -136,7 +142,7 @@ impl RedoLog {
     fn is_oldest_obsolete(&self, cache: &RowCache) -> bool {
         let dirty = RowState::Dirty(position(self.first_number));
         let mut slots = self.records[0].slots.iter();
-        slots.all(|slot| cache.row(*slot).state != dirty)
+        slots.all(|slot| cache.state(*slot) != dirty)
     }
 
     /// Drops the oldest record, and writes back the rows that no later one has.
@@ -144,9 +150,9 @@ impl RedoLog {
         let oldest = self.records.pop_front().expect("dirty rows are in the log");
         let position = position(self.first_number);
         for slot in oldest.slots {
-            let row = cache.row(slot);
-            if row.state == RowState::Dirty(position) {
-                let [key, value] = [row.key(), row.value()].map(Bytes::copy_from_slice);
+            if cache.state(slot) == RowState::Dirty(position) {
+                let (key, value) = cache.row(slot);
+                let [key, value] = [key, value].map(Bytes::copy_from_slice);
                 batch.writes.push(BatchWrite::Put(key, value));
                 cache.mark_clean(slot);
             }
@@ -211,10 +217,10 @@ impl OpenRecord {
         let found = cache.find(key);
         if let Some(slot) = found {
             // A row that is written only once would pay for both the log and the write-back.
-            if cache.row(slot).state != RowState::Read && self.encoded.len() < self.max_bytes {
+            if cache.state(slot) != RowState::Read && self.encoded.len() < self.max_bytes {
                 record::push(&mut self.encoded, self.number, (key, Some(value)));
-                cache.put(found, key, value, RowState::Dirty(position(self.number)));
-                self.slots.push(slot);
+                let dirty = RowState::Dirty(position(self.number));
+                self.slots.push(cache.put(found, key, value, dirty));
                 return true;
             }
             self.cancel(cache, slot);
@@ -225,9 +231,9 @@ impl OpenRecord {
 
     /// Keeps a replay from undoing a write that goes straight to the store.
     fn cancel(&mut self, cache: &RowCache, slot: Slot) {
-        let row = cache.row(slot);
-        if row.is_dirty() {
-            record::push(&mut self.encoded, self.number, (row.key(), None));
+        if cache.state(slot).is_dirty() {
+            let (key, _) = cache.row(slot);
+            record::push(&mut self.encoded, self.number, (key, None));
         }
     }
 }

@@ -5,59 +5,12 @@ use std::hash::BuildHasher;
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
 
+use super::slab::{self, RowState, Slab, Slot};
+
 /// Larger rows are left to the block cache.
 const MAX_ROW_BYTES: usize = 1024;
-/// The memory of a row besides its key and value: its slot, its index entry and allocator padding.
-const ROW_OVERHEAD_BYTES: usize = 48;
-/// Keeps the number of rows within a [`Slot`].
-const MAX_ROWS: usize = 1 << 31;
-
-/// Where a row stays until it is removed.
-pub type Slot = u32;
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum RowState {
-    /// The slot is unused.
-    #[default]
-    Free,
-    /// Clean, and not written since it was cached.
-    Read,
-    /// Clean, and likely to be written again.
-    Written,
-    /// Only the log's record at this position has the value.
-    Dirty(u16),
-}
-
-#[derive(Default)]
-pub struct Row {
-    /// The key, followed by the value.
-    data: Box<[u8]>,
-    key_length: u16,
-    pub state: RowState,
-    is_referenced: bool,
-}
-
-impl Row {
-    pub fn key(&self) -> &[u8] {
-        &self.data[..usize::from(self.key_length)]
-    }
-
-    pub fn value(&self) -> &[u8] {
-        &self.data[usize::from(self.key_length)..]
-    }
-
-    pub fn is_dirty(&self) -> bool {
-        matches!(self.state, RowState::Dirty(_))
-    }
-
-    fn bytes(&self) -> usize {
-        self.data.len() + ROW_OVERHEAD_BYTES
-    }
-
-    fn dirty_bytes(&self) -> usize {
-        if self.is_dirty() { self.bytes() } else { 0 }
-    }
-}
+/// The memory of a row's index entry, at the table's average load.
+const INDEX_ENTRY_BYTES: usize = 16;
 
 /// Whether a row is small enough to be cached.
 pub fn fits(key: &[u8], value: &[u8]) -> bool {
@@ -69,9 +22,8 @@ pub struct RowCache {
     /// Each slot with its key's hash, so that the table grows without reading the rows.
     index: HashTable<(u32, Slot)>,
     hasher: RandomState,
-    rows: Vec<Row>,
-    free: Vec<Slot>,
-    hand: usize,
+    slab: Slab,
+    hand: Slot,
     bytes: usize,
     dirty_bytes: usize,
     max_bytes: usize,
@@ -80,109 +32,119 @@ pub struct RowCache {
 impl RowCache {
     pub fn new(max_bytes: usize) -> Self {
         Self {
-            max_bytes: max_bytes.min(MAX_ROWS.saturating_mul(ROW_OVERHEAD_BYTES)),
+            // The rest is for pages that are partly empty.
+            max_bytes: max_bytes.min(slab::MAX_BYTES / 2),
             ..Self::default()
         }
     }
 
     #[cfg(test)]
     pub fn bytes(&self) -> usize {
-        let used = self.rows.iter().filter(|it| it.state != RowState::Free);
-        used.map(Row::bytes).sum()
+        self.slab.slots().map(|slot| self.row_bytes(slot)).sum()
     }
 
     pub fn dirty_bytes(&self) -> usize {
         self.dirty_bytes
     }
 
-    pub fn row(&self, slot: Slot) -> &Row {
-        &self.rows[slot as usize]
+    /// A row's key and value.
+    pub fn row(&self, slot: Slot) -> (&[u8], &[u8]) {
+        self.slab.row(slot)
+    }
+
+    /// The state of the row that is now in a slot.
+    pub fn state(&self, slot: Slot) -> RowState {
+        self.slab.state(slot)
     }
 
     pub fn find(&self, key: &[u8]) -> Option<Slot> {
         let hash = self.hash(key);
-        let is_match = |it: &(u32, Slot)| it.0 == hash && self.row(it.1).key() == key;
+        let is_match = |it: &(u32, Slot)| it.0 == hash && self.row(it.1).0 == key;
         self.index.find(widen(hash), is_match).map(|it| it.1)
     }
 
     /// The slots of the keys in `start..end`. Reads all rows.
     pub fn find_range(&self, start: &[u8], end: &[u8]) -> Vec<Slot> {
-        let rows = (0..).zip(&self.rows);
-        rows.filter(|(_, row)| row.state != RowState::Free && (start..end).contains(&row.key()))
-            .map(|(slot, _)| slot)
-            .collect()
+        let is_in_range = |slot: &Slot| (start..end).contains(&self.row(*slot).0);
+        self.slab.slots().filter(is_in_range).collect()
     }
 
     /// Returns a value, and delays its eviction.
     pub fn read(&mut self, key: &[u8]) -> Option<&[u8]> {
         let slot = self.find(key)?;
-        let row = &mut self.rows[slot as usize];
-        row.is_referenced = true;
-        Some(row.value())
+        self.slab.header_mut(slot).is_referenced = true;
+        Some(self.row(slot).1)
     }
 
     pub fn dirty_value(&self, key: &[u8]) -> Option<&[u8]> {
-        let row = self.row(self.find(key)?);
-        row.is_dirty().then(|| row.value())
+        let slot = self.find(key)?;
+        self.state(slot).is_dirty().then(|| self.row(slot).1)
     }
 
-    /// Stores a row that [`fits`]. `found` is the result of [`Self::find`].
+    /// Stores a row that [`fits`], and returns its slot, which changes with its size. `found` is
+    /// the result of [`Self::find`].
     pub fn put(&mut self, found: Option<Slot>, key: &[u8], value: &[u8], state: RowState) -> Slot {
-        let slot = found.unwrap_or_else(|| self.allocate(key));
-        let row = &mut self.rows[slot as usize];
-        self.bytes -= row.bytes();
-        self.dirty_bytes -= row.dirty_bytes();
-        if found.is_some() && row.value().len() == value.len() {
-            row.data[key.len()..].copy_from_slice(value);
-        } else {
-            row.data = [key, value].concat().into();
-            row.key_length = key.len() as u16;
-        }
-        row.state = state;
-        self.bytes += row.bytes();
-        self.dirty_bytes += row.dirty_bytes();
+        let row_bytes = key.len() + value.len();
+        let slot = match found {
+            Some(slot) if self.slab.suits(slot, row_bytes) => slot,
+            Some(slot) => {
+                self.remove(slot);
+                self.allocate(key, row_bytes)
+            }
+            None => self.allocate(key, row_bytes),
+        };
+        self.dirty_bytes -= self.dirty_row_bytes(slot);
+        self.slab.write(slot, key, value, state);
+        self.dirty_bytes += self.dirty_row_bytes(slot);
         self.evict();
         slot
     }
 
     pub fn mark_clean(&mut self, slot: Slot) {
-        let row = &mut self.rows[slot as usize];
-        self.dirty_bytes -= row.dirty_bytes();
-        row.state = RowState::Written;
+        self.dirty_bytes -= self.dirty_row_bytes(slot);
+        self.slab.header_mut(slot).state = RowState::Written;
     }
 
     pub fn remove(&mut self, slot: Slot) {
-        let row = std::mem::take(&mut self.rows[slot as usize]);
-        let hash = widen(self.hash(row.key()));
+        let hash = widen(self.hash(self.row(slot).0));
         let entry = self.index.find_entry(hash, |it| it.1 == slot);
         entry.expect("every row is in the index").remove();
-        self.bytes -= row.bytes();
-        self.dirty_bytes -= row.dirty_bytes();
-        self.free.push(slot);
+        self.bytes -= self.row_bytes(slot);
+        self.dirty_bytes -= self.dirty_row_bytes(slot);
+        self.slab.free(slot);
     }
 
     /// Evicts rows down to the size limit, but leaves a sixteenth of it to clean ones. The hand
     /// would otherwise pass all dirty rows for each eviction.
     pub fn evict(&mut self) {
         while self.bytes > self.max_bytes.max(self.dirty_bytes + self.max_bytes / 16) {
-            self.hand = (self.hand + 1) % self.rows.len();
-            let row = &mut self.rows[self.hand];
-            let was_referenced = std::mem::take(&mut row.is_referenced);
-            if !was_referenced && matches!(row.state, RowState::Read | RowState::Written) {
-                self.remove(self.hand as Slot);
+            self.hand = self.slab.after(self.hand);
+            if matches!(self.state(self.hand), RowState::Read | RowState::Written)
+                && !std::mem::take(&mut self.slab.header_mut(self.hand).is_referenced)
+            {
+                self.remove(self.hand);
             }
         }
     }
 
-    fn allocate(&mut self, key: &[u8]) -> Slot {
-        let slot = self.free.pop().unwrap_or_else(|| {
-            self.rows.push(Row::default());
-            (self.rows.len() - 1) as Slot
-        });
+    fn row_bytes(&self, slot: Slot) -> usize {
+        self.slab.bytes(slot) + INDEX_ENTRY_BYTES
+    }
+
+    fn dirty_row_bytes(&self, slot: Slot) -> usize {
+        if self.state(slot).is_dirty() {
+            self.row_bytes(slot)
+        } else {
+            0
+        }
+    }
+
+    fn allocate(&mut self, key: &[u8], row_bytes: usize) -> Slot {
+        let slot = self.slab.allocate(row_bytes);
         let hash = self.hash(key);
         self.index
             .insert_unique(widen(hash), (hash, slot), |it| widen(it.0));
-        self.bytes += ROW_OVERHEAD_BYTES;
+        self.bytes += self.row_bytes(slot);
         slot
     }
 

@@ -63,6 +63,7 @@ fn draw_write(rng: &mut Rng) -> BatchWrite {
         0 => BatchWrite::DeleteRange(key, draw_key(rng)),
         1..4 => BatchWrite::Delete(key),
         4 => BatchWrite::Put(key, vec![rng.u8(..); rng.usize(1020..1030)].into()),
+        5..12 => BatchWrite::Put(key, vec![rng.u8(..); rng.usize(24..64)].into()),
         _ => BatchWrite::Put(key, vec![rng.u8(..); rng.usize(..4)].into()),
     }
 }
@@ -193,6 +194,8 @@ fn a_damaged_or_newer_log_is_refused() {
     };
     assert!(matches!(open_with(Vec::clear), StateError::Corrupt(_)));
     assert!(matches!(open_with(|it| it.push(0)), StateError::Corrupt(_)));
+    let oversized = |it: &mut Vec<u8>| record::push(it, 1, (b"a", Some(&[0; 9000])));
+    assert!(matches!(open_with(oversized), StateError::Corrupt(_)));
     assert!(matches!(open_with(|it| it[8] = 7), StateError::Corrupt(_)));
     assert!(matches!(
         open_with(|it| it[0] = 2),
