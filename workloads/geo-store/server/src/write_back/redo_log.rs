@@ -103,12 +103,14 @@ impl RedoLog {
             max_bytes: if defers { self.limits.record_bytes } else { 0 },
             encoded: Vec::new(),
             slots: Vec::new(),
+            deleted: Vec::new(),
         };
         if defers && let Some(last) = self.records.back() {
             // Consecutive batches are alike, so this saves most copies of a growing record.
             open.encoded.reserve(last.bytes.next_power_of_two());
         }
         batch.writes.retain(|write| !open.absorb(cache, write));
+        open.delete_ranges(cache);
         if !open.slots.is_empty() {
             self.idle_ticks = 0;
         }
@@ -187,11 +189,16 @@ struct OpenRecord {
     max_bytes: usize,
     encoded: Vec<u8>,
     slots: Vec<Slot>,
+    /// Consecutive range deletions that are not yet applied to the cache.
+    deleted: Vec<(Bytes, Bytes)>,
 }
 
 impl OpenRecord {
     /// Applies a write to the cache. Returns whether it is deferred.
     fn absorb(&mut self, cache: &mut RowCache, write: &BatchWrite) -> bool {
+        if !matches!(write, BatchWrite::DeleteRange(..)) {
+            self.delete_ranges(cache);
+        }
         match write {
             BatchWrite::Put(key, value) if row_cache::fits(key, value) => {
                 return self.put(cache, key, value);
@@ -204,13 +211,24 @@ impl OpenRecord {
             }
             BatchWrite::DeleteRange(start, end) => {
                 assert!(end[..] <= *record::FIRST_KEY, "the range includes the log");
-                for slot in cache.find_range(start, end) {
-                    self.cancel(cache, slot);
-                    cache.remove(slot);
-                }
+                self.deleted.push((start.clone(), end.clone()));
             }
         }
         false
+    }
+
+    /// A handoff deletes three ranges per partition. A pass over a large cache for each of them
+    /// would stall the member for seconds.
+    fn delete_ranges(&mut self, cache: &mut RowCache) {
+        if self.deleted.is_empty() {
+            return;
+        }
+        let deleted = std::mem::take(&mut self.deleted);
+        let ranges = deleted.iter().map(|(start, end)| &start[..]..&end[..]);
+        for slot in cache.find_ranges(ranges.collect()) {
+            self.cancel(cache, slot);
+            cache.remove(slot);
+        }
     }
 
     fn put(&mut self, cache: &mut RowCache, key: &[u8], value: &[u8]) -> bool {

@@ -1,6 +1,7 @@
 //! A row cache with CLOCK eviction, which never evicts a dirty row.
 
 use std::hash::BuildHasher;
+use std::ops::Range;
 
 use foldhash::quality::RandomState;
 use hashbrown::HashTable;
@@ -63,9 +64,18 @@ impl RowCache {
         self.index.find(widen(hash), is_match).map(|it| it.1)
     }
 
-    /// The slots of the keys in `start..end`. Reads all rows.
-    pub fn find_range(&self, start: &[u8], end: &[u8]) -> Vec<Slot> {
-        let is_in_range = |slot: &Slot| (start..end).contains(&self.row(*slot).0);
+    /// The slots of the keys in any of these ranges. Reads all rows once.
+    pub fn find_ranges(&self, mut ranges: Vec<Range<&[u8]>>) -> Vec<Slot> {
+        ranges.sort_unstable_by_key(|range| range.start);
+        // Of the ranges that start up to a key, the last one must reach the furthest.
+        ranges.dedup_by(|next, previous| next.end <= previous.end);
+        let is_in_range = |slot: &Slot| {
+            let (key, _) = self.row(*slot);
+            let started = ranges.partition_point(|range| range.start <= key);
+            ranges[..started]
+                .last()
+                .is_some_and(|range| key < range.end)
+        };
         self.slab.slots().filter(is_in_range).collect()
     }
 

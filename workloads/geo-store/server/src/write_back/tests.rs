@@ -130,6 +130,28 @@ fn a_power_loss_keeps_whole_batches_and_all_flushed_ones() {
 }
 
 #[test]
+fn consecutive_range_deletions_may_overlap_or_be_empty() {
+    for seed in 0..100 {
+        let mut rng = Rng::with_seed(seed);
+        let (disk, store) = with_dirty_row();
+        for key in (0..16).chain(0..16) {
+            store.write_deferred(put(vec![key], "v")).unwrap();
+        }
+        let range = |_| BatchWrite::DeleteRange(draw_key(&mut rng), draw_key(&mut rng));
+        let writes = (0..5).map(range).collect();
+        store.write_deferred(Batch { writes }).unwrap();
+        let recovered = WriteBackStore::open(disk.clone(), LIMITS).unwrap();
+        for key in 0..16 {
+            let stored = disk.get(&[key]).unwrap();
+            assert_eq!(store.get(&[key]).unwrap(), stored, "{seed}");
+            assert_eq!(recovered.get(&[key]).unwrap(), stored, "{seed}");
+            let is_dirty = store.state().unwrap().cache.dirty_value(&[key]).is_some();
+            assert_eq!(is_dirty, stored.is_some(), "{seed}");
+        }
+    }
+}
+
+#[test]
 fn the_ring_wraps_around() {
     let (disk, store) = with_dirty_row();
     for number in 0..POSITIONS + 10 {
