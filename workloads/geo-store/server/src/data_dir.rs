@@ -29,10 +29,7 @@ const TUNING: &str = concat!(
     // Level 0 is short-lived, and much of it is the redo log.
     "compression_per_level=kNoCompression:kLZ4Compression;",
     // Fewer index and filter partitions, which a read finds with fewer cache misses.
-    "block_based_table_factory={metadata_block_size=16384;",
-    // A point read copies, checks and decompresses a whole block. Delta encoding makes up for the
-    // additional index entries.
-    "block_size=2048;index_block_restart_interval=4}",
+    "block_based_table_factory={metadata_block_size=16384}",
 );
 /// The table files that RocksDB keeps open.
 pub const MAX_OPEN_TABLES: usize = 256;
