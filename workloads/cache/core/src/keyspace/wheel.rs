@@ -123,7 +123,7 @@ impl TimingWheel {
                 self.insert(pages, addr, at, self.tick << TICK);
             }
         }
-        true
+        *steps > 0
     }
 }
 
@@ -143,6 +143,21 @@ mod tests {
         let addr = pages.allocate(layout.size(), usize::MAX).unwrap();
         layout.write(pages.chunk_mut(addr), b"k");
         addr
+    }
+
+    #[test]
+    fn a_cascade_may_use_the_last_step() {
+        let mut pages = Pages::new();
+        let mut wheel = TimingWheel::new();
+        let addr = entry(&mut pages, 10_000);
+        wheel.insert(&mut pages, addr, 10_000, 0);
+        let mut expired = Vec::new();
+        while !wheel.is_done(20_000) {
+            let mut steps = 1;
+            expired.extend(wheel.pop(&mut pages, 20_000, &mut steps));
+            assert!(steps <= 1);
+        }
+        assert!(expired == [addr]);
     }
 
     #[test]
