@@ -1,6 +1,8 @@
 //! The command line options that all subcommands share.
 
+use std::num::NonZero;
 use std::path::PathBuf;
+use std::time::{Duration, Instant};
 
 use rustix::time::{ClockId, clock_gettime};
 
@@ -15,9 +17,9 @@ pub struct Arguments {
     /// First seed to run.
     #[arg(long, default_value_t = 0)]
     first: u64,
-    /// Start no further seeds after this many seconds.
-    #[arg(long)]
-    pub(super) seconds: Option<u64>,
+    /// Start no further seeds after this many seconds; with --plant, for each bug.
+    #[arg(long, value_parser = clap::value_parser!(u64).range(1..))]
+    seconds: Option<u64>,
     /// Start no further seeds after this much CPU time of all threads; with --plant, for each bug.
     #[arg(long, value_name = "N", conflicts_with = "seed", value_parser = clap::value_parser!(u32).range(1..))]
     pub(super) cpu_seconds: Option<u32>,
@@ -25,11 +27,12 @@ pub struct Arguments {
     #[arg(long, conflicts_with_all = ["seeds", "first"])]
     pub(super) seed: Option<u64>,
     /// Print every event (with --seed).
-    #[arg(long, requires = "seed")]
+    // clap waives a requirement that conflicts with another given option.
+    #[arg(long, requires = "seed", conflicts_with_all = ["seeds", "first", "cpu_seconds"])]
     pub(super) trace: bool,
-    /// Number of threads; all cores by default.
+    /// Maximum number of threads; all cores by default.
     #[arg(long)]
-    pub(super) threads: Option<usize>,
+    pub(super) threads: Option<NonZero<usize>>,
     /// Plant a known bug and search for it: its name, `all`, or `recorded` for those in the --recorded file (needs a build with
     /// --features planted-bugs).
     #[arg(long)]
@@ -48,16 +51,20 @@ pub struct Arguments {
 }
 
 impl Arguments {
-    /// The consecutive seeds to run. The budget of CPU time begins with this call.
+    /// The consecutive seeds to run. The time budgets begin with this call.
     pub(super) fn seeds(&self) -> impl Iterator<Item = u64> + Send + use<> {
         let (default_count, deadline) = match self.cpu_seconds {
             Some(budget) => (u64::MAX, used_cpu_seconds() + f64::from(budget)),
             None => (DEFAULT_SEEDS, f64::INFINITY),
         };
-        let end = self
-            .first
-            .saturating_add(self.seeds.unwrap_or(default_count));
-        (self.first..end).take_while(move |_| used_cpu_seconds() < deadline)
+        let (first, count) = match self.seed {
+            Some(seed) => (seed, 1),
+            None => (self.first, self.seeds.unwrap_or(default_count)),
+        };
+        let started = Instant::now();
+        let timeout = self.seconds.map_or(Duration::MAX, Duration::from_secs);
+        (first..=first.saturating_add(count - 1))
+            .take_while(move |_| used_cpu_seconds() < deadline && started.elapsed() < timeout)
     }
 }
 
@@ -65,4 +72,37 @@ impl Arguments {
 pub(super) fn used_cpu_seconds() -> f64 {
     let time = clock_gettime(ClockId::ProcessCPUTime);
     time.tv_sec as f64 + time.tv_nsec as f64 / 1e9
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::{Args, Command, FromArgMatches};
+
+    use super::Arguments;
+
+    fn parse(line: &str) -> Result<Arguments, clap::Error> {
+        let command = Arguments::augment_args(Command::new("sim").no_binary_name(true));
+        Arguments::from_arg_matches(&command.try_get_matches_from(line.split(' '))?)
+    }
+
+    #[test]
+    fn options_without_an_effect_are_refused() {
+        for line in [
+            "--seconds 0",
+            "--threads 0",
+            "--trace",
+            "--trace --cpu-seconds 1",
+            "--trace --seeds 2",
+            "--trace --first 2",
+        ] {
+            assert!(parse(line).is_err(), "{line}");
+        }
+    }
+
+    #[test]
+    fn options_select_the_seeds() {
+        let seeds = |line| Vec::from_iter(parse(line).unwrap().seeds());
+        assert_eq!(seeds("--plant all --seed 7 --trace"), [7]);
+        assert_eq!(seeds("--first 3 --seeds 2"), [3, 4]);
+    }
 }

@@ -23,7 +23,8 @@ const MIN_SEEDS_FOR_COVERAGE: u64 = 1000;
 pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
     let threads = arguments
         .threads
-        .unwrap_or_else(|| available_parallelism().map_or(1, NonZero::get));
+        .or_else(|| available_parallelism().ok())
+        .map_or(1, NonZero::get);
     if let Some(name) = &arguments.plant {
         return find_planted_bug::<S>(arguments, name, threads);
     }
@@ -44,8 +45,7 @@ pub fn run<S: Simulation>(arguments: &Arguments) -> Result<()> {
             eprintln!("{done} seeds so far");
         }
     };
-    let longest = arguments.seconds.map_or(Duration::MAX, Duration::from_secs);
-    let report = run_seeds::<S>(arguments.seeds(), threads, longest, &report_progress)
+    let report = run_seeds::<S>(arguments.seeds(), threads, Duration::MAX, &report_progress)
         .or_else(report_failure::<S, _>)?;
     let (length, longest) = (report.length, report.longest);
     println!("{report}; {length} {}, {longest} in the longest", S::UNIT);

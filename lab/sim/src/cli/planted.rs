@@ -33,31 +33,26 @@ pub fn find_planted_bug<S: Simulation>(
     if bugs.is_empty() {
         bail!("unknown bug {name}; the choices are: all, {known:?}");
     }
-    if let (Some(seed), [bug]) = (arguments.seed, bugs.as_slice()) {
-        match run_with_bug::<S>(bug, seed, arguments.trace) {
-            Err(failure) => println!("{bug:?}: {}", failure.what),
-            Ok(()) => println!("{bug:?}: not found"),
-        }
-        return Ok(());
-    }
     let order: Vec<&str> = known.iter().map(|bug| bug.name.as_str()).collect();
     let (mut missed, mut stale) = (Vec::new(), Vec::new());
     for bug in bugs {
         let name = bug.name.as_str();
+        let run = |seed| bug.with(|| run_seed::<S>(seed, arguments.trace)).map(drop);
         if let Some(seed) = recorded.seed(name)
             && arguments.record.is_none()
+            && arguments.seed.is_none_or(|only| only == seed)
         {
-            if let Err(Failure { seed, what }) = run_with_bug::<S>(bug, seed, false) {
+            if let Err(Failure { seed, what }) = run(seed) {
                 println!("found {name:<34} by seed {seed}, as recorded: {what}");
+                print_replay_command::<S>(name, seed);
                 continue;
             }
             stale.push(name);
         }
-        match for_each_seed(arguments.seeds(), threads, &|seed| {
-            run_with_bug::<S>(bug, seed, false)
-        }) {
+        match for_each_seed(arguments.seeds(), threads, &run) {
             (Some(Failure { seed, what }), tried) => {
                 println!("found {name:<34} in {tried:>5} seeds, by seed {seed}: {what}");
+                print_replay_command::<S>(name, seed);
                 recorded.set(name, seed);
                 if let Some(file) = &arguments.record {
                     recorded.write(file, &order)?;
@@ -88,9 +83,9 @@ pub fn find_planted_bug<S: Simulation>(
     }
 }
 
-/// Runs a seed with the bug in place.
-fn run_with_bug<S: Simulation>(bug: &Bug, seed: u64, trace: bool) -> Result<(), Failure> {
-    bug.with(|| run_seed::<S>(seed, trace)).map(drop)
+fn print_replay_command<S: Simulation>(bug: &str, seed: u64) {
+    let name = S::NAME;
+    println!("  reproduce with: quorate-sim {name} --plant {bug} --seed {seed} --trace");
 }
 
 fn how_to_record<S: Simulation>(file: &Path) -> String {
