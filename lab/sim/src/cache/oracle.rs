@@ -7,6 +7,7 @@ use quorate_cache_core::cluster::Command;
 
 use super::op::{Kind, Op};
 use super::store::{JITTER_PERCENT, KEYS, Value, WALL_SKEW, expires};
+use crate::harness::START_OF_RUN;
 use crate::queue::{Time, ms};
 
 /// The truth about one epoch of one shard.
@@ -85,11 +86,12 @@ impl Oracle {
         value.write >= write || value == Value::default() && self.removed[usize::from(key)] >= write
     }
 
-    /// Whether a copy equals the original, or is rightly missing.
+    /// Whether a copy has the value and the expiry of the original, or is rightly missing.
     pub fn is_copy(&self, key: u8, copy: Value, original: Value, now: Time) -> bool {
+        let max_clock_ms = START_OF_RUN.as_millis() as u64 + now / 1000 + WALL_SKEW;
         let may_have_expired = |value: Value| {
             let (written, ttl) = self.expiries[value.write as usize - 1];
-            expires(key)
+            value.expires_at.is_some_and(|at| at <= max_clock_ms)
                 && written + ttl * u64::from(100 - JITTER_PERCENT) / 100 <= now + ms(WALL_SKEW + 1)
         };
         match (copy.write, original.write) {

@@ -50,6 +50,8 @@ pub struct Value {
     pub write: u64,
     /// A hash of the whole value and of its companions.
     pub checksum: u64,
+    /// The expiry in Unix time. It is the same on every copy, whatever the clocks show.
+    pub expires_at: Option<Millis>,
 }
 
 /// An engine with its wall clock.
@@ -117,6 +119,7 @@ impl Store {
                 tree_width: 7 + draw_size(&mut rng, 57) as u16,
                 block_bytes: draw_size(&mut rng, 4096) as u16,
             },
+            max_expiry_steps: draw_size(&mut Rng::with_seed(!seed), 1000),
             seed,
             cluster: true,
             is_unsharded: parameters.is_unsharded,
@@ -292,7 +295,16 @@ impl Store {
                 ^ companions.query(&mut data, write)
                 ^ data.engine.count_in_slot(slot_of(number)) as u64;
         }
-        Some(Value { write, checksum })
+        let expiry = self.run(&["PEXPIRETIME", name_of(number)], now)?;
+        let expiry: i64 = String::from_utf8_lossy(&expiry[1..])
+            .trim_end()
+            .parse()
+            .expect("PEXPIRETIME returns an integer");
+        Some(Value {
+            write,
+            checksum,
+            expires_at: Millis::try_from(expiry).ok(),
+        })
     }
 
     /// Reads a key, whether or not its slot is served.

@@ -8,7 +8,7 @@ use crate::queue::Time;
 
 const MILLION: u64 = 1_000_000;
 /// The true wall-clock time at which a run begins, since the Unix epoch.
-const START_OF_RUN: Duration = Duration::from_secs(20_000 * 86_400);
+pub const START_OF_RUN: Duration = Duration::from_secs(20_000 * 86_400);
 /// The largest first reading of a monotonic clock: one day.
 const MAX_ORIGIN: Time = 86_400 * MILLION;
 

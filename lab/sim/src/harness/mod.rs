@@ -51,6 +51,7 @@ mod world;
 pub(crate) use quorate_multi_raft_core::metadata::GROUP;
 
 pub(crate) use aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
+pub(crate) use clock::START_OF_RUN;
 pub(crate) use group::config::GroupConfig;
 pub(crate) use group::controller::MetadataKind;
 pub(crate) use group::event::GroupEvent;

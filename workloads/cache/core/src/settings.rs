@@ -42,6 +42,8 @@ pub struct Settings {
     pub piece_bytes: usize,
     /// At most the default sizes.
     pub node_sizes: NodeSizes,
+    /// The maximum expiry work per tick, so that requests are not delayed. Not zero.
+    pub max_expiry_steps: usize,
     /// Times scripts. The default stands still.
     pub stopwatch: Stopwatch,
 }
@@ -70,6 +72,7 @@ impl Default for Settings {
             max_collection_bytes: None,
             piece_bytes: 64 << 10,
             node_sizes: NodeSizes::default(),
+            max_expiry_steps: 1000,
             stopwatch: Duration::default,
         }
     }

@@ -79,8 +79,6 @@ pub use snapshot::Snapshot;
 /// The tick intervals without and with keys that have an expiry.
 const IDLE_TICK_INTERVAL: Millis = 500;
 const EXPIRY_TICK_INTERVAL: Millis = 100;
-/// The maximum expiry work per tick, so that requests are not delayed.
-const MAX_EXPIRY_STEPS: usize = 1000;
 /// More than a batch of constant-time reads takes.
 const QUICK_MICROS: u64 = 100;
 
@@ -116,6 +114,7 @@ pub struct Engine {
     stale_reads: HotKeys,
     random: fastrand::Rng,
     jitter_percent: u8,
+    max_expiry_steps: usize,
     services: Services,
     scripting: Scripting,
     origins: Vec<Origin>,
@@ -146,6 +145,7 @@ impl Engine {
             stale_reads: HotKeys::exact(),
             random: fastrand::Rng::with_seed(settings.seed),
             jitter_percent: settings.jitter_percent,
+            max_expiry_steps: settings.max_expiry_steps,
             served: if settings.cluster {
                 Slots::none()
             } else {
@@ -201,10 +201,10 @@ impl Engine {
         let Services {
             tracking, outbox, ..
         } = &mut self.services;
-        let is_tracking_done = tracking.invalidate_due(now, MAX_EXPIRY_STEPS, outbox);
+        let is_tracking_done = tracking.invalidate_due(now, self.max_expiry_steps, outbox);
         self.keyspace
             .set_engine_bytes(self.scripting.bytes() + self.services.tracking.bytes());
-        let is_done = self.keyspace.expire_due(MAX_EXPIRY_STEPS);
+        let is_done = self.keyspace.expire_due(self.max_expiry_steps);
         self.keyspace.journal.end_frame();
         let has_freed = self.keyspace.free_garbage_step();
         match is_done && is_tracking_done && !has_freed {
