@@ -38,6 +38,8 @@ pub struct Parameters {
     pub full_disks: bool,
     /// The capacity of each member's counter table.
     pub max_counters: usize,
+    /// The entries that one sweep of the table visits.
+    pub sweep_batch: usize,
     /// The number of distinct values of each descriptor key.
     pub tenants: u32,
     pub users: u32,
@@ -120,6 +122,7 @@ impl Parameters {
             latency: if is_slow { ms(rng.u64(5..30)) } else { 0 },
             full_disks: mix.enables(rng),
             max_counters: if is_small { rng.usize(1..12) } else { 10_000 },
+            sweep_batch: draw_size(&mut Rng::with_seed(!rng.get_seed()), 4096),
             tenants: if shape.is_large && !is_small {
                 300
             } else if is_small || has_churn {

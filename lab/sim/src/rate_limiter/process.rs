@@ -90,6 +90,7 @@ impl Process {
         clock: Duration,
     ) -> Self {
         let mut counters = Counters::new(parameters.max_counters);
+        counters.set_sweep_batch(parameters.sweep_batch);
         let restored = checkpoint
             .read(|taken_at, chunk| counters.restore(chunk, taken_at, wall.as_micros() as Micros));
         Self {

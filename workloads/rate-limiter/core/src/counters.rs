@@ -40,7 +40,7 @@ const PROBES_WITH_SPACE: usize = 2;
 /// Entries probed for an expired one when the table is full.
 const PROBES_WHEN_FULL: usize = 64;
 /// Entries visited per sweep.
-const SWEEP_BATCH: usize = 4096;
+const DEFAULT_SWEEP_BATCH: usize = 4096;
 
 /// One counter. It occupies one CPU cache line.
 #[derive(Debug)]
@@ -68,6 +68,7 @@ pub struct Counters {
     capacity: usize,
     /// The next entry to probe for expiry.
     clock_hand: usize,
+    sweep_batch: usize,
     sliding_log_capacity: SlidingLogCapacity,
     leases: Leases,
     reservations: Reservations,
@@ -89,6 +90,7 @@ impl Counters {
             index: vec![HashTable::new(); 1 << u8::BITS],
             capacity,
             clock_hand: 0,
+            sweep_batch: DEFAULT_SWEEP_BATCH,
             sliding_log_capacity: SlidingLogCapacity::new(capacity),
             leases: Leases::default(),
             reservations: Reservations::default(),
@@ -96,6 +98,11 @@ impl Counters {
             overflow: Overflow::default(),
             now: 0,
         }
+    }
+
+    /// Sets the number of entries that [`Self::sweep`] visits.
+    pub fn set_sweep_batch(&mut self, entries: usize) {
+        self.sweep_batch = entries;
     }
 
     /// The number of entries, including expired ones that have not been reused.
@@ -174,7 +181,7 @@ impl Counters {
     /// Frees the memory of expired sliding logs, one batch per call. Call it periodically.
     pub fn sweep(&mut self, now: Micros) {
         self.advance(now);
-        for _ in 0..SWEEP_BATCH.min(self.entries.len()) {
+        for _ in 0..self.sweep_batch.min(self.entries.len()) {
             if self.sliding_log_capacity.is_empty() {
                 return;
             }
