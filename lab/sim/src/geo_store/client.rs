@@ -253,7 +253,15 @@ impl World {
         self.counters.add_if("quorum overwrites", reads_first);
         let end = self.kind.next_number();
         let has_losses = self.kind.updates[self.kind.dots_of[index].0].has_losses
-            || self.kind.has_moved(index) && self.kind.may_have_lost_moved_updates();
+            || self.kind.has_moved(index) && self.kind.may_have_lost_updates(&request.command);
+        let mut stable_tags = pending.stable_tags.clone();
+        // An outdated member may have started since the request was sent.
+        if !self.kind.updates[self.kind.dots_of[index].0]
+            .missed
+            .is_empty()
+        {
+            stable_tags = &stable_tags & &self.stable_tags(index);
+        }
         let operation = &mut self.kind.history[index];
         let key = &mut self.kind.keys[operation.key as usize];
         operation.outcome = history::Outcome::Ok(end);
@@ -274,14 +282,12 @@ impl World {
         let (partition, dots) = &mut self.kind.dots_of[index];
         dots.end = self.kind.updates[*partition].dots.len();
         if let Some(read) = &operation.read
-            && !pending.stable_tags.is_empty()
+            && !stable_tags.is_empty()
             && !has_losses
-            && !self.kind.has_old_disk
         {
             assert!(
-                read.is_superset(&pending.stable_tags),
-                "first copy: operation {index} reads {read:?}, but every replica had {:?}",
-                pending.stable_tags
+                read.is_superset(&stable_tags),
+                "first copy: operation {index} reads {read:?}, but every replica had {stable_tags:?}"
             );
             self.counters.add("reads checked against stable updates");
         }

@@ -4,11 +4,39 @@
 //! - A replica that starts on an empty or old disk, or that gains a partition, gives no session guarantees for it if it can reach
 //!   no other replica. That lasts until it has caught up.
 
-use quorate_geo_store_core::causal::{Dot, Partition};
+use quorate_geo_store_core::causal::{Dot, Partition, VersionVector, is_running};
 
-use super::state::{GeoStore, World};
+use super::state::{GeoStore, Process, World};
 
 impl GeoStore {
+    /// Exempts from the first copy check the updates between two versions that an outdated member
+    /// lacks. They stay exempt after it has caught up, because another replica may have copied it.
+    pub(super) fn record_missed(
+        &mut self,
+        at: usize,
+        process: Option<&Process>,
+        partition: usize,
+        from: &VersionVector,
+        to: &VersionVector,
+    ) {
+        let machine = &self.machines[at];
+        if !machine.may_be_outdated {
+            return;
+        }
+        let own = &machine.disk.versions[partition];
+        let status = process.map(|it| it.node.partition_status(partition as Partition));
+        let may_serve = !own.is_empty() || status.is_some_and(|it| it.is_owned || it.is_recovered);
+        let may_serve_from_source = self.migration.has_started && !machine.disk.is_migrated;
+        if may_serve || may_serve_from_source {
+            for Dot { actor, seq } in to.dots() {
+                let lacking = own.get(actor).max(from.get(actor)) + 1..=seq;
+                self.updates[partition]
+                    .missed
+                    .extend(lacking.map(|seq| Dot { actor, seq }));
+            }
+        }
+    }
+
     /// A key is deleted once the listed replicas confirm that they have no renewal. That misses one
     /// which a restored disk has forgotten, or which an unlisted region has.
     pub(super) fn exempt_expiries(&mut self) {
@@ -106,6 +134,7 @@ impl World {
 
         let on_disk = &mut self.kind.machines[at].disk.versions;
         for (partition, (updates, old)) in (0..).zip(self.kind.updates.iter_mut().zip(on_disk)) {
+            let is_owned = process.node.partition_status(partition).is_owned;
             let version = process.node.replica().version(partition);
             if version == old {
                 continue;
@@ -119,6 +148,9 @@ impl World {
                 for dot in new.map(|seq| Dot { actor, seq }) {
                     updates.dots.push(dot);
                     updates.contexts.insert(dot, version.clone());
+                    if is_owned && is_running(actor, &[process.actor]) {
+                        updates.authors.insert(dot, at);
+                    }
                 }
             }
             updates.all.join(version);
@@ -135,6 +167,7 @@ impl World {
     ///
     /// A member may hand off to a disk whose loss it has not heard of yet, so this also runs after each handoff.
     pub(super) fn record_losses(&mut self) {
+        self.record_losses_before_move();
         let kind = &mut self.kind;
         for (partition, updates) in kind.updates.iter_mut().enumerate() {
             let disks = kind

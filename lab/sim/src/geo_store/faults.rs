@@ -105,7 +105,7 @@ impl World {
         {
             Some(backup) => {
                 self.counters.add("old disks restored");
-                self.kind.has_old_disk = true;
+                machine.may_be_outdated = true;
                 let disk = backup.backup();
                 self.kind.exempt_expiries();
                 self.replace_disk(at, disk);
@@ -125,14 +125,17 @@ impl World {
             format!("n-{at} gets a disk with {:?}", disk.versions)
         });
         let old = std::mem::replace(&mut self.kind.machines[at].disk, disk);
-        for (updates, version) in self.kind.updates.iter_mut().zip(&old.versions) {
-            updates.on_lost_disks.join(version);
+        for (partition, updates) in self.kind.updates.iter_mut().enumerate() {
+            updates.on_lost_disks.join(&old.versions[partition]);
+            if !old.has_moved(partition) {
+                updates.on_lost_unmoved_disks.join(&old.versions[partition]);
+            }
+            updates.mark_unconfirmed(at..at + 1);
         }
         let region = self.kind.parameters.region_of(at);
         self.kind.regions[region].quorum_id = self.kind.next_number();
         self.kind.has_replaced_disk = true;
         self.record_losses();
-        self.kind.note_lost_disk();
         self.kind.exempt_retries(true);
         self.restart_later(at);
     }

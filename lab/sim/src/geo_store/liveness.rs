@@ -185,7 +185,7 @@ impl World {
                 steps: Vec::new(),
             };
             let partition = self.kind.final_partition(&command);
-            if self.kind.updates[partition].has_losses || self.kind.may_have_lost_moved_updates() {
+            if self.kind.may_have_lost_updates(&command) {
                 continue;
             }
             // The partition may be empty if the key was pruned before it could move there.
@@ -231,6 +231,7 @@ impl World {
             }
             values.push(item);
         }
+        self.record_losses_before_move();
         self.kind.exempt_moved_operations();
         let checker = Checker::new(&self.kind.history);
         let mut keys = (0..).zip(self.kind.keys.iter_mut().zip(values));

@@ -1,7 +1,8 @@
 //! What outlives a member's process: its disk, backups of that disk, its wall clock and its topology file.
 
 use bytes::Bytes;
-use quorate_geo_store_core::causal::VersionVector;
+use quorate_geo_store_core::causal::{Partition, VersionVector};
+use quorate_geo_store_core::node::PartitionSet;
 use quorate_store::{Batch, BatchWrite, MapStore, Read, StateStore};
 
 /// A member's volume.
@@ -11,6 +12,8 @@ pub struct Disk {
     pub versions: Vec<VersionVector>,
     /// Whether its member has seen the migration to hash tags complete.
     pub is_migrated: bool,
+    /// The sources whose tagged keys it has moved.
+    pub moved: PartitionSet,
 }
 
 impl Disk {
@@ -20,7 +23,12 @@ impl Disk {
             store: MapStore::default(),
             versions: vec![VersionVector::default(); partitions],
             is_migrated: false,
+            moved: PartitionSet::default(),
         }
+    }
+
+    pub fn has_moved(&self, source: usize) -> bool {
+        !(self.moved & PartitionSet::from_iter([source as Partition])).is_empty()
     }
 
     /// Writes and fsyncs a batch.
@@ -43,6 +51,7 @@ impl Disk {
             store: MapStore::default(),
             versions: self.versions.clone(),
             is_migrated: self.is_migrated,
+            moved: self.moved,
         };
         backup.commit(batch);
         backup
@@ -61,6 +70,8 @@ pub enum CrashPoint {
 pub struct Machine {
     pub disk: Disk,
     pub backups: Vec<Disk>,
+    /// Whether its disk has been restored, or its region has left.
+    pub may_be_outdated: bool,
     pub is_disk_full: bool,
     /// The error of the wall clock.
     pub clock_offset_ms: i64,
@@ -76,6 +87,7 @@ impl Machine {
         Machine {
             disk: Disk::new(partitions),
             backups: Vec::new(),
+            may_be_outdated: false,
             is_disk_full: false,
             clock_offset_ms: 0,
             revision: 0,

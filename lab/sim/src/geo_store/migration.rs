@@ -32,7 +32,7 @@ impl GeoStore {
         let is_old =
             |disk: &Disk| !disk.is_migrated && disk.versions.iter().any(|it| !it.is_empty());
         self.machines.iter().any(|machine| {
-            machine.backups.iter().any(is_old) || self.has_old_disk && is_old(&machine.disk)
+            machine.backups.iter().any(is_old) || machine.may_be_outdated && is_old(&machine.disk)
         })
     }
 
@@ -41,27 +41,73 @@ impl GeoStore {
         self.migration.has_started && self.migration.early.binary_search(&index).is_ok()
     }
 
-    pub(super) fn note_lost_disk(&mut self) {
-        let migration = &mut self.migration;
-        migration.has_lost_disk |= migration.has_started && !migration.is_complete;
-    }
-
-    /// Whether updates may have been lost under another dot than the one that they were made with.
-    pub(super) fn may_have_lost_moved_updates(&self) -> bool {
-        let has_losses = self.updates.iter().any(|it| it.has_losses);
-        self.migration.has_lost_disk || self.migration.has_started && has_losses
-    }
-
-    pub(super) fn exempt_moved_operations(&mut self) {
-        if self.may_have_lost_moved_updates() {
-            for &index in &self.migration.early {
-                self.history[index].may_be_lost = true;
+    /// Notes the sources that an fsync has moved. Runs before the disk's versions are updated.
+    pub(super) fn record_moves(&mut self, at: usize, moved: PartitionSet) {
+        let disk = &mut self.machines[at].disk;
+        if disk.moved == moved {
+            return;
+        }
+        let unmoved: Vec<_> = (0..self.updates.len())
+            .filter(|it| !disk.has_moved(*it))
+            .collect();
+        disk.moved = moved;
+        for source in unmoved {
+            let updates = &mut self.updates[source];
+            // An outdated disk leaves out the stable updates.
+            if disk.has_moved(source) && disk.versions[source].dominates(&updates.stable) {
+                updates.moved.join(&disk.versions[source]);
             }
+        }
+    }
+
+    /// Whether a partition in which a command's key has been has lost updates.
+    pub(super) fn may_have_lost_updates(&self, command: &Command) -> bool {
+        let source = usize::from(
+            self.parameters
+                .layout
+                .locate(command, PartitionSet::default())
+                .0,
+        );
+        let destination = self.final_partition(command);
+        self.updates[source].has_losses
+            || self.updates[destination].has_losses
+            || source != destination && !self.updates[source].lost_before_move.is_empty()
+    }
+
+    /// Exempts the operations that may have been lost on the way to their key's destination.
+    pub(super) fn exempt_moved_operations(&mut self) {
+        for &index in &self.migration.early {
+            let operation = &mut self.history[index];
+            let (source, dots) = &self.dots_of[index];
+            let name = &self.keys[operation.key as usize].name;
+            let destination = usize::from(self.parameters.layout.partition_of(name));
+            let lost = &self.updates[*source].lost_before_move;
+            // The move renames updates, so a loss in the destination may be of any operation.
+            operation.may_be_lost |=
+                self.updates[destination].has_losses || lost.iter().any(|it| dots.contains(it));
         }
     }
 }
 
 impl World {
+    /// Notes the updates of lost disks that no member has moved or can still move. The version of a
+    /// moved source may cover them, but says nothing about its tagged keys.
+    pub(super) fn record_losses_before_move(&mut self) {
+        for (source, updates) in self.kind.updates.iter_mut().enumerate() {
+            let mut kept = updates.moved.clone();
+            for (machine, node) in self.kind.machines.iter().zip(&self.nodes) {
+                if node.is_wanted && !machine.disk.has_moved(source) {
+                    kept.join(&machine.disk.versions[source]);
+                }
+            }
+            for (position, &dot) in updates.dots.iter().enumerate() {
+                if updates.on_lost_unmoved_disks.covers(dot) && !kept.covers(dot) {
+                    updates.lost_before_move.insert(position);
+                }
+            }
+        }
+    }
+
     /// Runs before each tick of a process.
     pub(super) fn step_migration(&mut self, at: usize) {
         let is_due = (self.kind.parameters.migrates_at).is_some_and(|time| self.now() >= time);

@@ -70,6 +70,9 @@ impl World {
                 && self.kind.parameters.nodes_of(region).all(has_handed_off)
             {
                 self.kind.regions[region].is_settled = true;
+                for updates in &mut self.kind.updates {
+                    updates.mark_unconfirmed(self.kind.parameters.nodes_of(region));
+                }
             }
         }
         let delay = self.rng.u64(..ms(200));
@@ -184,7 +187,9 @@ impl World {
         let mut rings = self.kind.revisions[revision - 1].clone();
         rings[region] = ring;
         if ring.is_none_or(|it| it.members == 0) {
-            self.kind.has_old_disk = true;
+            for at in self.kind.parameters.nodes_of(region) {
+                self.kind.machines[at].may_be_outdated = true;
+            }
             self.kind.exempt_expiries();
         }
         self.kind.exempt_retries(false);

@@ -79,8 +79,7 @@ impl World {
     /// gets them with its first copy, so a read at any level must see them.
     pub(super) fn stable_tags(&self, index: usize) -> Tags {
         let (kind, key) = (&self.kind, self.kind.history[index].key);
-        // A member that returns with an old disk serves from it.
-        if kind.has_old_disk || !kind.keys[key as usize].only_grows() {
+        if !kind.keys[key as usize].only_grows() {
             return Tags::new();
         }
         let updates = &kind.updates[kind.dots_of[index].0];
@@ -93,7 +92,7 @@ impl World {
             .filter(|(_, (_, dots))| {
                 updates.dots[dots.clone()]
                     .iter()
-                    .all(|dot| updates.stable.covers(*dot))
+                    .all(|dot| updates.stable.covers(*dot) && !updates.missed.contains(dot))
             })
             .filter_map(|(it, _)| match it.update {
                 Some(Update::Add(_, tag)) if !it.may_be_lost => Some(tag),

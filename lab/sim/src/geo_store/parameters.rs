@@ -29,6 +29,7 @@ pub struct Parameters {
     pub max_hint_age: Duration,
     pub batch_bytes: usize,
     pub min_tombstone_run: usize,
+    pub chunk_rows: usize,
     pub maintenance_rows: usize,
     /// The delay of every link, in a seed where nothing fails.
     pub slowness: Time,
@@ -103,6 +104,7 @@ impl Parameters {
             max_hint_age: Duration::from_millis(200 << rng.u32(0..7)),
             batch_bytes: 16 << 10,
             min_tombstone_run: draw_size(rng, 4),
+            chunk_rows: draw_size(&mut Rng::with_seed(!rng.get_seed()), 1024),
             maintenance_rows: 16 << 10,
             has_redis: rng.u8(..4) == 0,
             favours_expiry: false,
@@ -226,6 +228,7 @@ impl Parameters {
                 max_clock_offset_ms: 60_000,
                 idempotency_window_ms: 86_400_000,
                 min_tombstone_run: self.min_tombstone_run,
+                chunk_rows: self.chunk_rows,
             },
             request_timeout: self.request_timeout,
             session_timeout: self.session_timeout,

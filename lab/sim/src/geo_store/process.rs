@@ -1,6 +1,7 @@
 //! Drives a node as the server does: it groups inputs, fsyncs their batch, and then carries out their effects.
 
 use bytes::Bytes;
+use quorate_geo_store_core::causal::VersionVector;
 use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
 use quorate_store::Batch;
 
@@ -66,7 +67,8 @@ impl World {
 
     pub(super) fn new_process(&mut self, at: usize) -> Process {
         let (machine, now) = (&self.kind.machines[at], self.now_on(at));
-        let config = self.kind.parameters.node_config(at, self.rng.u64(..));
+        let actor = self.rng.u64(..);
+        let config = self.kind.parameters.node_config(at, actor);
         let topology = self.kind.topology(at, machine.revision);
         let opened =
             Node::open(machine.disk.store.clone(), config, &topology, now).and_then(|mut node| {
@@ -81,13 +83,25 @@ impl World {
                 node.step(Input::DiskFull(machine.is_disk_full), now)?;
                 Ok(node)
             });
-        Process {
+        let process = Process {
+            actor,
             node: opened.unwrap_or_else(|error| panic!("recovery: n-{at} does not start: {error}")),
             revision: machine.revision,
             is_commit_scheduled: false,
             repair_bytes: 0,
             recovered_alone: Default::default(),
+        };
+        for partition in 0..self.kind.updates.len() {
+            let all = self.kind.updates[partition].all.clone();
+            self.kind.record_missed(
+                at,
+                Some(&process),
+                partition,
+                &VersionVector::default(),
+                &all,
+            );
         }
+        process
     }
 
     pub(super) fn tick(&mut self, at: usize) {
@@ -195,6 +209,7 @@ impl World {
         // A move takes a key with a hash tag out of its version vector, and renames its updates.
         rows.retain(|row| !kind.migration.has_started || !row.contains(&b'{'));
         kind.machines[at].disk.commit(batch);
+        kind.record_moves(at, replica.moved());
         self.record_versions(at);
         for row in &rows {
             self.kind

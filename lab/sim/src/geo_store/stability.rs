@@ -12,6 +12,7 @@ impl World {
             return;
         };
         let kind = &mut self.kind;
+        let mut advances = Vec::new();
         for partition in 0..kind.updates.len() {
             let own = process
                 .node
@@ -21,20 +22,44 @@ impl World {
             let status = process.node.partition_status(partition as Partition);
             if !kind.updates[partition].stable.dominates(status.stable) {
                 kind.check_stable(at, process.revision, partition, &own, status.stable);
+                advances.push((
+                    partition,
+                    kind.updates[partition].stable.clone(),
+                    status.stable.clone(),
+                ));
                 kind.updates[partition].stable.join(status.stable);
             }
-            // A new or restored replica writes without having confirmed the stable updates.
-            if kind.has_original_replicas() && !kind.migration.has_started {
-                kind.check_frontier(at, partition, &own, status.frontier);
+            for region in 0..kind.regions.len() {
+                if !kind.knows_replicas(at, process.revision, region) {
+                    kind.updates[partition].mark_unconfirmed(kind.parameters.nodes_of(region));
+                }
             }
+            kind.check_frontier(at, partition, &own, status.frontier);
             if own.is_empty() {
                 kind.check_handoff(at, process.revision, partition);
+            }
+        }
+        for (partition, from, to) in advances {
+            for (other, node) in self.nodes.iter().enumerate().filter(|(_, it)| it.is_wanted) {
+                kind.record_missed(other, node.process.as_ref(), partition, &from, &to);
             }
         }
     }
 }
 
 impl GeoStore {
+    /// Whether a member is sure to wait for every node of a region that accepts writes. It knows
+    /// another resource's replicas only from reports, which may be of any earlier ring.
+    fn knows_replicas(&self, at: usize, revision: usize, region: usize) -> bool {
+        let state = &self.regions[region];
+        let known = if self.is_remote(at, region) {
+            0
+        } else {
+            revision
+        };
+        state.is_settled && known >= state.changed_in
+    }
+
     /// How many of a region's nodes other than `at` have ever stored the update.
     fn other_copies(&self, at: usize, region: usize, partition: usize, dot: Dot) -> u32 {
         let stored_by = &self.updates[partition].stored_by;
@@ -89,8 +114,18 @@ impl GeoStore {
                 seq: own.get(last.actor) + 1,
                 ..last
             };
+            let Some(&author) = updates.authors.get(&missing) else {
+                continue;
+            };
+            // A replica no longer reports what it has lost or handed off, and a new or restored one
+            // writes without the updates that were stable before.
+            let unconfirmed = &updates.unconfirmed_by[author];
+            let context = &updates.contexts[&missing];
             assert!(
-                updates.contexts[&missing].dominates(frontier),
+                unconfirmed.covers(missing)
+                    || frontier
+                        .dots()
+                        .all(|dot| context.covers(dot) || unconfirmed.covers(dot)),
                 "stability: n-{at} may prune {frontier:?} of partition {partition} without the concurrent {missing:?}"
             );
         }

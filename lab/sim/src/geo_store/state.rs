@@ -7,7 +7,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_check::geo_store::{Operation, Tags};
 use quorate_geo_store_core::api::Request;
-use quorate_geo_store_core::causal::{Dependencies, Dot, VersionVector};
+use quorate_geo_store_core::causal::{Actor, Dependencies, Dot, VersionVector};
 use quorate_geo_store_core::node::{Input, Node, RequestId};
 use quorate_store::MapStore;
 
@@ -48,8 +48,6 @@ pub struct GeoStore {
     pub(super) entries: Entries,
     /// Whether a disk has been lost or restored.
     pub(super) has_replaced_disk: bool,
-    /// Whether a disk has been restored, or a region has left with its disks.
-    pub(super) has_old_disk: bool,
     /// The highest reading from which a wall clock was stepped. `None` until the first step.
     pub(super) max_stepped_ms: Option<u64>,
     /// The largest size that any replica has had.
@@ -137,7 +135,7 @@ pub struct Pending {
 }
 
 /// The updates of one partition that have reached a disk.
-#[derive(Clone)]
+#[derive(Clone, Default)]
 pub struct Updates {
     /// In order of creation.
     pub dots: Vec<Dot>,
@@ -152,11 +150,35 @@ pub struct Updates {
     pub stored_by: Vec<VersionVector>,
     /// Whether the last copy of one was lost.
     pub has_losses: bool,
+    /// The replica that made each. A former replica's updates and renamed ones are not listed.
+    pub authors: BTreeMap<Dot, usize>,
+    /// For each node, those from before its current disk or ring.
+    pub unconfirmed_by: Vec<VersionVector>,
+    /// Those that a restored or unlisted member may have served the partition without.
+    pub missed: BTreeSet<Dot>,
+    /// Those that a member had when it moved the partition's tagged keys.
+    pub moved: VersionVector,
+    /// Those that were on a disk that was lost before it moved these keys.
+    pub on_lost_unmoved_disks: VersionVector,
+    /// The positions in `dots` of those that no other disk could move instead.
+    pub lost_before_move: BTreeSet<usize>,
+}
+
+impl Updates {
+    /// Notes that the updates so far may become stable without a valid report of these nodes.
+    pub fn mark_unconfirmed(&mut self, nodes: Range<usize>) {
+        for unconfirmed in &mut self.unconfirmed_by[nodes] {
+            unconfirmed.join(&self.all);
+            // A sole replica's updates can be stable before their fsync.
+            unconfirmed.join(&self.stable);
+        }
+    }
 }
 
 /// A member's process.
 pub struct Process {
     pub node: Node<MapStore>,
+    pub actor: Actor,
     /// The revision of the topology that it has loaded.
     pub revision: usize,
     pub is_commit_scheduled: bool,
@@ -199,8 +221,6 @@ pub struct Migration {
     pub is_complete: bool,
     /// The operations on keys that move, if they may have run in the source.
     pub early: Vec<usize>,
-    /// Whether a disk was lost or restored between the two.
-    pub has_lost_disk: bool,
 }
 
 /// The Redis tags of one run.
@@ -228,13 +248,9 @@ impl GeoStore {
             is_settled: true,
         };
         let updates = Updates {
-            contexts: BTreeMap::new(),
-            dots: Vec::new(),
-            all: VersionVector::default(),
-            stable: VersionVector::default(),
-            on_lost_disks: VersionVector::default(),
             stored_by: vec![VersionVector::default(); parameters.nodes()],
-            has_losses: false,
+            unconfirmed_by: vec![VersionVector::default(); parameters.nodes()],
+            ..Updates::default()
         };
         GeoStore {
             machines: (0..parameters.nodes())
@@ -258,7 +274,6 @@ impl GeoStore {
             max_stored_bytes: 0,
             entries: Entries::default(),
             has_replaced_disk: false,
-            has_old_disk: false,
             max_stepped_ms: None,
             corruption: None,
             repair: None,

@@ -38,6 +38,7 @@ const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 3_600_000;
 const BATCH_BYTES: usize = 256 << 10;
 const MAINTENANCE_ROWS: usize = 16 << 10;
 const MIN_TOMBSTONE_RUN: usize = 16;
+const CHUNK_ROWS: usize = 1024;
 
 /// What the state machine needs from its process.
 pub struct Environment {
@@ -201,6 +202,7 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
             max_clock_offset_ms: MAX_CLOCK_OFFSET_MS,
             idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
             min_tombstone_run: MIN_TOMBSTONE_RUN,
+            chunk_rows: CHUNK_ROWS,
         },
         request_timeout: Duration::from_millis(settings.request_timeout_ms),
         session_timeout: Duration::from_millis(settings.session_timeout_ms),

@@ -22,9 +22,6 @@ use crate::api::{Context, Error};
 use crate::causal::{Actor, Dot, Partition, VersionVector};
 use crate::partition_set::PartitionSet;
 
-/// The rows that are decoded at a time.
-const CHUNK_ROWS: usize = 1024;
-
 /// Stands for the move of a source, in a session or a context that has seen the moved keys.
 pub(crate) const MOVE: Dot = Dot {
     actor: Actor::MAX,
@@ -92,7 +89,9 @@ impl<S: Read> Replica<S> {
         let mut next = (self.bytes_to_move(source) > 0).then_some(range.start);
         while let Some(start) = next {
             let records;
-            (records, next) = self.table.records(&start, &range.end, CHUNK_ROWS)?;
+            (records, next) = self
+                .table
+                .records(&start, &range.end, self.config.chunk_rows)?;
             for mut record in records {
                 let Some(bucket) = layout.destination_of_row(&record.key) else {
                     continue;

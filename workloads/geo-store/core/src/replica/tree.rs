@@ -15,8 +15,6 @@ use crate::api::DataType;
 
 /// A write removes other actors' stable markers once a collection has more than this many.
 const MAX_MARKERS: usize = 16;
-/// How many rows a delete holds in decoded form at a time.
-const DELETE_CHUNK_ROWS: usize = 1024;
 
 /// The row that an operation writes, and the maps above it.
 pub struct Target {
@@ -146,13 +144,11 @@ impl<S: Read> Transaction<'_, S> {
             .any(|entry| entry.id.kind.is_marker())
         {
             let end = keys::subtree_end(&record.key);
+            let chunk_rows = self.config.chunk_rows;
             let mut next = Some(Bytes::from([&record.key[..], &[0]].concat()));
             while let Some(start) = next {
                 let descendants;
-                (descendants, next) =
-                    self.reader()
-                        .table
-                        .records(&start, &end, DELETE_CHUNK_ROWS)?;
+                (descendants, next) = self.reader().table.records(&start, &end, chunk_rows)?;
                 for descendant in descendants {
                     self.reader().observed.add(&descendant.row);
                     visit(self, descendant)?;

@@ -43,6 +43,8 @@ pub struct ReplicaConfig {
     pub idempotency_window_ms: u64,
     /// A shorter run of tombstones at a collection's start is scanned every time, and not cached.
     pub min_tombstone_run: usize,
+    /// The rows that a move or a delete holds in decoded form at a time. Not zero.
+    pub chunk_rows: usize,
 }
 
 /// An encoded delta: one update's partition, dot and changed entries.

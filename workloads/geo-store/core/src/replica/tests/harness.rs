@@ -29,6 +29,7 @@ pub fn config(actor: Actor, layout: Layout) -> ReplicaConfig {
         idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
         // Every run is cached, so that the property tests cover the cache.
         min_tombstone_run: 1,
+        chunk_rows: 1024,
     }
 }
 
