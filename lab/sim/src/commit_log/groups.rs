@@ -12,6 +12,7 @@ use super::client::state::TOPIC;
 use super::codec::{encode, read};
 use super::parameters::GroupProtocol;
 use super::state::{CONSUMERS, Event, REBALANCE, World};
+use super::transactions::group_member::GroupMember;
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
@@ -191,6 +192,10 @@ impl World {
                     consumer.classic = ClassicConsumer::draw(&mut self.rng);
                 }
                 self.counters.add("consumer group heartbeats");
+                if response.epoch > 0 {
+                    self.kind.transactions.members.latest =
+                        Some(self.group_member(client, response.epoch));
+                }
             }
             error @ (ErrorCode::UNKNOWN_MEMBER_ID | ErrorCode::FENCED_MEMBER_EPOCH) => {
                 // The protocol tolerates one lost response. No session expires within a run.
@@ -203,6 +208,15 @@ impl World {
                 (consumer.epoch, consumer.owned) = (0, Vec::new());
             }
             _ => {}
+        }
+    }
+
+    fn group_member(&self, client: usize, generation: i32) -> GroupMember {
+        GroupMember {
+            group: GROUP,
+            id: format!("{client}-{}", self.kind.consumers[client].restarts),
+            instance: None,
+            generation,
         }
     }
 
@@ -231,6 +245,13 @@ impl World {
             "groups: consumer {client} commits in epoch {generation}, whose partitions it has given up"
         );
         self.counters.add("commits with a stale member epoch");
+        // A producer commits later. Without a static member, the group could be deleted by then,
+        // and use the epoch again.
+        if self.kind.parameters.group == Some(GroupProtocol::Consumer)
+            && self.kind.consumers[STATIC].epoch > 0
+        {
+            self.kind.transactions.members.fenced = Some(self.group_member(client, generation));
+        }
         Some(())
     }
 

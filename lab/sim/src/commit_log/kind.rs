@@ -88,6 +88,8 @@ impl Kind for CommitLog {
         "responses to a mixed group",
         "commits with a stale member epoch",
         "zombie requests refused",
+        "transactional commits of a group member",
+        "transactional commits of a fenced member",
         "earlier batches sent again",
         "slow clusters",
     ];

@@ -146,7 +146,9 @@ impl Parameters {
 
         // Most seeds have one workload beside the producers and consumers.
         let focus = rng.u8(..10);
-        let transactions = focus < 3 || rng.u8(..20) == 0;
+        // KIP-447 needs transactions beside a group.
+        let one_in = if (3..5).contains(&focus) { 3 } else { 20 };
+        let transactions = focus < 3 || rng.u8(..one_in) == 0;
         let group = match focus {
             3 => Some(GroupProtocol::Classic),
             4 if rng.bool() => Some(GroupProtocol::Classic),
@@ -237,6 +239,12 @@ impl Parameters {
 fn draw_tuning(rng: &mut Rng) -> Tuning {
     let shipped = Tuning::default();
     let resend_interval = rng.i64(100..600);
+    let controller_rng = &mut Rng::with_seed(!rng.get_seed());
+    let max_batch_commands = if controller_rng.u8(..4) == 0 {
+        draw_size(controller_rng, 4)
+    } else {
+        shipped.max_batch_commands
+    };
     let mut size = |max: usize, shipped: usize| {
         if rng.bool() {
             draw_size(rng, max)
@@ -251,5 +259,6 @@ fn draw_tuning(rng: &mut Rng) -> Tuning {
         max_logs_created_per_tick: size(8, shipped.max_logs_created_per_tick),
         replay_chunk_bytes: size(1024, shipped.replay_chunk_bytes),
         max_offset_map_bytes: size(2048, shipped.max_offset_map_bytes),
+        max_batch_commands,
     }
 }

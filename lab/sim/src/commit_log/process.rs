@@ -102,7 +102,8 @@ impl World {
             open()
         });
         let session_timeout = Duration::from_micros(parameters.session_timeout);
-        let controller = Controller::new(at as i32, session_timeout, self.clock(at));
+        let mut controller = Controller::new(at as i32, session_timeout, self.clock(at));
+        controller.tuning = parameters.tuning;
         let mut broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
         broker.set_tuning(parameters.tuning);
         Process {

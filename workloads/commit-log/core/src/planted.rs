@@ -65,4 +65,6 @@ quorate_planted::bugs! {
     RetentionPassesOpenTransaction,
     /// A replica that could not be created is repaired without its manifest, so the next start deletes it.
     RepairSkipsManifest,
+    /// TxnOffsetCommit accepts a member of an earlier generation.
+    TxnCommitIgnoresGeneration,
 }

@@ -18,6 +18,8 @@ pub struct Tuning {
     pub replay_chunk_bytes: usize,
     /// Memory limit of a compaction's offset map. Later records wait for the next compaction.
     pub max_offset_map_bytes: usize,
+    /// The number of commands at which the controller adds no further request to a proposal.
+    pub max_batch_commands: usize,
 }
 
 impl Default for Tuning {
@@ -29,6 +31,7 @@ impl Default for Tuning {
             max_logs_created_per_tick: 16,
             replay_chunk_bytes: 1 << 20,
             max_offset_map_bytes: 64 << 20,
+            max_batch_commands: 4096,
         }
     }
 }

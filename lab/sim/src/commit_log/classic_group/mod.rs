@@ -14,6 +14,7 @@ use super::codec::encode;
 use super::groups;
 use super::parameters::GroupProtocol;
 use super::state::{REBALANCE, World};
+use super::transactions::group_member::GroupMember;
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 use state::{GROUP, MEMBERS, Member, Step};
@@ -129,6 +130,18 @@ impl World {
                 "groups: a rebalance without a change of members: {error:?}"
             );
             member.step = Step::Join;
+        }
+        if error == ErrorCode::NONE && matches!(member.step, Step::Heartbeat) {
+            let members = &mut self.kind.transactions.members;
+            let previous = members.latest.replace(GroupMember {
+                group: GROUP,
+                id: member.id.clone(),
+                instance: (client > 0).then(|| client.to_string()),
+                generation: member.generation,
+            });
+            if member.assignment > group.newest {
+                members.fenced = previous.filter(|it| it.generation < member.generation);
+            }
         }
         group.newest = group.newest.max(member.assignment);
         group.has_committed |= is_commit && error == ErrorCode::NONE;

@@ -22,9 +22,16 @@ impl World {
                 record.is_idle()
             }
             Step::AddPartition(index) | Step::Produce(index, _) => is_added(TOPIC, index),
-            Step::AddOffsets | Step::CommitOffset => {
-                is_added("__consumer_offsets", coordinator_partition(&producer.name))
+            Step::CommitAsMember { is_fenced: true } => {
+                panic!("fencing: {producer:?} commits for a fenced consumer")
             }
+            Step::AddOffsets
+            | Step::CommitOffset
+            | Step::AddMemberOffsets
+            | Step::CommitAsMember { is_fenced: false } => is_added(
+                "__consumer_offsets",
+                coordinator_partition(producer.group(step)),
+            ),
             Step::End(commits) => {
                 commits == (known.committed_at > producer.begun_at)
                     && producer.bumps == (producer.identity.1 > epoch)

@@ -3,6 +3,7 @@
 
 mod coordinator;
 mod expiry;
+pub(super) mod group_member;
 mod model;
 mod producer;
 pub(super) mod state;
@@ -101,6 +102,15 @@ impl World {
             let step = producer.steps[0];
             let epoch = producer.identity.1;
             let has_succeeded = producer.on_response(step, frame);
+            if let Step::CommitAsMember { is_fenced } = step {
+                let aborts = producer.steps.front() == Some(&Step::End(false));
+                self.counters
+                    .add_if("transactional commits of a group member", has_succeeded);
+                self.counters.add_if(
+                    "transactional commits of a fenced member",
+                    is_fenced && aborts,
+                );
+            }
             if has_succeeded && let Step::End(commits) = step {
                 self.counters.add(if commits {
                     "transactions committed"
@@ -266,6 +276,13 @@ impl World {
             (_, None) => {
                 producer.begin(state.groups.len() as u64, partitions, &mut self.rng, now);
                 state.groups.push(producer.name.clone());
+                if let Some(member) = state.members.fenced.take() {
+                    producer.commit_for(member, true);
+                } else if let Some(member) = &state.members.latest
+                    && self.rng.bool()
+                {
+                    producer.commit_for(member.clone(), false);
+                }
             }
         }
         let (step, own) = (producer.steps[0], coordinator_partition(&producer.name));
@@ -276,7 +293,10 @@ impl World {
         }
         let at = match step {
             Step::Produce(index, _) => leader(TOPIC, index),
-            Step::CommitOffset => leader("__consumer_offsets", own),
+            Step::CommitOffset | Step::CommitAsMember { .. } => leader(
+                "__consumer_offsets",
+                coordinator_partition(producer.group(step)),
+            ),
             _ => leader("__transaction_state", own),
         };
         Some((

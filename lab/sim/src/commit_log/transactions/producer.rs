@@ -7,6 +7,8 @@ use fastrand::Rng;
 use quorate_kafka::apis::*;
 use quorate_kafka::{ErrorCode, NewRecord, ProducerStamp, build_transactional_batch};
 
+use super::group_member::GroupMember;
+use crate::commit_log::client;
 use crate::commit_log::codec::{encode, read};
 use crate::queue::{Time, ms};
 
@@ -21,6 +23,11 @@ pub enum Step {
     Produce(i32, u64),
     AddOffsets,
     CommitOffset,
+    /// The same two requests for the group of [`Producer::member`].
+    AddMemberOffsets,
+    CommitAsMember {
+        is_fenced: bool,
+    },
     End(bool),
 }
 
@@ -39,6 +46,8 @@ pub struct Producer {
     pub identity: (i64, i16),
     /// Whether it is fenced. Its InitProducerId then tries to resume the old identity (KIP-360).
     pub is_zombie: bool,
+    /// The consumer whose offset the transaction also commits.
+    member: Option<GroupMember>,
     sequences: BTreeMap<i32, i32>,
 }
 
@@ -74,6 +83,27 @@ impl Producer {
         });
     }
 
+    /// Begins the planned transaction with a commit for a consumer.
+    pub fn commit_for(&mut self, member: GroupMember, is_fenced: bool) {
+        self.member = Some(member);
+        self.steps.push_front(Step::CommitAsMember { is_fenced });
+        if !self.bumps {
+            self.steps.push_front(Step::AddMemberOffsets);
+        }
+    }
+
+    fn member(&self) -> &GroupMember {
+        self.member.as_ref().expect("the step has a consumer")
+    }
+
+    /// The group whose offsets a step concerns.
+    pub fn group(&self, step: Step) -> &str {
+        match step {
+            Step::AddMemberOffsets | Step::CommitAsMember { .. } => self.member().group,
+            _ => &self.name,
+        }
+    }
+
     /// Aborts with a batch or the commit in doubt. The older protocol needs a new epoch afterwards.
     pub fn give_up(&mut self) {
         self.steps = [Step::End(false)].into();
@@ -90,7 +120,9 @@ impl Producer {
     }
 
     pub fn request(&self, step: Step, timeout: Time) -> Bytes {
-        let (transaction, group, name) = (self.name.clone(), self.name.clone(), TOPIC.to_owned());
+        let transaction = self.name.clone();
+        let group = self.group(step).to_owned();
+        let name = TOPIC.to_owned();
         let ((producer, epoch), version) = (self.identity, self.version(step));
         match step {
             Step::Init => encode(
@@ -152,7 +184,7 @@ impl Producer {
                     },
                 )
             }
-            Step::AddOffsets => encode(
+            Step::AddOffsets | Step::AddMemberOffsets => encode(
                 0,
                 version,
                 &AddOffsetsToTxnRequest {
@@ -179,6 +211,23 @@ impl Producer {
                         ..Default::default()
                     },
                 )
+            }
+            Step::CommitAsMember { .. } => {
+                let member = self.member().clone();
+                let request = TxnOffsetCommitRequest {
+                    transaction,
+                    group,
+                    producer,
+                    epoch,
+                    generation: member.generation,
+                    member: member.id,
+                    instance: member.instance,
+                    topics: vec![TxnCommitTopic {
+                        name: client::state::TOPIC.into(),
+                        partitions: vec![TxnCommitPartition::default()],
+                    }],
+                };
+                encode(0, version, &request)
             }
             Step::End(commits) => encode(
                 0,
@@ -208,8 +257,10 @@ impl Producer {
             Step::Produce(..) => {
                 read::<ProduceRequest>(frame, version).topics[0].partitions[0].error
             }
-            Step::AddOffsets => read::<AddOffsetsToTxnRequest>(frame, version).error,
-            Step::CommitOffset => {
+            Step::AddOffsets | Step::AddMemberOffsets => {
+                read::<AddOffsetsToTxnRequest>(frame, version).error
+            }
+            Step::CommitOffset | Step::CommitAsMember { .. } => {
                 read::<TxnOffsetCommitRequest>(frame, version).topics[0].partitions[0].error
             }
             Step::End(_) => {
@@ -235,6 +286,13 @@ impl Producer {
             | ErrorCode::INVALID_TXN_STATE
             | ErrorCode::INVALID_PRODUCER_ID_MAPPING
             | ErrorCode::OUT_OF_ORDER_SEQUENCE_NUMBER => self.steps = [Step::Init].into(),
+            ErrorCode::ILLEGAL_GENERATION
+            | ErrorCode::UNKNOWN_MEMBER_ID
+            | ErrorCode::FENCED_INSTANCE_ID
+                if matches!(step, Step::CommitAsMember { .. }) =>
+            {
+                self.give_up()
+            }
             _ => {}
         }
         error == ErrorCode::NONE

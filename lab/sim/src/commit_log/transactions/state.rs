@@ -7,6 +7,7 @@ use quorate_check::commit_log::TransactionChecker;
 use quorate_kafka::apis::*;
 use quorate_kafka::{AbortedFilter, Batch, ErrorCode, READ_COMMITTED};
 
+use super::group_member::GroupMembers;
 use super::model::TransactionModel;
 use super::producer::{Producer, Step, TOPIC};
 use crate::commit_log::client::keys::value_of;
@@ -30,6 +31,7 @@ pub struct Transactions {
     pub(super) groups: Vec<String>,
     pub(super) checker: TransactionChecker,
     pub model: TransactionModel,
+    pub members: GroupMembers,
     /// The requests of fenced producers, by connection.
     pub(super) zombies: BTreeMap<usize, (Step, Producer)>,
 }
@@ -43,6 +45,7 @@ impl Default for Transactions {
             positions: BTreeMap::new(),
             groups: Vec::new(),
             model: TransactionModel::default(),
+            members: GroupMembers::default(),
             zombies: BTreeMap::new(),
             checker: TransactionChecker::default(),
         }

@@ -14,9 +14,8 @@ use quorate_multi_raft_core::metadata;
 use super::machine::MetadataMachine;
 use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
 use super::state::{BrokerSession, ClusterMetadata, Command, Outcome, level_of};
+use crate::tuning::Tuning;
 
-/// The number of commands after which a proposal is closed.
-const MAX_BATCH_COMMANDS: usize = 4096;
 /// Limit on queued requests. Further ones are dropped, and the broker retries.
 const MAX_QUEUED_REQUESTS: usize = 100_000;
 /// Preferred leader elections start after all replicas have been in sync for this many session timeouts. A flapping broker
@@ -60,6 +59,8 @@ pub struct Controller {
     level: u32,
     /// Whether partitions move by themselves after the broker count has changed.
     pub rebalances: bool,
+    /// Limits the size of a proposal.
+    pub tuning: Tuning,
     state: Arc<ClusterMetadata>,
     /// Since when all replicas are in sync, or the last preferred election round. `None` while a partition is under-replicated.
     stable_since: Option<Duration>,
@@ -117,6 +118,7 @@ impl Controller {
             since: now,
             level: 0,
             rebalances: true,
+            tuning: Tuning::default(),
             state: Arc::default(),
             stable_since: None,
             last_heartbeats: BTreeMap::new(),
@@ -299,7 +301,7 @@ impl Controller {
         while let Some((requester, requested)) = self.waiting.pop_first() {
             requesters.push((requester, requested.len()));
             commands.extend(requested);
-            if commands.len() > MAX_BATCH_COMMANDS {
+            if commands.len() >= self.tuning.max_batch_commands {
                 break;
             }
         }

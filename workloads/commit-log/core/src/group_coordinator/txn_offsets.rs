@@ -6,6 +6,7 @@ use quorate_kafka::{ErrorCode, Marker, ProducerStamp};
 use super::GroupCoordinator;
 use crate::Millis;
 use crate::clients::{Clients, RequestContext};
+use crate::planted::planted;
 use crate::replica_manager::ReplicaManager;
 
 impl GroupCoordinator {
@@ -52,6 +53,11 @@ impl GroupCoordinator {
                 verified
             }
             Ok(()) | Err(ErrorCode::REBALANCE_IN_PROGRESS) => verified,
+            Err(ErrorCode::ILLEGAL_GENERATION | ErrorCode::STALE_MEMBER_EPOCH)
+                if planted!(TxnCommitIgnoresGeneration) =>
+            {
+                verified
+            }
             Err(ErrorCode::STALE_MEMBER_EPOCH) => Err(ErrorCode::ILLEGAL_GENERATION),
             refused => refused,
         };
