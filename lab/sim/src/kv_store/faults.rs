@@ -145,6 +145,6 @@ impl World {
         self.crash(at);
         self.nodes[at].disk.raft = Default::default();
         self.kind.machines[at].pending = Default::default();
-        self.kind.machines[at].has_lost_disk = true;
+        self.kind.machines[at].released = self.kind.machines[at].synced.clone();
     }
 }

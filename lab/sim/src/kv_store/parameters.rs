@@ -289,4 +289,10 @@ fn shrink_limits(config: &mut node::Config) {
             _ => config.eventual.max_index_bytes = (1 + size) << 10,
         }
     }
+    // These limits refuse no request, so they combine with the others.
+    if rng.bool() {
+        config.export_page_items = draw_size(rng, 16) as u32;
+        config.transaction.max_prepare_bytes = draw_size(rng, 256);
+        config.transaction.max_bytes_in_flight = draw_size(rng, 1024);
+    }
 }

@@ -1,5 +1,7 @@
 //! Checks eventual writes against the pending stores of all members.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_kv_store_core::api::{EventualWrite, ReadLevel, Request, Stamp};
@@ -24,6 +26,25 @@ fn stamp_of(row: impl bytes::Buf) -> Stamp {
         .entry
         .record
         .stamp
+}
+
+/// Raises `stamps` to those of the pending writes in a span.
+fn record_stamps(
+    pending: &dyn Read,
+    start: &[u8],
+    end: &[u8],
+    stamps: &mut BTreeMap<Bytes, Stamp>,
+) {
+    let mut visit = |key: &[u8], row: &[u8]| {
+        let stamp = stamps.entry(Bytes::copy_from_slice(key)).or_default();
+        *stamp = stamp_of(row).max(*stamp);
+        true
+    };
+    let first = Class::Mixed.key(b"");
+    let start = start.max(&first[..]);
+    if start < end {
+        pending.scan(start, end, &mut visit).expect(READABLE);
+    }
 }
 
 impl World {
@@ -65,18 +86,30 @@ impl World {
 
     pub(super) fn record_synced_writes(&mut self, at: usize) {
         let machine = &mut self.kind.machines[at];
-        let mut visit = |key: &[u8], row: &[u8]| {
-            let synced = machine
-                .synced
-                .entry(Bytes::copy_from_slice(key))
-                .or_default();
-            *synced = stamp_of(row).max(*synced);
-            true
-        };
-        machine
-            .pending
-            .scan(&Class::Mixed.key(b""), &keys::MAX, &mut visit)
-            .expect(READABLE);
+        record_stamps(
+            &machine.pending,
+            &keys::MIN,
+            &keys::MAX,
+            &mut machine.synced,
+        );
+    }
+
+    /// Notes the writes that a member may hand off, because it routes their keys to other members.
+    pub(super) fn record_handoffs(&mut self, at: usize) {
+        let process = self.nodes[at].process.as_ref().expect("it runs");
+        let context = process.node.context();
+        let machine = &mut self.kind.machines[at];
+        for route in context.routes.iter() {
+            if !route.voters.contains(&context.me) {
+                let range = &route.descriptor;
+                record_stamps(
+                    &machine.pending,
+                    &range.start,
+                    &range.end,
+                    &mut machine.released,
+                );
+            }
+        }
     }
 
     /// An acknowledged write is committed, or `w` members have synced it or a later one.
@@ -126,20 +159,33 @@ impl World {
         }
     }
 
-    /// A member deletes a synced write only once a crash cannot undo its fold.
+    /// Whether a former voter's replica has missed a split or merge. Another replica on the same
+    /// member may then have folded writes to its keys.
+    fn is_leftover(&self, at: usize, group: GroupId, generation: u64) -> bool {
+        let disk = &self.nodes[at].disk.raft;
+        let former_voters = &self.kind.log.former_voters;
+        let Some(store) = read_state(&disk.store, group).expect(READABLE) else {
+            return false;
+        };
+        let range = RangeView::open(&*store, group).expect(READABLE);
+        disk.identity
+            .is_some_and(|id| former_voters.contains(&(group, id)))
+            && range.is_some_and(|it| it.state.descriptor.generation < generation)
+    }
+
+    /// A member deletes a synced write only after a handoff, or once a crash cannot undo its fold.
     pub(super) fn check_synced_writes(&self, at: usize) {
-        // A member without the range may have handed the write off.
-        if self.nodes.len() > self.kind.parameters.replication_factor
-            || self.kind.machines[at].has_lost_disk
-        {
-            return;
-        }
+        let machine = &self.kind.machines[at];
         for (group, range) in &self.kind.model.ranges {
+            if self.is_leftover(at, *group, range.descriptor.generation) {
+                continue;
+            }
             let span = &range.descriptor.start..&range.descriptor.end;
-            for (key, synced) in self.kind.machines[at].synced.range::<Bytes, _>(span) {
+            for (key, synced) in machine.synced.range::<Bytes, _>(span) {
                 let kept = self.replica_stamp(at, *group, key);
                 assert!(
-                    kept.is_none_or(|it| it >= *synced),
+                    kept.is_none_or(|it| it >= *synced)
+                        || machine.released.get(key) >= Some(synced),
                     "durability: n-{at} has {key:?} at {kept:?} after it synced {synced:?}"
                 );
             }

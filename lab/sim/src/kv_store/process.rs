@@ -125,6 +125,7 @@ impl World {
         metered(|| node.flush(time, &mut effects));
         let deadline = node.deadline();
         self.wake_at_deadline(at, deadline);
+        self.record_handoffs(at);
         if self.kind.parameters.replaces_members() {
             self.record_lost_voters(at);
         }

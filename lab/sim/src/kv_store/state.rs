@@ -106,11 +106,12 @@ pub(super) struct Machine {
     pub pending: MapStore,
     /// Each key's highest stamp that a sync of `pending` has covered.
     pub synced: BTreeMap<Bytes, Stamp>,
+    /// Each key's highest stamp that the member may have handed off, or has lost with its disk.
+    pub released: BTreeMap<Bytes, Stamp>,
     /// How many power losses `pending` has been through.
     pub power_losses: u64,
     pub clock_offset_ms: i64,
     pub is_disk_full: bool,
-    pub has_lost_disk: bool,
 }
 
 pub struct Process {

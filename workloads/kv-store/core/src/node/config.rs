@@ -6,6 +6,7 @@ use quorate_raft::MemberAddress;
 
 use crate::context::ContextConfig;
 use crate::eventual::EventualConfig;
+use crate::range::EXPORT_PAGE_ITEMS;
 use crate::{placement, transaction};
 
 /// The configuration of a [`Node`](super::Node).
@@ -39,6 +40,8 @@ pub struct Config {
     pub max_queued_bytes: usize,
     /// The size up to which requests share a Raft command.
     pub command_bytes: usize,
+    /// The number of values in a page of a backup.
+    pub export_page_items: u32,
     /// The coordinator's configuration.
     pub transaction: transaction::Config,
     /// The configuration of eventual replication.
@@ -70,6 +73,7 @@ impl Config {
             max_queued_requests: 1 << 15,
             max_queued_bytes: 128 << 20,
             command_bytes: 1 << 20,
+            export_page_items: EXPORT_PAGE_ITEMS,
             transaction: transaction::Config {
                 request_timeout,
                 ..Default::default()

@@ -26,6 +26,7 @@ pub(super) struct Executor {
     max_jobs: usize,
     max_bytes: usize,
     command_bytes: usize,
+    export_page_items: u32,
     last_token: Token,
     jobs: BTreeMap<Token, Job>,
     bytes: usize,
@@ -53,6 +54,7 @@ impl Executor {
             max_jobs: config.max_queued_requests,
             max_bytes: config.max_queued_bytes,
             command_bytes: config.command_bytes,
+            export_page_items: config.export_page_items,
             last_token: 0,
             jobs: BTreeMap::new(),
             bytes: 0,
@@ -358,7 +360,8 @@ impl Executor {
             .flatten();
         for token in tokens {
             if let Some(range) = &range {
-                let response = range.read(&self.jobs[&token].message.request)?;
+                let response =
+                    range.read(&self.jobs[&token].message.request, self.export_page_items)?;
                 self.on_response(token, response, ctx);
             } else {
                 self.finish(token, Err(Failure::NotLeader), ctx);

@@ -29,6 +29,7 @@ mod view;
 mod writer;
 
 pub use machine::{RangeMachine, first_range};
+pub(crate) use read::EXPORT_PAGE_ITEMS;
 pub use read::read;
 pub use request::*;
 pub use request_id::{RequestId, RequestIds};

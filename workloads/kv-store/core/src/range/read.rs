@@ -19,13 +19,14 @@ use crate::changelog::{self, Changelog};
 use crate::keys;
 use crate::planted::planted;
 
-pub(super) const EXPORT_PAGE_ITEMS: u32 = 2_000;
+/// The default number of values in a page of a backup.
+pub(crate) const EXPORT_PAGE_ITEMS: u32 = 2_000;
 const EXPORT_PAGE_BYTES: u32 = 512 << 10;
 
 /// Serves a read from a view of the state store. `None` if it has no state of this range.
 pub fn read(view: &dyn Read, group: GroupId, request: &Request) -> Result<Option<Response>> {
     RangeView::open(view, group)?
-        .map(|range| range.read(request))
+        .map(|range| range.read(request, EXPORT_PAGE_ITEMS))
         .transpose()
 }
 
@@ -49,14 +50,14 @@ fn blocks_reads(intent: &Intent) -> bool {
 
 impl RangeView<'_> {
     /// Serves a read. It is linearizable if the view was taken after a ReadIndex round.
-    pub fn read(&self, request: &Request) -> Result<Response> {
+    pub fn read(&self, request: &Request, export_page_items: u32) -> Result<Response> {
         if let Some(outcome) = self.state.redirect(request) {
             return Ok(outcome.into());
         }
         let outcome = match &request.op {
             Some(Op::Get(get)) => within(get.max_response_bytes, self.read_keys(&get.keys)?),
             Some(Op::Scan(read)) => within(read.max_response_bytes, self.read_span(&read.scan)?),
-            Some(Op::Export(at)) => self.export(at)?,
+            Some(Op::Export(at)) => self.export(at, export_page_items)?,
             Some(Op::Unlatch(_)) => Outcome::Done(()),
             Some(Op::Status(id)) => match self.get(&transaction_key(id))? {
                 Some(TransactionRecord { commit: None, .. }) => Outcome::Undecided(()),
@@ -129,7 +130,7 @@ impl RangeView<'_> {
         Ok(Outcome::Entries(Entries { entries, resume }))
     }
 
-    fn export(&self, at: &BackupPosition) -> Result<Outcome> {
+    fn export(&self, at: &BackupPosition, max_items: u32) -> Result<Outcome> {
         if self.state.backup_epoch != at.epoch || self.state.backup_started_ms.is_none() {
             return Ok(Outcome::Rejected(()));
         }
@@ -137,7 +138,7 @@ impl RangeView<'_> {
             start: at.key.clone(),
             end: self.state.descriptor.end.clone(),
             reverse: false,
-            max_items: EXPORT_PAGE_ITEMS,
+            max_items,
             max_bytes: EXPORT_PAGE_BYTES,
         };
         let current = self.page(Space::Data, &mut span)?;

@@ -14,6 +14,11 @@ pub struct Config {
     pub maintenance_interval: Duration,
     /// When a range stops keeping old values for a backup that no member runs.
     pub backup_timeout: Duration,
+    /// The size of one prepare. It leaves room in the first command for the list of all keys.
+    pub max_prepare_bytes: usize,
+    /// No prepare of a transaction starts above this total, so that each one commits within its own
+    /// timeout.
+    pub max_bytes_in_flight: usize,
 }
 
 impl Default for Config {
@@ -23,6 +28,8 @@ impl Default for Config {
             transaction_timeout: Duration::from_millis(1_500),
             maintenance_interval: Duration::from_millis(100),
             backup_timeout: Duration::from_secs(24 * 3_600),
+            max_prepare_bytes: 1 << 20,
+            max_bytes_in_flight: 4 << 20,
         }
     }
 }

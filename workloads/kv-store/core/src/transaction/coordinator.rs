@@ -302,7 +302,7 @@ impl Coordinator {
         mut transaction: Transaction,
         ctx: &mut Context,
     ) {
-        while let Some((span, op)) = transaction.next_request(ctx) {
+        while let Some((span, op)) = transaction.next_request(&self.config, ctx) {
             self.call(op, Caller::Transaction(id, span), ctx);
         }
         self.transactions.insert(id, (client, transaction));

@@ -7,15 +7,11 @@
 use bytes::Bytes;
 use prost::Message;
 
+use super::config::Config;
 use super::fan_out::{FanOut, Span};
 use crate::api::{Batch, Error};
 use crate::context::Context;
 use crate::range::{Commit, Op, Outcome, Prepare, TransactionId};
-
-/// Leaves room in the first command for the list of all keys.
-const MAX_PREPARE_BYTES: usize = 1 << 20;
-/// No request starts above this total, so that each one commits within its own timeout.
-const MAX_BYTES_IN_FLIGHT: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(super) struct ParallelPrepare {
@@ -63,10 +59,12 @@ impl ParallelPrepare {
         transaction: TransactionId,
         batch: &Batch,
         keys: &[Bytes],
+        config: &Config,
         ctx: &Context,
     ) -> Option<(Span, Op)> {
-        let may_overlap =
-            self.is_parallel && self.reached > 0 && self.bytes_in_flight < MAX_BYTES_IN_FLIGHT;
+        let may_overlap = self.is_parallel
+            && self.reached > 0
+            && self.bytes_in_flight < config.max_bytes_in_flight;
         if self.failure.is_some() || (self.fan_out.in_flight() > 0 && !may_overlap) {
             return None;
         }
@@ -74,7 +72,7 @@ impl ParallelPrepare {
         let mut bytes = 0;
         let fitting = batch.operations[in_range.clone()].iter().take_while(|op| {
             bytes += op.encoded_len();
-            bytes <= MAX_PREPARE_BYTES
+            bytes <= config.max_prepare_bytes
         });
         let span = in_range.start..in_range.start + fitting.count().max(1);
         self.fan_out.requeue(span.end..in_range.end);

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use prost::Message;
 use quorate_raft::Now;
 
+use super::config::Config;
 use super::fan_out::{Span, same_range};
 use super::parallel_get::ParallelGet;
 use super::parallel_latch::ParallelLatch;
@@ -167,7 +168,7 @@ impl Transaction {
     }
 
     /// A request that can be sent now, with the keys that it is for.
-    pub fn next_request(&mut self, ctx: &Context) -> Option<(Span, Op)> {
+    pub fn next_request(&mut self, config: &Config, ctx: &Context) -> Option<(Span, Op)> {
         let transaction = self.id();
         let op = match &mut self.phase {
             Phase::Optimistic { get, .. } | Phase::Reading(_, get) => {
@@ -175,7 +176,7 @@ impl Transaction {
             }
             Phase::Latching(latch) => return latch.next_request(&self.keys, ctx),
             Phase::Preparing(prepare) => {
-                return prepare.next_request(transaction, &self.batch, &self.keys, ctx);
+                return prepare.next_request(transaction, &self.batch, &self.keys, config, ctx);
             }
             Phase::SingleRange { is_sent: true } | Phase::Committing { is_sent: true, .. } => {
                 return None;
