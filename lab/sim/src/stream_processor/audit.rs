@@ -41,6 +41,9 @@ impl World {
             return self.counters.add("outdated commands");
         }
         self.kind.oracle.has_restarted = new.attempt > 1;
+        if new.attempt > old.attempt {
+            self.kind.oracle.upserts.on_restart(old.checkpoint.epoch);
+        }
         new.validate().expect("the metadata is valid");
         self.check_job(&old);
         self.check_attempt(&old);
@@ -52,6 +55,7 @@ impl World {
             self.phase_since = self.now();
         }
         self.count_changes(&old);
+        self.note_replaced_segments();
         let new = &self.kind.metadata;
         let operation = if new.attempt > old.attempt {
             Some(RESTORE)

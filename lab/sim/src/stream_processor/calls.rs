@@ -1,5 +1,8 @@
 //! The members' calls to the brokers.
 
+use bytes::Bytes;
+use quorate_kafka::apis::ProduceRequest;
+use quorate_kafka::{Reader, Request, Value, Version};
 use quorate_kafka_client::{Call, Error, Reply};
 use quorate_stream_processor_core::Input;
 
@@ -49,7 +52,9 @@ impl World {
                 .calls
                 .insert(call.id, (at, self.nodes[at].generation, id));
         }
-        self.after(delay, Event::Call(call));
+        let process = self.nodes[at].process.as_ref().expect("the process runs");
+        let attempt = process.worker.metadata().attempt;
+        self.after(delay, Event::Call(call, attempt));
     }
 
     /// On slow brokers, a transaction that grows with its epoch would time out forever. Only one
@@ -80,7 +85,15 @@ impl World {
         self.phase == Phase::Faults && self.rng.u32(..1000) < self.kind.call_loss
     }
 
-    pub(super) fn handle_call(&mut self, call: Call) {
+    pub(super) fn handle_call(&mut self, call: Call, attempt: u64) {
+        let kind = &mut self.kind;
+        if !kind.parameters.is_exactly_once
+            && let Some(request) = decode_produce(&call.frame.concat())
+        {
+            let is_delayed = attempt < kind.metadata.attempt;
+            kind.oracle
+                .on_produce(request, kind.metadata.checkpoint.epoch, is_delayed);
+        }
         let time = self.broker_time();
         self.kind.brokers.handle(call, time);
         self.poll_brokers();
@@ -113,6 +126,19 @@ impl World {
             self.after(delay, Event::Flush);
         }
     }
+}
+
+fn decode_produce(frame: &[u8]) -> Option<ProduceRequest> {
+    if frame[5] != PRODUCE {
+        return None;
+    }
+    let version = i16::from(frame[7]);
+    // A flexible header has empty tagged fields after the client ID.
+    let start = 14 + usize::from(frame[13]) + usize::from(version >= ProduceRequest::FLEXIBLE);
+    let mut reader = Reader::new(Bytes::copy_from_slice(&frame[start..]), 10_000);
+    let request =
+        ProduceRequest::read(&mut reader, Version::new(version, ProduceRequest::FLEXIBLE));
+    Some(request.expect("the request decodes"))
 }
 
 /// The first field of a `Produce` or `EndTxn` request, which follows the header's client ID.

@@ -15,11 +15,14 @@ use crate::queue::{Time, ms};
 /// Longer than a failure takes to detect.
 const MAX_FAULT: Time = ms(700);
 
-/// A fault that first sets `has_failed`, and optionally another flag of the run.
+/// A fault that may start a new attempt. It optionally sets a flag of the run.
 macro_rules! failure {
     ($fault:ident $(, $flag:ident)?) => {
+        failure!($fault for MAX_FAULT $(, $flag)?)
+    };
+    ($fault:ident for $duration:expr $(, $flag:ident)?) => {
         |world: &mut World, at: usize| {
-            world.kind.has_failed = true;
+            world.note_failure($duration);
             $(world.kind.$flag = true;)?
             world.$fault(at);
         }
@@ -54,10 +57,14 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
                 parameters.restores_savepoint || draw(true),
                 World::request_savepoint,
             ),
-            (2, draw(has_failures), failure!(edit_script)),
-            (4, draw(has_failures) || draw(has_failures), failure!(crash)),
-            (4, draw(has_failures), failure!(fail_next_barrier)),
-            (1, draw(has_failures), failure!(outage)),
+            (2, draw(has_failures), failure!(edit_script for 0)),
+            (
+                4,
+                draw(has_failures) || draw(has_failures),
+                failure!(crash for 0),
+            ),
+            (4, draw(has_failures), World::fail_next_barrier),
+            (1, draw(has_failures), failure!(outage for 0)),
             (4, draw(has_silence), failure!(pause, has_been_silent)),
             (2, draw(has_silence), failure!(partition, has_been_silent)),
             (1, draw(has_silence), failure!(cut_one_way, has_been_silent)),
@@ -98,8 +105,10 @@ impl World {
     pub(super) fn crash_or_freeze(&mut self, at: usize) {
         if self.kind.parameters.has_silence && self.rng.bool() {
             self.kind.has_been_silent = true;
+            self.note_failure(MAX_FAULT);
             self.pause_for(MAX_FAULT, at);
         } else {
+            self.note_failure(0);
             self.crash(at);
         }
     }

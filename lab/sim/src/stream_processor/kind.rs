@@ -44,6 +44,8 @@ impl Kind for StreamProcessor {
         "partitions added",
         "savepoints restored",
         "stops behind published output",
+        "recoveries during the fault phase",
+        "savepoints that outlive a segment",
         "slow runs",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, COMPACTION, MOVE, RESTORE];
@@ -116,7 +118,8 @@ impl Kind for StreamProcessor {
             checkpointed_at: 0,
             checkpoint_requests: Vec::new(),
             upgraded_epoch: None,
-            has_failed: false,
+            recovery: None,
+            pin_tested_at: None,
             has_been_silent: false,
             fewest_replicas: job.replicas,
             parameters,
@@ -184,7 +187,7 @@ impl Kind for StreamProcessor {
             Event::Reconcile => world.reconcile_job(),
             Event::Input(at, input) => world.step_worker(at, input),
             Event::Task(at, task) => world.run_stream_task(at, task),
-            Event::Call(call) => world.handle_call(call),
+            Event::Call(call, attempt) => world.handle_call(call, attempt),
             Event::HealBrokers => world.heal_brokers(),
             Event::HealVolumes => world.heal_volumes(),
             Event::Flush => world.flush_brokers(),
@@ -197,7 +200,7 @@ impl Kind for StreamProcessor {
             return None;
         }
         world.check_output();
-        world.kind.oracle.missing()
+        world.kind.oracle.missing().or_else(|| world.untested_pin())
     }
 
     fn lagging(world: &World) -> Option<String> {
@@ -228,6 +231,10 @@ impl Kind for StreamProcessor {
             Phase::Draining => world.close_windows(),
             Phase::Over => {
                 (0..NODES).for_each(|at| world.export_savepoint(at));
+                world.counters.add_if(
+                    "tables with a row of an aborted epoch",
+                    world.kind.oracle.has_aborted_row(),
+                );
                 world.run_restored_job();
                 world
                     .counters

@@ -38,6 +38,7 @@ mod restarts;
 mod savepoints;
 mod script;
 mod state;
+mod upserts;
 mod volumes;
 
 pub use state::StreamProcessor;

@@ -66,14 +66,16 @@ impl World {
                     .process
                     .iter()
                     .any(|it| it.worker.status().job.is_none());
-                self.kind.has_failed |= is_cut_off && self.kind.parameters.has_failures;
+                if is_cut_off && self.kind.parameters.has_failures {
+                    self.note_failure(0);
+                }
                 self.kill(at);
                 self.restart_later(at);
             }
         }
     }
 
-    fn is_restarting(&self) -> bool {
+    pub(super) fn is_restarting(&self) -> bool {
         self.nodes
             .iter()
             .any(|node| node.is_wanted && node.process.as_ref().is_none_or(|it| it.is_draining))
@@ -82,7 +84,9 @@ impl World {
     pub(super) fn scale_job(&mut self, _: usize) {
         if self.kind.parameters.has_failures || !self.is_restarting() {
             // A draining member can be left without a successor.
-            self.kind.has_failed |= self.is_restarting();
+            if self.is_restarting() {
+                self.note_failure(0);
+            }
             self.kind.job.generation += 1;
             self.kind.job.replicas = self.kind.parameters.draw_replicas(&mut self.rng);
             self.kind.fewest_replicas = self.kind.fewest_replicas.min(self.kind.job.replicas);

@@ -6,7 +6,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use quorate_kafka::Record;
+use quorate_kafka::apis::ProduceRequest;
+use quorate_kafka::{Batch, Record};
 use serde_json::Value;
 
 use super::brokers::Brokers;
@@ -15,6 +16,7 @@ use super::input::{EVENTS, InputPartition, Offsets, Prefix, VERSIONS};
 use super::parameters::Parameters;
 use super::queries::{Query, Results, Row};
 use super::script::CONSUMER_GROUP;
+use super::upserts::Upserts;
 
 /// Rows of one output partition whose order is promised.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,6 +53,7 @@ pub struct Oracle {
     pub closed_window: Option<Row>,
     /// Whether there was more than one attempt.
     pub has_restarted: bool,
+    pub upserts: Upserts,
     /// Number of output records so far.
     pub records: usize,
 }
@@ -71,6 +74,7 @@ impl Oracle {
             restored: Offsets::new(),
             closed_window: None,
             has_restarted: false,
+            upserts: Upserts::default(),
             records: 0,
         }
     }
@@ -183,7 +187,7 @@ impl Oracle {
                 let end = page.records(|record| {
                     self.records += 1;
                     if query.is_table() {
-                        let key = number(&parse(record.key.expect("an upsert has a key"))["k"]);
+                        let key = primary_key(record);
                         output.rows.retain(|row| row[0] != key);
                         output.rows.extend(decode(record));
                     } else {
@@ -255,6 +259,45 @@ impl Oracle {
         }
     }
 
+    /// Follows an at-least-once write that reaches the brokers.
+    pub fn on_produce(&mut self, request: ProduceRequest, checkpoint: u64, is_delayed: bool) {
+        for topic in request.topics {
+            let mut queries = self.parameters.script.queries.iter();
+            if !queries.any(|it| it.is_table() && it.topic() == topic.name) {
+                continue;
+            }
+            for batches in topic.partitions.into_iter().filter_map(|it| it.records) {
+                for batch in Batch::all(&batches) {
+                    let is_read = batch.for_each_record(1 << 20, |record, _| {
+                        let key = (topic.name.clone(), primary_key(record));
+                        self.upserts.on_write(key, checkpoint, is_delayed);
+                    });
+                    assert!(is_read, "the output decodes");
+                }
+            }
+        }
+    }
+
+    fn may_be_wrong(&self, query: Query, key: i64) -> bool {
+        let key = (query.topic(), key);
+        // The histogram's keys are intermediate counts, which a replay in other batches may skip.
+        self.upserts.delayed.contains(&key)
+            || query == Query::Histogram && self.upserts.aborted.contains(&key)
+    }
+
+    /// Whether a final table has a wrong row that no delayed write explains.
+    pub fn has_aborted_row(&self) -> bool {
+        let outputs = self.parameters.script.queries.iter().zip(&self.outputs);
+        outputs
+            .filter(|(query, _)| query.is_table())
+            .any(|(query, output)| {
+                let table =
+                    BTreeSet::from_iter(self.results(*query, &self.checkpointed).into_keys());
+                let mut wrong = output.rows.symmetric_difference(&table);
+                wrong.any(|row| !self.upserts.delayed.contains(&(query.topic(), row[0])))
+            })
+    }
+
     /// Describes what is missing from the output that has been read.
     pub fn missing(&self) -> Option<String> {
         let end = self.end_offsets();
@@ -269,9 +312,11 @@ impl Oracle {
             let mut expected = self.results(*query, &end).into_keys();
             if query.is_table() {
                 let table = BTreeSet::from_iter(expected);
-                // A delayed write of an earlier attempt can replace a newer value.
-                return (*rows != table && !self.may_repeat())
-                    .then(|| format!("wrong result: {query:?} is {rows:?}, not {table:?}"));
+                let mut keys = rows.symmetric_difference(&table).map(|row| row[0]);
+                let key = keys.find(|key| !self.may_be_wrong(*query, *key))?;
+                return Some(format!(
+                    "wrong result: key {key} of {query:?} in {rows:?}, not {table:?}"
+                ));
             }
             let earlier = self.results(*query, &self.restored);
             let lost = expected.find(|row| !rows.contains(row) && !earlier.contains_key(row))?;
@@ -286,6 +331,10 @@ fn parse(bytes: &[u8]) -> Value {
 
 fn number(value: &Value) -> i64 {
     value.as_i64().expect("the column is a number")
+}
+
+fn primary_key(record: &Record<'_>) -> i64 {
+    number(&parse(record.key.expect("an upsert has a key"))["k"])
 }
 
 /// `None` for a tombstone.

@@ -60,6 +60,7 @@ pub struct Parameters {
     pub output_bytes: usize,
     state_buffer_bytes: usize,
     batch_rows: usize,
+    batch_writes: usize,
     min_chain_length: usize,
 }
 
@@ -125,6 +126,7 @@ impl Parameters {
             output_bytes: 128 * scale * draw_size(rng, 256),
             state_buffer_bytes: 1024 * scale * draw_size(rng, 256),
             batch_rows: draw_size(rng, 256),
+            batch_writes: draw_size(&mut Rng::with_seed(!rng.get_seed()), 8192),
             // Frequent bases would replace lost copies without a repair.
             min_chain_length: if rng.u8(..3) == 0 {
                 256
@@ -154,6 +156,7 @@ impl Parameters {
             file_bytes: self.file_bytes,
             output_bytes: self.output_bytes,
             batch_rows: self.batch_rows,
+            batch_writes: self.batch_writes,
             min_chain_length: self.min_chain_length,
             initial_level: FEATURE_LEVEL - u32::from(self.upgrade_at_ms.is_some()),
             ..Config::new(name.into(), JOB_NAME.into(), incarnation)

@@ -138,6 +138,7 @@ impl World {
             },
             unreachable: (0..NODES).filter(|other| !is_reachable(*other)).collect(),
             segments: &self.kind.metadata.segments,
+            pinned: self.pinned_segments(),
             calls_before_error: Cell::new(-1),
         }
     }
@@ -151,9 +152,12 @@ impl World {
         }
         let state = &self.kind.volumes.state[at];
         let result = task.run(state, &access);
-        self.kind.has_failed |= may_fail && access.calls_before_error.get() < 0;
+        let has_failed = may_fail && access.calls_before_error.get() < 0;
         if self.rng.u8(..8) == 0 {
             state.flush().expect("the store is in memory");
+        }
+        if has_failed {
+            self.note_failure(0);
         }
         self.audit_copies(at);
         if let Some(operation) = barrier_operation(&self.kind.metadata) {

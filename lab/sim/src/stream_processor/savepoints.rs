@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use quorate_kafka_client::Reply;
 use quorate_stream_processor_core::embedded::Cluster;
+use quorate_stream_processor_core::metadata::Segment;
 use quorate_stream_processor_core::{Config, Effect, FEATURE_LEVEL, Input, Now, Request, Response};
 use quorate_wire::stream_processor::{Job, JobPhase};
 
 use super::checkpoint::CheckpointState;
 use super::state::{CheckpointRequest, Event, World};
+use crate::harness::Phase;
 use crate::queue::ms;
 
 /// The time between two polls of a restored job, and how long that job may go without new output.
@@ -17,6 +19,8 @@ const STEP_MS: u64 = 10;
 const RESTORE_TIMEOUT_MS: u64 = 10_000;
 /// How many failure timeouts a request waits for its checkpoint.
 const REQUEST_TIMEOUTS: u64 = 5;
+/// How many failure timeouts cover the two cleanups after which an unused file is deleted.
+const CLEANUP_TIMEOUTS: u64 = 5;
 
 impl World {
     pub(super) fn request_savepoint(&mut self, victim: usize) {
@@ -86,6 +90,39 @@ impl World {
         }
     }
 
+    /// A coordinator forgets the pin of a silent member, and does not wait for one that leaves.
+    fn keeps_pin(&self, at: usize) -> bool {
+        !self.kind.has_been_silent && at < self.kind.fewest_replicas as usize
+    }
+
+    pub(super) fn pinned_segments(&self) -> Vec<&Segment> {
+        (0..self.nodes.len())
+            .filter(|at| self.keeps_pin(*at))
+            .filter_map(|at| self.nodes[at].process.as_ref()?.savepoint.as_ref())
+            .flat_map(|(_, metadata)| &metadata.segments)
+            .collect()
+    }
+
+    /// Notes when a new base first leaves files that only a pin protects.
+    pub(super) fn note_replaced_segments(&mut self) {
+        let current = &self.kind.metadata.segments;
+        let is_replaced =
+            |old: &Segment| old.files > 0 && current.iter().all(|it| it.name != old.name);
+        if self.phase < Phase::Draining
+            && self.kind.pin_tested_at.is_none()
+            && self.pinned_segments().into_iter().any(is_replaced)
+        {
+            self.counters.add("savepoints that outlive a segment");
+            self.kind.pin_tested_at = Some(self.now() + CLEANUP_TIMEOUTS * self.failure_timeout());
+        }
+    }
+
+    /// Prolongs the run, which would usually end before a cleanup could delete those files.
+    pub(super) fn untested_pin(&self) -> Option<String> {
+        (self.now() < self.kind.pin_tested_at? && !self.pinned_segments().is_empty())
+            .then(|| "a savepoint waits for a cleanup".into())
+    }
+
     /// Copies a savepoint into a new cluster, which must then have the checkpoint's state.
     pub(super) fn export_savepoint(&mut self, at: usize) {
         let process = self.nodes[at].process.as_mut();
@@ -93,8 +130,7 @@ impl World {
             return;
         };
         let parameters = &self.kind.parameters;
-        // A coordinator forgets the pin of a silent member, and does not wait for one that leaves.
-        if !self.kind.has_been_silent && at < self.kind.fewest_replicas as usize {
+        if self.keeps_pin(at) {
             self.kind
                 .volumes
                 .assert_stored(&metadata.segments, "savepoint");

@@ -49,8 +49,10 @@ pub struct StreamProcessor {
     pub(super) call_loss: u32,
     pub(super) calls_delayed_until: [Time; NODES],
     pub(super) fails_next_barrier: bool,
-    /// Whether anything has happened that may start a new attempt.
-    pub(super) has_failed: bool,
+    /// Set from a failure until the job has recovered. Only then may a new attempt start.
+    pub(super) recovery: Option<Recovery>,
+    /// When cleanups will have met the first files that only a savepoint needs.
+    pub(super) pin_tested_at: Option<Time>,
     /// Whether a member has been paused or cut off.
     pub(super) has_been_silent: bool,
     /// The smallest size that the job has had.
@@ -69,6 +71,15 @@ pub struct StreamProcessor {
     /// A cluster with the last savepoint, and whether its job has a new `reset`.
     pub(super) restored: Option<(Cluster, bool)>,
     pub(super) oracle: Oracle,
+}
+
+/// The job's progress since its last failure.
+#[derive(Default)]
+pub(super) struct Recovery {
+    /// When the last fault ends, at the latest.
+    pub faults_end_at: Time,
+    /// The consecutive checkpoints that a healthy job has completed since then.
+    pub checkpoints: u32,
 }
 
 /// A request for a checkpoint or a savepoint, with the job's state at that time.
@@ -102,8 +113,8 @@ pub(crate) enum Event {
     Reconcile,
     Input(usize, Input),
     Task(usize, Task),
-    /// A call reaches the brokers, even if its sender has died.
-    Call(Call),
+    /// A call reaches the brokers, even if its sender has died. It has the sender's attempt.
+    Call(Call, u64),
     /// The brokers sync their logs.
     Flush,
     /// A member copies a savepoint.

@@ -72,6 +72,8 @@ pub struct Access<'a> {
     pub unreachable: Vec<usize>,
     /// Those of the last checkpoint.
     pub segments: &'a [Segment],
+    /// Those of the savepoints that are not exported yet.
+    pub pinned: Vec<&'a Segment>,
     /// Number of reads and writes before one times out. Negative if none does.
     pub calls_before_error: Cell<i32>,
 }
@@ -120,6 +122,10 @@ impl CheckpointStore for Access<'_> {
         assert!(
             self.segments.iter().all(|it| it.name != segment),
             "a file of the checkpoint was deleted: {name}"
+        );
+        assert!(
+            self.pinned.iter().all(|it| it.name != segment),
+            "a file of a savepoint was deleted: {name}"
         );
         self.volumes.files[self.own].delete(name)
     }

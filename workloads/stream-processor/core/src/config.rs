@@ -36,6 +36,8 @@ pub struct Config {
     pub output_bytes: usize,
     /// The rows that pass through the operators together. They should fit into the CPU's cache.
     pub batch_rows: usize,
+    /// The records of a checkpoint that are written to the local store together.
+    pub batch_writes: usize,
     /// The number of deltas after which the base of a small state is rewritten.
     pub min_chain_length: usize,
     /// The feature level at which a new job starts, if all members support it. Tests of upgrades
@@ -61,6 +63,7 @@ impl Config {
             file_bytes: 2 << 20,
             output_bytes: 2 << 20,
             batch_rows: 256,
+            batch_writes: 8192,
             min_chain_length: 32,
             initial_level: FEATURE_LEVEL,
             active_node: ActiveNode::default(),

@@ -20,6 +20,7 @@ use crate::state::snapshot::write_base;
 pub struct Task {
     pub(crate) metadata: Arc<Metadata>,
     pub(crate) work: Work,
+    pub(crate) batch_writes: usize,
 }
 
 pub(crate) enum Work {
@@ -83,7 +84,11 @@ impl Task {
         store: &dyn StateStore,
         checkpoints: &dyn CheckpointStore,
     ) -> Result<Outcome, StateError> {
-        let Self { metadata, work } = self;
+        let Self {
+            metadata,
+            work,
+            batch_writes,
+        } = self;
         let updated = |groups| Outcome::Updated {
             groups,
             failures: Vec::new(),
@@ -120,7 +125,7 @@ impl Task {
             )?),
             Work::Apply { groups, records } => {
                 for records in records {
-                    load::apply(store, groups, records)?;
+                    load::apply(store, groups, records, batch_writes)?;
                 }
                 load::mark(
                     store,
@@ -135,7 +140,7 @@ impl Task {
                 preferred_holders,
             } => {
                 let mut reader = Reader::new(checkpoints, preferred_holders);
-                let failures = load::load(store, &mut reader, &metadata, groups)?;
+                let failures = load::load(store, &mut reader, &metadata, groups, batch_writes)?;
                 Outcome::Updated {
                     groups,
                     failures,

@@ -10,13 +10,12 @@ use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::metadata::{Metadata, Segment};
 use crate::planted::planted;
 
-const MAX_BATCH_WRITES: usize = 8192;
-
 /// Writes the records of `groups`. Returns an incomplete last record.
 pub fn apply(
     store: &dyn StateStore,
     groups: GroupSet,
     mut input: Bytes,
+    batch_writes: usize,
 ) -> Result<Bytes, StateError> {
     loop {
         let records = std::iter::from_fn(|| records::decode(&mut input));
@@ -26,7 +25,7 @@ pub fn apply(
                 (key, Some(value)) => BatchWrite::Put(key, value),
                 (key, None) => BatchWrite::Delete(key),
             });
-        let writes: Vec<_> = writes.take(MAX_BATCH_WRITES).collect();
+        let writes: Vec<_> = writes.take(batch_writes).collect();
         if writes.is_empty() {
             return Ok(input);
         }
@@ -71,6 +70,7 @@ pub fn load(
     reader: &mut Reader<'_>,
     metadata: &Metadata,
     groups: GroupSet,
+    batch_writes: usize,
 ) -> Result<Vec<Unreadable>, StateError> {
     let (cluster_id, epoch) = (metadata.cluster_id, metadata.checkpoint.epoch);
     let mut reached = [None; KEY_GROUPS];
@@ -84,7 +84,7 @@ pub fn load(
         if groups.is_empty() {
             continue;
         }
-        if let Some(error) = load_segment(store, reader, segment, groups)? {
+        if let Some(error) = load_segment(store, reader, segment, groups, batch_writes)? {
             readable -= groups;
             failures.push(Unreadable {
                 groups,
@@ -111,6 +111,7 @@ fn load_segment(
     reader: &mut Reader<'_>,
     segment: &Segment,
     groups: GroupSet,
+    batch_writes: usize,
 ) -> Result<Option<ReadError>, StateError> {
     if segment.is_base {
         discard(store, groups)?;
@@ -122,7 +123,7 @@ fn load_segment(
             Ok(records) => input.extend_from_slice(&records),
             Err(error) => return Ok(Some(error)),
         }
-        rest = apply(store, groups, input.freeze())?;
+        rest = apply(store, groups, input.freeze(), batch_writes)?;
     }
     let message = format!("checkpoint segment {} ends inside a record", segment.name);
     Ok((!rest.is_empty()).then_some(ReadError {

@@ -182,7 +182,7 @@ mod tests {
             let value = (rng.u8(..4) > 0).then(|| vec![epoch as u8; length]);
             records::encode(&key, value.as_deref(), &mut delta);
         }
-        load::apply(store, GroupSet::of(0), delta.into()).unwrap();
+        load::apply(store, GroupSet::of(0), delta.into(), usize::MAX).unwrap();
         load::mark(store, 1, GroupSet::of(0), epoch).unwrap();
     }
 

@@ -55,7 +55,13 @@ fn compare_overlay_with_map(cache_bytes: usize) {
         if step % 100 == 0 {
             overlay.seal();
         } else if step % 100 == 70 {
-            load::apply(&store, GroupSet::ALL, overlay::encode(&overlay.release())).unwrap();
+            load::apply(
+                &store,
+                GroupSet::ALL,
+                overlay::encode(&overlay.release()),
+                16,
+            )
+            .unwrap();
         }
         if step % 1013 == 0 {
             overlay.evict(rng.usize(..2));
@@ -157,7 +163,7 @@ fn a_malformed_savepoint_is_refused_or_imports_valid_metadata() {
             Ok(pairs) => assert_eq!(Metadata::parse(&pairs[0].1).unwrap().version, 1),
             Err(_) => refused += 1,
         }
-        load::apply(&MapStore::default(), GroupSet::ALL, bytes.into()).unwrap();
+        load::apply(&MapStore::default(), GroupSet::ALL, bytes.into(), 16).unwrap();
     }
     assert!((1000..2000).contains(&refused), "{refused}");
 }

@@ -274,6 +274,7 @@ impl Worker {
         self.effects.push(Effect::Task(Task {
             metadata: Arc::clone(&self.metadata),
             work,
+            batch_writes: self.config.batch_writes,
         }));
     }
 
