@@ -41,6 +41,7 @@ impl World {
             .is_some_and(|it| it.phase == JobPhase::Running)
         {
             self.on_job_running();
+            self.renew_savepoint();
         }
         for at in 0..NODES {
             let node = &mut self.nodes[at];

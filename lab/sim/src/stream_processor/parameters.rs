@@ -143,6 +143,11 @@ impl Parameters {
         first.max(second.min(3))
     }
 
+    /// Whether the first member always holds a savepoint. Frequent bases soon replace its files.
+    pub fn holds_savepoint(&self) -> bool {
+        self.min_chain_length < 4 && !self.has_silence
+    }
+
     pub fn failure_timeout(&self) -> Duration {
         HEARTBEAT_INTERVAL * self.failure_heartbeats
     }

@@ -47,6 +47,21 @@ impl World {
         }
     }
 
+    /// Requests the savepoint that the first member holds, at most once for each checkpoint.
+    pub(super) fn renew_savepoint(&mut self) {
+        let last_request = self.kind.checkpoint_requests.last();
+        if self.kind.parameters.holds_savepoint()
+            && self.phase < Phase::Draining
+            && self.kind.metadata.checkpoint.epoch > last_request.map_or(0, |it| it.completed)
+            && self.nodes[0]
+                .process
+                .as_ref()
+                .is_some_and(|it| it.savepoint.is_none())
+        {
+            self.request_savepoint(0);
+        }
+    }
+
     /// A request is answered with a checkpoint that began after it.
     fn check_is_fresh(&self, id: u64, epoch: u64) {
         let request = &self.kind.checkpoint_requests[id as usize];
@@ -80,7 +95,7 @@ impl World {
                 if process.savepoint.is_none() {
                     process.savepoint = Some((savepoint, metadata));
                     // The other exports last until the end of the run, across compactions.
-                    if self.rng.bool() {
+                    if self.rng.bool() && !self.kind.parameters.holds_savepoint() {
                         let delay = self.rng.u64(..ms(200));
                         self.after_on(delay, at, Event::Export(at));
                     }
@@ -108,10 +123,13 @@ impl World {
         let current = &self.kind.metadata.segments;
         let is_replaced =
             |old: &Segment| old.files > 0 && current.iter().all(|it| it.name != old.name);
-        if self.phase < Phase::Draining
-            && self.kind.pin_tested_at.is_none()
-            && self.pinned_segments().into_iter().any(is_replaced)
-        {
+        if !self.pinned_segments().into_iter().any(is_replaced) {
+            self.kind.pin_tested_at = None;
+        } else if self.kind.pin_tested_at.is_none() {
+            if self.phase == Phase::Draining {
+                // The wait must not use up the time for convergence.
+                self.phase_since = self.now();
+            }
             self.counters.add("savepoints that outlive a segment");
             self.kind.pin_tested_at = Some(self.now() + CLEANUP_TIMEOUTS * self.failure_timeout());
         }
