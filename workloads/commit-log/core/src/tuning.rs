@@ -31,7 +31,8 @@ impl Default for Tuning {
             max_logs_created_per_tick: 16,
             replay_chunk_bytes: 1 << 20,
             max_offset_map_bytes: 64 << 20,
-            max_batch_commands: 4096,
+            // A proposal of 4,096 commands still takes the next request.
+            max_batch_commands: 4097,
         }
     }
 }
