@@ -17,7 +17,7 @@ const RETAINED_KEYS: usize = 1024;
 /// A map from keys to writes. No result depends on the hasher's seed.
 #[derive(Default)]
 pub struct WriteMap {
-    /// In the order of their first write. A key whose write was taken back keeps its position.
+    /// In the order of their first write. A key whose write was undone keeps its position.
     entries: Vec<(Bytes, Option<Write>)>,
     positions: HashTable<usize>,
     hasher: RandomState,
