@@ -2,35 +2,31 @@
 
 use std::process::{Command, Stdio};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use quorate_testkit::rate_limiter::path_with_envoy;
 
+use crate::selection::assert_each_passes;
 use crate::test_lock::{lock_machine, quorate};
 
-/// Runs a demo. Its narration becomes the test's output.
-fn run_demo(arguments: &[&str]) -> Result<()> {
-    println!("quorate demo {}", arguments.join(" "));
-    let ended = Command::new(quorate())
-        .arg("demo")
-        .args(arguments)
-        .env("PATH", path_with_envoy()?)
-        .stdin(Stdio::null())
-        .status()?;
-    ensure!(ended.success(), "{arguments:?}: {ended}");
-    Ok(())
-}
-
 #[test]
-#[ignore = "each takes a minute: make soak PART=lab/demos"]
+#[ignore = "each takes up to a minute: make soak PART=lab/demos"]
 fn every_demo_passes() -> Result<()> {
     let _lock = lock_machine();
+    let path = path_with_envoy()?;
     let listed = Command::new(quorate()).arg("demo").output()?;
     let listed = String::from_utf8(listed.stdout)?;
     let rows = listed.lines().skip(1).map(str::split_whitespace);
-    let names: Vec<Vec<&str>> = rows.map(|row| row.take(2).collect()).collect();
-    ensure!(!names.is_empty(), "{listed}");
-    let shown = names.iter().map(|name| run_demo(name));
-    let failed: Vec<_> = shown.filter_map(Result::err).collect();
-    ensure!(failed.is_empty(), "{failed:?}");
+    let names: Vec<String> = rows
+        .map(|row| Vec::from_iter(row.take(2)).join("/"))
+        .collect();
+    assert_each_passes(&names, |name| {
+        let ended = Command::new(quorate())
+            .arg("demo")
+            .args(name.split('/'))
+            .env("PATH", &path)
+            .stdin(Stdio::null())
+            .status();
+        ended.unwrap().success()
+    });
     Ok(())
 }

@@ -34,6 +34,7 @@ mod raft_cluster;
 mod rate_limiter;
 mod releases;
 mod rollouts;
+mod selection;
 mod shared_ca;
 mod shell;
 mod stream_processor;

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use crate::test_lock::quorate;
 
-/// Runs a plan, given as YAML or by its built-in name. The caller locks the machine.
+/// Runs a plan, given as YAML, a path or a built-in name. The caller locks the machine.
 pub fn run(plan: &str, flags: &[&str]) -> LabRun {
     LabRun::start(Command::new(quorate()), plan, flags).finish()
 }

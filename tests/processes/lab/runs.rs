@@ -13,6 +13,7 @@ use serde_json::json;
 
 use super::lab_run::{LabRun, run};
 use crate::local_host::{DEADLINE, LocalHost};
+use crate::selection::assert_each_passes;
 use crate::test_lock::{lock_machine, quorate};
 
 const NOBODY: u32 = 65534;
@@ -229,25 +230,29 @@ fn the_printed_command_repeats_a_simulated_run_exactly() -> Result<()> {
 #[ignore = "each takes up to a minute: make soak PART=lab/plans"]
 fn every_example_plan_has_its_expected_verdict() {
     let _lock = lock_machine();
-    let (mut passed, mut failed) = (0, Vec::new());
-    for path in entries(Path::new("../examples/lab"))
+    let folder = fs::canonicalize("../examples/lab").unwrap();
+    let mut names: Vec<String> = entries(&folder)
         .filter(|path| path.extension() == Some("yaml".as_ref()))
-    {
+        .filter(|path| {
+            let plan = Plan::parse(&fs::read_to_string(path).unwrap()).unwrap();
+            !matches!(plan.target, Target::External { .. })
+        })
+        .map(|path| path.file_stem().unwrap().display().to_string())
+        .collect();
+    names.sort();
+    // A run keeps its folder only if it is dropped during the panic.
+    let mut failed = Vec::new();
+    assert_each_passes(&names, |name| {
+        let path = format!("{}/{name}.yaml", folder.display());
         let text = fs::read_to_string(&path).unwrap();
-        if matches!(Plan::parse(&text).unwrap().target, Target::External { .. }) {
-            continue;
-        }
         let verdict = text
             .lines()
             .find_map(|line| line.strip_prefix("# Verdict: "));
-        let name = path.file_stem().unwrap().display().to_string();
-        let run = run(&name, &[]);
-        if run.has_verdict(verdict.unwrap_or("valid")) {
-            passed += 1;
-        } else {
-            failed.push((name, run));
+        let run = run(&path, &[]);
+        let has_passed = run.has_verdict(verdict.unwrap_or("valid"));
+        if !has_passed {
+            failed.push(run);
         }
-    }
-    let names: Vec<_> = failed.iter().map(|(name, _)| name).collect();
-    assert!(passed > 0 && names.is_empty(), "{names:?}");
+        has_passed
+    });
 }

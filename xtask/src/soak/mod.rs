@@ -18,6 +18,9 @@ use crate::tool;
 use parts::{PARTS, selects, steps};
 use passed::Passed;
 
+/// Environment variables with which a step runs only some of its cases.
+const FILTERS: [&str; 2] = ["QUORATE_CELLS", "QUORATE_ONLY"];
+
 /// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
 pub struct Soak {
@@ -44,9 +47,12 @@ impl Soak {
                 "unknown part or step `{selector}`: see `cargo xtask soak --list`"
             );
         }
-        let commit = commit(root)?;
+        let mut commit = commit(root)?;
         if commit.is_none() {
             say("there are uncommitted changes: results are not recorded")?;
+        } else if let Some(filter) = FILTERS.iter().find(|it| std::env::var_os(it).is_some()) {
+            say(format!("{filter} is set: results are not recorded"))?;
+            commit = None;
         }
         let mut passed = Passed::read(commit.as_deref())?;
         let mut table = vec![row("STEP", "RESULT", "SECONDS")];
