@@ -10,10 +10,10 @@ use quorate_testkit::Up;
 use serde_json::Value;
 
 use crate::local_host::DEADLINE;
-use crate::shell::run_shell;
+use crate::shell::{cached, run_shell};
 use crate::test_lock::{lock_machine, quorate};
 
-const SCHEMATHESIS: &str = "schemathesis==4.32.5";
+const SCHEMATHESIS_VERSION: &str = "4.32.5";
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
 
 /// One member of a kind's example.
@@ -26,9 +26,15 @@ struct Target {
 }
 
 /// Starts the example of each kind in turn, and runs `test` in a temporary folder.
+/// `QUORATE_OPENAPI_KIND`, such as `kv-store`, selects one kind.
 fn for_each_kind(mut test: impl FnMut(&Target, &Path) -> Result<()>) -> Result<()> {
     let _lock = lock_machine();
-    for kind in quorate_plan::stateful_kinds() {
+    let mut kinds = Vec::from_iter(quorate_plan::stateful_kinds());
+    if let Ok(app) = std::env::var("QUORATE_OPENAPI_KIND") {
+        kinds.retain(|kind| app == kind.kind_names().app);
+        ensure!(!kinds.is_empty(), "no kind is named {app}");
+    }
+    for kind in kinds {
         let (names, folder) = (kind.kind_names(), tempfile::tempdir()?);
         let (app, resource) = (names.app, names.app.replace('-', ""));
         let example = format!("{ROOT}/examples/{app}.yaml");
@@ -124,9 +130,12 @@ fn every_kind_serves_a_complete_document() -> Result<()> {
 #[test]
 #[ignore = "installs schemathesis and takes minutes: make soak PART=clients/openapi"]
 fn schemathesis_finds_no_server_error_or_undocumented_response() -> Result<()> {
-    let tools = tempfile::tempdir()?;
-    let install = format!("python3 -m pip install --quiet --no-compile --target . {SCHEMATHESIS}");
-    run_shell(tools.path(), &[&install])?;
+    let tools = cached(
+        &format!("schemathesis-{SCHEMATHESIS_VERSION}"),
+        &format!(
+            "python3 -m pip install -q --no-compile --target . schemathesis=={SCHEMATHESIS_VERSION}"
+        ),
+    )?;
     let examples = std::env::var("QUORATE_OPENAPI_EXAMPLES").unwrap_or("200".into());
     let mut failed = Vec::new();
     for_each_kind(|target, folder| {
@@ -144,7 +153,7 @@ fn schemathesis_finds_no_server_error_or_undocumented_response() -> Result<()> {
             .arg(format!("{}/openapi.json", target.url))
             .args(["--max-examples", &examples])
             .args(header)
-            .env("PYTHONPATH", tools.path())
+            .env("PYTHONPATH", &tools)
             .env("no_proxy", "*")
             .current_dir(folder)
             .status()?;
