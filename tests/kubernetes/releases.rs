@@ -171,9 +171,9 @@ fn start(
     };
     spec["image"] = json!(OLD_IMAGE);
     // Some examples set these fields, which their kind's released CRD lacks.
-    spec["allowedHosts"] = Value::Null;
-    spec["etcd"] = Value::Null;
-    spec["dynamodb"] = Value::Null;
+    for field in ["allowedHosts", "etcd", "dynamodb", "strictIsolation"] {
+        spec[field] = Value::Null;
+    }
     let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
     let load = Load::start(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))

@@ -64,7 +64,7 @@ fn verify(fixture: &Fixture) -> Result<usize> {
     Ok(backups)
 }
 
-/// Covers the kinds that no release has yet, which are the last in the registry.
+/// The next release's fixture is recorded in the same way.
 #[test]
 #[ignore = "starts every kind twice: make soak PART=upgrades/processes"]
 fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()> {
@@ -75,6 +75,10 @@ fn a_fixture_of_the_working_tree_has_every_kind_and_opens_intact() -> Result<()>
             format!("quorate-{}", kind.kind_names().app),
         );
         let (folder, scratch) = (tempfile::tempdir()?, tempfile::tempdir()?);
+        // Without brokers, the fixture would leave out the job that is still running.
+        if name == "StreamProcessor" {
+            Build::copy_of(&quorate(), "quorate-commit-log", folder.path())?;
+        }
         let fixture = Fixture::at(folder.path().join("fixture"));
         fixture.record(
             &Build::copy_of(&quorate(), &binary, folder.path())?,
