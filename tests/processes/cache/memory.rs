@@ -2,6 +2,8 @@
 
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpStream;
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -179,11 +181,21 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
         true => started.elapsed() >= SOAK_DURATION,
         false => round >= ROUNDS,
     };
-    let run = |address: &str, round: Round| -> Result<()> {
+    let has_failed = AtomicBool::new(false);
+    let run = |address: &str, pid: i32, round: Round| -> Result<()> {
         let mut rng = Rng::with_seed(7);
         (0..)
-            .take_while(|number| !is_over(*number))
-            .try_for_each(|number| round(address, number, &mut rng))
+            .take_while(|number| !is_over(*number) && !has_failed.load(Relaxed))
+            .try_for_each(|number| -> Result<()> {
+                round(address, number, &mut rng).with_context(|| format!("round {number}"))?;
+                let peak = peak_megabytes(pid)?;
+                ensure!(
+                    peak * 100 <= MEGABYTES * MAX_PERCENT,
+                    "round {number}: {peak} MB"
+                );
+                Ok(())
+            })
+            .inspect_err(|_| has_failed.store(true, Relaxed))
     };
     std::thread::scope(|scope| {
         let loads = members
@@ -191,7 +203,7 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
             .zip(LOADS)
             .map(|(member, (description, round))| {
                 let address = format!("{}:6379", member.address);
-                let load = scope.spawn(move || run(&address, round));
+                let load = scope.spawn(move || run(&address, member.pid, round));
                 (member, description, load)
             });
         for (member, description, load) in loads.collect::<Vec<_>>() {
