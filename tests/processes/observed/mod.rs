@@ -1,5 +1,5 @@
-//! Tests `quorate up --observe`: no dashboard panel is empty. A second, accelerated Prometheus checks that each paging alert
-//! fires on a real fault and resolves afterwards.
+//! Tests `quorate up --observe`: no dashboard panel is empty. A second, accelerated Prometheus
+//! checks that paging alerts fire on real faults and resolve afterwards.
 
 use std::cell::RefCell;
 use std::net::TcpStream;
@@ -22,6 +22,7 @@ const OBSERVER: &str = "127.0.0.1:19095";
 const FAST_PROMETHEUS: &str = "127.0.0.1:19096";
 const DEADLINE: Duration = Duration::from_secs(120);
 const CAPACITY_BYTES: u64 = 16 << 30;
+const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/processes/observed");
 const EXAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples");
 /// The Cache's connection limit.
 const MAX_CLIENTS: usize = 50;
@@ -30,37 +31,26 @@ const SLOW: Fault = Fault::Slow(Duration::from_millis(70));
 /// Below the free space reserve.
 const LOW_SPACE: Fault = Fault::FreeSpace(48 << 20);
 
-/// Clients that repeat the commands that `up` suggested.
-struct Clients(Vec<Child>);
+/// A running `clients.sh`.
+struct Clients(Child);
 
 impl Clients {
-    fn start(up: &Up, each: usize) -> Result<Self> {
-        let printed = std::fs::read_to_string(up.log())?;
-        let reported = printed.lines().map(str::trim).filter(|line| {
-            let begins = ["curl ", "redis-cli ", "echo hello | kcat "];
-            begins.iter().any(|begin| line.starts_with(begin))
-        });
-        let again = reported.flat_map(|line| std::iter::repeat_n(line, each));
-        let clients = again.map(|line| {
-            let line = line.replacen("curl ", "curl -m 5 ", 1);
-            let script = format!("while :; do {line}; sleep 0.1; done");
-            Command::new("sh")
-                .args(["-c", &script])
-                .stdin(Stdio::null())
-                .stdout(Stdio::null())
-                .stderr(Stdio::null())
-                .spawn()
-        });
-        Ok(Self(clients.collect::<std::io::Result<_>>()?))
+    fn start(state: &Path) -> Result<Self> {
+        let script = Command::new("bash")
+            .arg(format!("{FOLDER}/clients.sh"))
+            .arg(quorate())
+            .env("QUORATE_STATE_DIR", state)
+            .stdin(Stdio::piped())
+            .stdout(Stdio::null())
+            .spawn()?;
+        Ok(Self(script))
     }
 }
 
 impl Drop for Clients {
     fn drop(&mut self) {
-        for client in &mut self.0 {
-            let _ = client.kill();
-            let _ = client.wait();
-        }
+        // `wait` closes the script's standard input, which ends it.
+        let _ = self.0.wait();
     }
 }
 
@@ -113,7 +103,7 @@ impl Monitored {
 
 #[test]
 #[ignore = "each of its faults must last: make soak PART=processes/telemetry"]
-fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
+fn no_panel_is_empty_and_paging_alerts_fire_and_resolve() -> Result<()> {
     let (_lock, folder) = (lock_machine(), tempfile::tempdir()?);
     let state = folder.path().join("state");
     let disk = CrashFs::mount(&state.join("volumes"), CAPACITY_BYTES)?;
@@ -125,7 +115,7 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
     for kind in stateful_kinds() {
         up.wait_ready(&kind.names().plural, "demo", DEADLINE)?;
     }
-    let clients = Clients::start(&up, 3)?;
+    let clients = Clients::start(&state)?;
     let observed = state.join("observe");
     up.wait("every plot shows something", DEADLINE, || {
         let empty = empty_panels(&observed)?;
@@ -148,7 +138,7 @@ fn no_panel_is_empty_and_every_paging_alert_fires_and_resolves() -> Result<()> {
         )?)?)
     };
     let (targets, rules) = (read("scraped.json")?, read("rules.json")?);
-    let fast_prometheus = folder.path().join("hasty");
+    let fast_prometheus = folder.path().join("accelerated");
     std::fs::create_dir(&fast_prometheus)?;
     let prometheus = Prometheus::start(&fast_prometheus, FAST_PROMETHEUS, &targets, rules)?;
     let watched = Monitored { up, prometheus };
