@@ -19,21 +19,24 @@ fn a_stopped_replica_is_reported_as_failed_and_blocks_the_restart_of_its_primary
     let _lock = lock_machine();
     let cache = Cache::of_shards(3)?;
     // An upgrade starts with the highest ordinal: make that member a primary.
-    let find = |name: &str| {
+    let find = |name_or_host: &str| {
         let mut members = cache.up.members()?.into_iter();
-        members.find(|it| it.name == name).context("no such member")
+        members
+            .find(|it| it.name == name_or_host || it.address.to_string() == name_or_host)
+            .with_context(|| format!("no member {name_or_host:?}"))
     };
     let last = find("demo-che-5")?;
     let role = |member: &Member| cli(&cache, member, "role");
     if role(&last)?.starts_with("slave") {
-        let host = role(&last)?.lines().nth(1).context("no host")?.to_owned();
-        let mut members = cache.up.members()?.into_iter();
-        let old = members.find(|it| it.address.to_string() == host);
-        let old = [old.context("no primary")?];
+        let old = [find(role(&last)?.lines().nth(1).context("no host")?)?];
         signal(old[0].pid, Signal::TERM)?;
         cache.up.wait_restarted(&old, DEADLINE)?;
         cache.up.wait_ready(KIND, "demo", DEADLINE)?;
     }
+    cache.up.wait("it has a replica", DEADLINE, || {
+        let printed = role(&last)?;
+        Ok(printed.starts_with("master") && printed.lines().count() == 5)
+    })?;
     let replica = find(role(&last)?.lines().nth(2).context("no replica")?)?;
     let mut primaries = (0..3).filter_map(|shard| primary(&cache, shard).ok());
     let observer = primaries.find(|it| it.name != last.name && it.name != replica.name);
