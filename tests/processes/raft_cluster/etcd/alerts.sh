@@ -100,7 +100,8 @@ kill $!
 # The members share this disk, and each frees its ballast when it is full.
 fill_disk() {
   local excess=$(($(df -B1 --output=avail "$work/disk" | tail -1) - (32 << 20)))
-  ((excess <= 0)) || fallocate -l $excess "$(mktemp "$work/disk/filler.XXXX")"
+  # A member may take its ballast back after `df`. The next round then fills the rest.
+  ((excess <= 0)) || fallocate -l $excess "$(mktemp "$work/disk/filler.XXXX")" || true
   sleep 1
 }
 while_repeating fill_disk etcdDatabaseQuotaLowSpace etcdExcessiveDatabaseGrowth \
