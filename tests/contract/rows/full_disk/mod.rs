@@ -3,6 +3,8 @@
 mod volumes;
 mod work;
 
+use std::time::Duration;
+
 use anyhow::{Context, Result, ensure};
 use quorate_requirements::require;
 use serde_json::json;
@@ -26,6 +28,9 @@ pub const NO_SPACE: Row = Row {
     run: no_space,
     ..RESERVE
 };
+
+/// The documented usage that a RateLimiter may lose with a counter's owner.
+const COUNTER_LOSS_WINDOW: Duration = Duration::from_secs(2);
 
 fn reserve(host: &mut Host, kind: &'static Kind) -> Result<()> {
     require!(MOUNTS);
@@ -52,6 +57,10 @@ fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
     let volumes = create(demo, Size::Replicated)?;
     let work = Work::start(demo)?;
     let before = restarts(demo)?;
+    if kind.name == "RateLimiter" {
+        // Counters are replicated asynchronously, so only older usage must survive the kill.
+        std::thread::sleep(COUNTER_LOSS_WINDOW);
+    }
     // The first member starts on a full disk, and the others' disks fill under them.
     while_killed(demo, 1, || volumes.fill(0))?;
     check_full(demo, &work)?;
