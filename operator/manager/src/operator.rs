@@ -317,13 +317,10 @@ impl Controllers<'_> {
                 store,
                 shared: Arc::clone(&shared),
                 permits: Arc::clone(permits),
+                stop: self.stop.clone(),
                 resources: Mutex::default(),
             });
-            let running = kind_controller.run(
-                stream::select(changed, names),
-                self.settings.concurrency,
-                self.stop.clone(),
-            );
+            let running = kind_controller.run(stream::select(changed, names));
             controllers.push(running.boxed());
         }
         tokio::select! {
@@ -380,7 +377,9 @@ struct KindController {
     resource: ApiResource,
     store: Store<DynamicObject>,
     shared: Arc<SharedContext>,
+    /// Limits concurrent reconciles, and admits waiting ones in order.
     permits: Arc<Semaphore>,
+    stop: CancellationToken,
     resources: Mutex<BTreeMap<Key, Arc<tokio::sync::Mutex<State>>>>,
 }
 
@@ -413,20 +412,16 @@ struct Failed {
 
 impl KindController {
     /// Runs until stopped, then finishes the running reconciles.
-    async fn run(
-        self: Arc<Self>,
-        changed: impl Stream<Item = Key> + Send,
-        concurrency: u16,
-        stop: CancellationToken,
-    ) {
+    async fn run(self: Arc<Self>, changed: impl Stream<Item = Key> + Send) {
+        let stop = self.stop.clone();
         let resource = self.resource.clone();
         let queue = changed.take_until(stop.cancelled_owned()).map(move |key| {
             let named = ObjectRef::<DynamicObject>::new_with(&key.name, resource.clone());
             Ok::<_, std::convert::Infallible>(named.within(&key.namespace))
         });
-        let config = Config::default()
-            .debounce(DEBOUNCE)
-            .concurrency(concurrency);
+        // No concurrency limit here: kube takes waiting resources in hash order, which starves the
+        // last ones for as long as the operator is busy.
+        let config = Config::default().debounce(DEBOUNCE);
         let rounds = applier(
             |object, kind_controller| KindController::reconcile(object, kind_controller).boxed(),
             |_, failed: &Failed, _| Action::requeue(failed.retry),
@@ -451,6 +446,10 @@ impl KindController {
     ) -> Result<Action, Failed> {
         kind_controller.shared.caches.wait_until_synced().await;
         let _permit = kind_controller.permits.acquire().await;
+        if kind_controller.stop.is_cancelled() {
+            // A graceful stop waits only for the reconciles that have started.
+            return Ok(Action::await_change());
+        }
         let key = Key {
             namespace: object.metadata.namespace.clone().unwrap_or_default(),
             name: object.metadata.name.clone().unwrap_or_default(),
