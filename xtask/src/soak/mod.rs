@@ -19,7 +19,7 @@ use parts::{PARTS, selects, steps};
 use passed::Passed;
 
 /// Environment variables with which a step runs only some of its cases.
-const FILTERS: [&str; 2] = ["QUORATE_CELLS", "QUORATE_ONLY"];
+const FILTERS: [&str; 3] = ["QUORATE_CELLS", "QUORATE_ONLY", "QUORATE_OPENAPI_KIND"];
 
 /// Options of `cargo xtask soak`.
 #[derive(Debug, clap::Args)]
