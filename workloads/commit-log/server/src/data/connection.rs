@@ -141,12 +141,14 @@ async fn receive(
         while input.len() >= IDLE_BUFFER_BYTES && shard.borrow().budget.available() == 0 {
             tokio::time::sleep(BUDGET_POLL_INTERVAL).await;
         }
-        // Allocate by the bytes received, not by the declared length.
+        // Allocate by the bytes received, not by the declared length. The idle buffer fills first,
+        // because the budget does not count the page that a larger one would make resident.
         let growth = match input.len() {
-            ..MIN_READ_BYTES => MIN_READ_BYTES,
-            received => received.max(FULL_BATCH_BYTES),
+            received @ 0..IDLE_BUFFER_BYTES => IDLE_BUFFER_BYTES - received,
+            IDLE_BUFFER_BYTES..MIN_READ_BYTES => missing.clamp(IDLE_BUFFER_BYTES, MIN_READ_BYTES),
+            received => missing.clamp(IDLE_BUFFER_BYTES, received.max(FULL_BATCH_BYTES)),
         };
-        input.reserve(missing.min(growth).max(IDLE_BUFFER_BYTES));
+        input.reserve(growth);
         match reader.read_buf(&mut input).await? {
             0 => return Ok(()),
             read => outbox.unhandled.add(read, now()),
