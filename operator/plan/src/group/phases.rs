@@ -22,6 +22,8 @@ pub(crate) fn phases(group: &Group<'_>) -> Step {
             &|_| claims::release(group),
             &|before| volumes::recreate_set(group, before),
         ]);
-        progress.and(volumes::grow(group.view()))
+        progress
+            .and(volumes::grow(group.view()))
+            .and_unless_busy(|| group.raise_initial_feature_level())
     })
 }

@@ -39,9 +39,7 @@ pub(super) fn decide(
             applies: true,
         },
         None => pool::run_phases(&[&group], deleting, || {
-            group::phases(&group)
-                .and_unless_busy(|| group.raise_initial_feature_level())
-                .and(legacy::remove_duplicates(resource, observed))
+            group::phases(&group).and(legacy::remove_duplicates(resource, observed))
         }),
     };
     let group = group.after(&result.step);
