@@ -203,11 +203,12 @@ fn required_spread_is_enforced(cluster: &Cluster) -> Result<()> {
     ensure!(nodes(&old)?.iter().eq(["node1", "node2"]));
 
     cluster.kubectl(&["label", "nodes", "node3", "pool=small"])?;
-    new.wait_ready()?;
+    // Follow the advice at once, before the operator moves a member itself.
     let (_, advice) = message
         .split_once("delete the pod ")
         .context("the message names no pod to delete")?;
     old.replace(advice.split(' ').next().unwrap_or_default())?;
+    new.wait_ready()?;
     wait("every pod has required anti-affinity", || {
         let pods = cluster.items(&["pods"], &old.selector())?;
         let has_rule = |pod: &&Value| {
