@@ -6,9 +6,17 @@ use quorate_testkit::raft_cluster::canary::{Canary, CanaryHost, KillPoint};
 use serde_json::{Value, json};
 
 use crate::cluster::{cluster as cluster_command, external_loader, run, skipped};
-use crate::install::ARGO_INSTANCE;
+use crate::install::{ARGO_INSTANCE, path};
 use crate::monitoring::under_prometheus;
 use crate::raft_fixture::{RaftFixture, kill_operators};
+
+/// Call it before the cluster starts, which the build would starve.
+pub fn build_argo_rollouts() -> Result<()> {
+    if external_loader().is_none() {
+        quorate_cluster::binary(path("").as_ref(), "rollouts-controller")?;
+    }
+    Ok(())
+}
 
 /// Call it before the operator is installed, which would otherwise take 30 s to discover it.
 pub fn install_argo_rollouts() -> Result<()> {

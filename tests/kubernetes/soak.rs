@@ -4,7 +4,7 @@
 use anyhow::Result;
 use quorate_testkit::raft_cluster::canary::{BAD, GOOD, KillPoint, image};
 
-use crate::analyses::{analyse_builds, install_argo_rollouts};
+use crate::analyses::{analyse_builds, build_argo_rollouts, install_argo_rollouts};
 use crate::audit::check_least_privilege;
 use crate::cluster::{RunningCluster, lock_machine, skipped, wait};
 use crate::command_table::check_lifecycles;
@@ -26,6 +26,7 @@ use crate::upgrades::{load_build, load_release, with_new_cluster};
 #[ignore = "make soak PART=recovery/kills"]
 fn a_raft_cluster_survives_every_cluster_fault() -> Result<()> {
     let _lock = lock_machine();
+    build_argo_rollouts()?;
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_prometheus_crds(&cluster)?;
@@ -82,6 +83,7 @@ fn chart_upgrades_experiments_and_error_budgets_work() -> Result<()> {
 #[ignore = "make soak PART=upgrades/analyses"]
 fn argo_rollouts_analyses_each_build() -> Result<()> {
     let _lock = lock_machine();
+    build_argo_rollouts()?;
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_argo_rollouts()?;

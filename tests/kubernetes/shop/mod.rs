@@ -24,7 +24,12 @@ use delivery::Delivery;
 fn the_shop_is_deployed_scaled_rolled_back_and_promoted() -> Result<()> {
     let _lock = lock_machine();
     // The builds would starve a running cluster.
-    for program in ["argocd", "rollouts-controller", "metrics-server"] {
+    for program in [
+        "argocd",
+        "rollouts-controller",
+        "metrics-server",
+        "chaos-controller-manager",
+    ] {
         quorate_cluster::binary(path("").as_ref(), program)?;
     }
     images::rootfs("python")?;

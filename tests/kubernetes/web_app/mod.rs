@@ -7,7 +7,7 @@ mod rollouts;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 
-use crate::analyses::install_argo_rollouts;
+use crate::analyses::{build_argo_rollouts, install_argo_rollouts};
 use crate::cluster::{Cluster, RunningCluster, lock_machine, run};
 use crate::install::{install_crds, install_operator_chart};
 use crate::monitoring::install_prometheus_crds;
@@ -82,6 +82,7 @@ pub fn check(cluster: &Cluster) -> Result<()> {
 #[ignore = "builds Argo Rollouts: make soak PART=gitops/web-app"]
 fn objects_autoscaling_and_rollouts() -> Result<()> {
     let _lock = lock_machine();
+    build_argo_rollouts()?;
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
     install_prometheus_crds(&cluster)?;
