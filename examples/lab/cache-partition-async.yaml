@@ -1,5 +1,6 @@
 # With `acknowledge: Primary`, a partitioned Cache primary loses the writes of its last lease.
 # Verdict: invalid
+# Anomalies: lost-write
 target:
   kind: Cache
   spec: {mode: Cluster, replicas: 2, memory: 64Mi, replication: {acknowledge: Primary}}

@@ -1,5 +1,6 @@
 # With `appendFsync: EverySecond`, a Cache loses its last second when all members lose power (needs FUSE).
 # Verdict: invalid
+# Anomalies: lost-write
 target:
   kind: Cache
   spec:

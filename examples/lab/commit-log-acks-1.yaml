@@ -1,5 +1,6 @@
 # With acks=1, a partitioned CommitLog leader acknowledges records that are then lost.
 # Verdict: invalid
+# Anomalies: lost-write, inconsistent-offsets, nonmonotonic-send
 target:
   kind: CommitLog
   spec: {brokers: 3}

@@ -1,5 +1,6 @@
 # With onPartition: Allow, a RateLimiter exceeds its limits while a counter's owner is down.
 # Verdict: invalid
+# Anomalies: limit-exceeded
 target:
   kind: RateLimiter
   spec:

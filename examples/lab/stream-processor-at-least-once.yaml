@@ -1,5 +1,6 @@
 # With AtLeastOnce, a StreamProcessor repeats the output since its last checkpoint after a crash.
 # Verdict: invalid
+# Anomalies: duplicate-output, repeated-update
 target:
   kind: StreamProcessor
   spec: {guarantee: AtLeastOnce, checkpoints: {intervalMs: 10000}}

@@ -52,3 +52,19 @@ fn the_remaining_faults_take_effect() {
     ];
     assert_eq!(effective_faults(28, &nemeses), 10);
 }
+
+/// A RaftCluster never reads the clock that the lab moves. A GeoStore stamps each write with it.
+#[test]
+#[ignore = "slow: make soak PART=lab/faults"]
+fn members_read_a_skewed_or_jumping_clock() {
+    let plan = "{target: GeoStore, workload: set, rate: 50, duration: 8s, nemeses: [\
+        {fault: clock-skew, interval: 1s, duration: 2s, times: 1}, \
+        {fault: clock-jump, interval: 1s, duration: 2s, times: 1}]}";
+    let faults = run(plan, &[]).assert_verdict("valid").history().faults;
+    assert_eq!(faults.len(), 2);
+    for fault in faults {
+        let effect = fault.effect.unwrap();
+        let (_, reads) = effect.split_once("(read ").unwrap();
+        assert!(!reads.starts_with('0'), "{}: {effect}", fault.name);
+    }
+}

@@ -107,6 +107,12 @@ impl LabRun {
         self
     }
 
+    /// The names of the printed anomalies, which are the smallest of each checker.
+    pub fn anomalies(&self) -> impl Iterator<Item = &str> {
+        let lines = self.stdout.lines();
+        lines.filter_map(|line| Some(line.strip_prefix("  ")?.split_once(": ")?.0))
+    }
+
     /// The nodes that acknowledged a write which both began and ended during a fault.
     pub fn writers_during(&self, fault: usize) -> BTreeSet<String> {
         let History {

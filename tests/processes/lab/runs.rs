@@ -245,11 +245,14 @@ fn every_example_plan_has_its_expected_verdict() {
     assert_each_passes(&names, |name| {
         let path = format!("{}/{name}.yaml", folder.display());
         let text = fs::read_to_string(&path).unwrap();
-        let verdict = text
-            .lines()
-            .find_map(|line| line.strip_prefix("# Verdict: "));
+        let header = |prefix: &str| text.lines().find_map(|line| line.strip_prefix(prefix));
+        let verdict = header("# Verdict: ").unwrap_or("valid");
+        // A plan that gives up one guarantee must keep the others.
+        let expected: Vec<&str> = header("# Anomalies: ").unwrap_or("").split(", ").collect();
         let run = run(&path, &[]);
-        let has_passed = run.has_verdict(verdict.unwrap_or("valid"));
+        let has_passed = run.has_verdict(verdict)
+            && (verdict != "invalid" || run.anomalies().next().is_some())
+            && run.anomalies().all(|anomaly| expected.contains(&anomaly));
         if !has_passed {
             failed.push(run);
         }
