@@ -27,6 +27,7 @@ mod known_failures;
 mod kv_store;
 mod lab;
 mod local_host;
+mod namespace;
 mod observed;
 mod openapi;
 mod quick_starts;

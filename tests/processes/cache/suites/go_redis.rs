@@ -8,10 +8,15 @@ use serde_json::{Value, json};
 
 use super::{Mode, compare};
 use crate::known_failures::SuiteResult;
-use crate::shell::{go_module, run};
-use crate::test_lock::lock_machine;
+use crate::namespace::isolated;
+use crate::shell::{cached, run};
 
-const MODULE: &str = "github.com/redis/go-redis/v9@v9.23.0";
+const INSTALL: &str = r#"
+module=github.com/redis/go-redis/v9@v9.23.0
+go mod download $module
+cp -rT --no-preserve=mode "$(go env GOMODCACHE)/$module" module
+go test -C module -c -o suite .
+"#;
 const KNOWN: &str = include_str!("go_redis.txt");
 /// The other groups need unsupported data types or their own servers.
 const GROUPS: &str = "^go-redis (Commands (server|debugging|keys|scanning|strings|hashes|marshaling|json marshaling|SlowLog)\
@@ -22,12 +27,12 @@ const SKIPPED: &str = "races should BLPop";
 #[test]
 #[ignore = "go-redis must be compiled, for minutes: make soak PART=clients/redis"]
 fn the_go_redis_suite_passes_except_for_known_failures() -> Result<()> {
-    let _lock = lock_machine();
-    let folder = tempfile::tempdir()?;
-    let module = go_module(folder.path(), MODULE)?;
-    run(&module, "go test -c -o suite .", &[])?;
-    compare("go-redis' tests", KNOWN, Mode::Standalone, |address| {
-        run_suite(&module, address)
+    let module = cached("go-redis-suite-9.23.0", INSTALL)?.join("module");
+    // Some tests connect to fixed ports of localhost, or make Redis replicate from one.
+    isolated(|| {
+        compare("go-redis' tests", KNOWN, Mode::Standalone, |address| {
+            run_suite(&module, address)
+        })
     })
 }
 
@@ -44,6 +49,8 @@ fn run_suite(folder: &Path, address: &str) -> Result<SuiteResult> {
         "./suite -test.run '^TestGinkgoSuite$' -ginkgo.json-report report.json -ginkgo.focus '{GROUPS}' \
          -ginkgo.skip '{SKIPPED}' >/dev/null || true"
     );
+    // A suite that crashes writes no report, and must not pass with that of an earlier run.
+    run(folder, "rm -f report.json", &[])?;
     run(folder, &tests, &environment)?;
     let report: Value = serde_json::from_slice(&std::fs::read(folder.join("report.json"))?)?;
     let tests = report[0]["SpecReports"].as_array().context("no tests")?;

@@ -7,10 +7,15 @@ use anyhow::Result;
 
 use super::{Mode, compare};
 use crate::known_failures::SuiteResult;
-use crate::shell::run;
-use crate::test_lock::lock_machine;
+use crate::namespace::isolated;
+use crate::shell::{cached, run};
 
-const PACKAGE: &str = "redis==8.1.0";
+const INSTALL: &str = "
+python3 -m venv python
+python/bin/python -m pip download -q --no-deps --no-binary redis redis==8.1.0
+tar xf redis-*.tar.gz --strip-components 1
+python/bin/python -m pip install -q --no-compile . pytest pytest-asyncio pytest-timeout numpy
+";
 const KNOWN: &str = include_str!("redis_py.txt");
 /// The other files need their own servers, or features that a cache does not have.
 const FILES: &str = "tests/test_commands.py tests/test_connection_pool.py tests/test_encoding.py \
@@ -20,18 +25,12 @@ const PYTHON: &str = "python/bin/python -m";
 #[test]
 #[ignore = "they take minutes: make soak PART=clients/redis"]
 fn the_redis_py_suite_passes_except_for_known_failures() -> Result<()> {
-    let _lock = lock_machine();
-    let folder = tempfile::tempdir()?;
-    for command in [
-        "python3 -m venv python".to_owned(),
-        format!("{PYTHON} pip download -q --no-deps --no-binary :all: {PACKAGE}"),
-        "tar xf redis-*.tar.gz --strip-components 1".to_owned(),
-        format!("{PYTHON} pip install -q . pytest pytest-asyncio pytest-timeout numpy"),
-    ] {
-        run(folder.path(), &command, &[])?;
-    }
-    compare("redis-py's tests", KNOWN, Mode::Standalone, |address| {
-        run_suite(folder.path(), address)
+    let folder = cached("redis-py-suite-8.1.0", INSTALL)?;
+    // Some tests connect to a fixed port of localhost.
+    isolated(|| {
+        compare("redis-py's tests", KNOWN, Mode::Standalone, |address| {
+            run_suite(&folder, address)
+        })
     })
 }
 

@@ -1,7 +1,6 @@
 //! Tests of the DynamoDB API with boto3.
 
 mod fixture;
-mod namespace;
 mod streams;
 mod suites;
 
@@ -13,6 +12,7 @@ use serde_json::json;
 
 use super::client::{small_ranges, wait_status};
 use crate::local_host::{DEADLINE, LocalHost};
+use crate::namespace::isolated;
 use fixture::{Clients, endpoints, start_with_auth};
 
 #[test]
@@ -84,7 +84,7 @@ fn backfills_and_the_largest_requests_complete() -> Result<()> {
 fn an_application_moves_in_with_its_definition_data_and_stream() -> Result<()> {
     quorate_requirements::require!(PIP, MICROMAMBA);
     let migration = Migration::install()?;
-    namespace::isolated(|| {
+    isolated(|| {
         let host = LocalHost::start("KvStore")?;
         host.create(Migration::spec())?;
         let members = host.up.members()?.into_iter();

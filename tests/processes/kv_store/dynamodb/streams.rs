@@ -6,8 +6,8 @@ use quorate_testkit::maven_libraries;
 use serde_json::{Value, json};
 
 use super::fixture::{Clients, start_with_auth};
-use super::namespace::isolated;
 use crate::local_host::{DEADLINE, LocalHost};
+use crate::namespace::isolated;
 
 fn spec() -> Value {
     json!({

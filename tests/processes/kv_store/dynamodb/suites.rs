@@ -6,8 +6,8 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 
 use super::fixture::{SOURCES, start_with_auth};
-use super::namespace::isolated;
 use crate::known_failures::{Server, SuiteResult, check_failures, known_failures};
+use crate::namespace::isolated;
 use crate::shell::cached;
 
 /// Runs a command against a new KvStore, and checks its output.

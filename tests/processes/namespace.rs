@@ -1,4 +1,5 @@
-//! A network namespace with only loopback, from which an outside suite cannot reach AWS.
+//! A network namespace with only loopback, from which an outside suite can reach neither AWS nor
+//! the machine's own servers.
 
 use std::process::{Command, Stdio};
 
