@@ -60,8 +60,14 @@ fn move_broker(demo: &Resource) -> Result<()> {
     demo.cluster.kubectl(&["cordon", node])?;
     demo.replace("demo-clg-0")?;
     demo.cluster.wait_pod("demo-clg-0", "True")?;
+    check_node_ports(demo, LOGIN, "moved")?;
     demo.cluster.kubectl(&["uncordon", node])?;
-    check_node_ports(demo, LOGIN, "moved")
+    // The operator now moves a broker, which would change an address during a later check.
+    wait("the brokers are spread again", || {
+        let members = demo.members()?;
+        Ok(members.values().any(|it| it.node == node).then_some(()))
+    })?;
+    demo.served_by(3).map(drop)
 }
 
 /// The test assigns the addresses in place of a cloud's controller. kube-proxy on the nodes forwards them.
