@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use quorate_testkit::job_queue::{Client, JobWorkload};
-use quorate_testkit::{Load, Member, Up, condition};
+use quorate_testkit::{Load, Member, Up, condition, is_soak};
 use serde_json::{Value, json};
 
 use crate::test_lock::quorate;
@@ -132,6 +132,10 @@ impl Queue {
             quota_cpus: Some(3),
             pause: Duration::from_millis(20),
         };
+        if is_soak() {
+            // Each write starts a process, so the usual count would take minutes after each fault.
+            return Load::start_slow("job queue", self.endpoints()?, workload);
+        }
         Load::start("job queue", self.endpoints()?, workload)
     }
 }
