@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, RunningCluster, load_image, lock_machine, run, wait};
 use crate::images::restricted;
-use crate::install::{install_crds, install_operator_chart};
+use crate::install::{install_crds, install_default_operator_chart};
 
 const IMAGE: &str = "quorate.local/prometheus:test";
 /// `xtask image` packs only binaries with Quorate's names.
@@ -17,7 +17,8 @@ fn an_in_cluster_prometheus_is_found() -> Result<()> {
     let _lock = lock_machine();
     let cluster = RunningCluster::up()?;
     install_crds(&cluster)?;
-    install_operator_chart(&cluster)?;
+    // An operator's own Prometheus would take precedence over the labels.
+    install_default_operator_chart(&cluster)?;
     check_prometheus_discovery(&cluster.create_namespace("diagnostics")?)
 }
 

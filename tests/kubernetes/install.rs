@@ -91,6 +91,12 @@ pub fn install_operator_chart(cluster: &Cluster) -> Result<()> {
     install_with_loaded_image(cluster)
 }
 
+/// Like [`install_operator_chart`], with the chart's default values.
+pub fn install_default_operator_chart(cluster: &Cluster) -> Result<()> {
+    load_image(&[])?;
+    install(cluster, &current_chart(OPERATOR), &[])
+}
+
 pub fn install_with_loaded_image(cluster: &Cluster) -> Result<()> {
     install(
         cluster,
