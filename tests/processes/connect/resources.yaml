@@ -82,3 +82,4 @@ metadata: { name: demo }
 spec:
   replicas: 1
   tls: { issuer: Operator }
+  auth: { secretName: passwords }
