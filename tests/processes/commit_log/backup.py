@@ -11,7 +11,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from threading import Barrier
 
-from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition, admin
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition, admin
 
 BROKERS = {
     "bootstrap.servers": sys.argv[2],
@@ -27,20 +27,35 @@ all_started = Barrier(len(WRITERS))
 
 def start(writer):
     settings = {"linger.ms": 0, "retry.backoff.ms": 10, "enable.sparse.connections": False}
+    # If its cached group coordinator leaves the metadata, librdkafka looks for the new one only
+    # when a connection opens or closes. Until then, send_offsets_to_transaction blocks.
+    settings["connections.max.idle.ms"] = 5000
     producer = Producer({**BROKERS, **settings, "transactional.id": writer, "transaction.timeout.ms": 600_000})
     producer.init_transactions(60)
     return producer, Consumer({**BROKERS, "group.id": writer})
 
 
+def try_commit(producer, consumer, writer, number):
+    producer.begin_transaction()
+    for partition in range(PARTITIONS):
+        producer.produce("events", str(number), writer, partition)
+    producer.produce("table", str(number), writer)
+    try:
+        producer.send_offsets_to_transaction([TopicPartition("events", 0, number)], consumer.consumer_group_metadata())
+    except KafkaException as failure:
+        # librdkafka fails a request in flight to a broker that leaves the metadata.
+        if failure.args[0].name() == "_DESTROY_BROKER":
+            return False
+        raise
+    producer.commit_transaction(60)
+    return True
+
+
 def write(writer):
     producer, consumer = start(writer)
     for number in itertools.takewhile(lambda _: not os.path.exists("stop"), itertools.count()):
-        producer.begin_transaction()
-        for partition in range(PARTITIONS):
-            producer.produce("events", str(number), writer, partition)
-        producer.produce("table", str(number), writer)
-        producer.send_offsets_to_transaction([TopicPartition("events", 0, number)], consumer.consumer_group_metadata())
-        producer.commit_transaction(60)
+        while not try_commit(producer, consumer, writer, number):
+            producer.abort_transaction(60)
         if number == 20:
             all_started.wait(90)
             Path("started").touch()
