@@ -225,6 +225,33 @@ fn a_cache_is_not_ready_before_it_has_the_requested_layout() {
 }
 
 #[test]
+fn a_new_cache_is_ready_only_at_the_feature_level_of_its_members() {
+    let desired = desired(3);
+    let mut observed = observed(&desired, 6, &three());
+    for (level, raises, expected) in [(1, true, "False"), (2, false, "True")] {
+        for response in observed.members.values_mut() {
+            let status = response.status.as_mut().unwrap();
+            status.feature_level = 2;
+            for group in &mut status.groups {
+                group.level = level;
+            }
+        }
+        let decision = Caches::decide(&desired, &observed, now());
+        assert_eq!(raises_level(&decision.actions), raises, "level {level}");
+        let mut conditions = decision.status.common.conditions.iter();
+        let ready = conditions.find(|it| it.type_ == "Ready").unwrap();
+        assert_eq!(ready.status, expected, "level {level}: {ready:?}");
+    }
+}
+
+fn raises_level(actions: &[Action]) -> bool {
+    actions.iter().any(|action| match action {
+        Action::AdminRequest { request, .. } => request.name == "RaiseLevel",
+        _ => false,
+    })
+}
+
+#[test]
 fn the_feature_level_is_raised_once_non_voters_know_it_too() {
     let mut desired = desired(3);
     let mut observed = observed(&desired, 6, &three());
@@ -236,8 +263,7 @@ fn the_feature_level_is_raised_once_non_voters_know_it_too() {
             response.unwrap().status.as_mut().unwrap().feature_level = 2;
         }
         let actions = Caches::decide(&desired, &observed, now()).actions;
-        let raise = |action: &Action| matches!(action, Action::AdminRequest { request, .. } if request.name == "RaiseLevel");
-        assert_eq!(actions.iter().any(raise), raises, "{actions:?}");
+        assert_eq!(raises_level(&actions), raises, "{actions:?}");
     }
 }
 

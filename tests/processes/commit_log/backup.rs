@@ -97,7 +97,7 @@ fn every_backup_in_s3_has_whole_transactions_and_the_acls() -> Result<()> {
             client.display()
         ))
     };
-    // This also waits for the feature level that ACLs need.
+    // The later backups build on one of the empty cluster.
     host.back_up()?;
     let back_up = || {
         host.up.wait("transactions commit", DEADLINE, || {
