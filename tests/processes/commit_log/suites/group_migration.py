@@ -24,16 +24,24 @@ def migrate(name):
         consumer.subscribe([name])
         return consumer
 
+    def poll(consumer):
+        while (record := consumer.poll(0.02)) is not None:
+            # A conversion fails the joins in progress. librdkafka reports that, and retries.
+            if record.error() and record.error().code() == KafkaError.REBALANCE_IN_PROGRESS:
+                continue
+            assert not record.error(), record.error()
+            read.append(int(record.value()))
+
+    def stop(consumer):
+        # librdkafka can deadlock if it is closed while a cooperative assignment awaits a poll.
+        poll(consumer)
+        consumer.close()
+
     def settle(group_type):
         deadline = time.monotonic() + 60
         while True:
             for consumer in consumers:
-                while (record := consumer.poll(0.02)) is not None:
-                    # A conversion fails the joins in progress. librdkafka reports that, and retries.
-                    if record.error() and record.error().code() == KafkaError.REBALANCE_IN_PROGRESS:
-                        continue
-                    assert not record.error(), record.error()
-                    read.append(int(record.value()))
+                poll(consumer)
             shares = [{it.partition for it in consumer.assignment()} for consumer in consumers]
             assert sum(map(len, shares)) == len(set().union(*shares)), f"two owners: {shares}"
             assert time.monotonic() < deadline, f"no balanced {group_type} group: {shares}"
@@ -49,13 +57,13 @@ def migrate(name):
     try:
         settle("CLASSIC")
         for step, protocol in enumerate(["consumer"] * 3 + ["classic"] * 3):
-            consumers.pop(0).close()
+            stop(consumers.pop(0))
             consumers.append(start(protocol))
             settle("CLASSIC" if step == 5 else "CONSUMER")
         assert sorted(read) == sent, f"{len(read)} reads of {len(sent)} records"
     finally:
         for consumer in consumers:
-            consumer.close()
+            stop(consumer)
 
 
 for assignor in ["range", "cooperative-sticky"]:
