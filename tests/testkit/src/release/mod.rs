@@ -95,18 +95,21 @@ impl Release {
         }
         // Optimising takes most of the build time, and the upgrade tests send only a light load.
         // Cargo passes the RocksDB archive of `.cargo/local.toml` on in our environment.
-        // Releases up to 0.4.0 have a profile named `fast`.
+        // Without their own profiles, the releases share the builds of their dependencies.
+        // `tar -m` makes the sources newer than another release's build of them.
         let script = r#"
+            export CARGO_TARGET_DIR="${2%/*}/target"
+            mkdir -p "$CARGO_TARGET_DIR" && exec 9<"$CARGO_TARGET_DIR" && flock 9
+            [ ! -d "$2/bin" ] || exit 0
             rm -rf "$2" && mkdir -p "$2/source" "$2/new"
-            git archive "$1" | tar -x -C "$2/source"
+            git archive "$1" | tar -x -m -C "$2/source"
             cd "$2/source"
-            profile=release
-            if grep -qx '\[profile.fast\]' Cargo.toml; then profile=fast; fi
-            export CARGO_PROFILE_RELEASE_OPT_LEVEL=0 CARGO_PROFILE_RELEASE_DEBUG=false
-            CARGO_TARGET_DIR="$2/target" cargo build --locked --workspace --bins --profile $profile
-            find "$2/target/$profile" -maxdepth 1 -type f -executable -name 'quorate*' \
-                ! -name quorate-sim ! -name quorate-xtask -exec mv -t "$2/new" {} +
-            rm -rf "$2/target" && mv "$2/new" "$2/bin"
+            sed -i '/^\[profile\./,$d' Cargo.toml
+            CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo build --locked --release --workspace --bins \
+                --exclude quorate-sim --exclude quorate-xtask
+            find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -executable -name 'quorate*' \
+                -exec mv -t "$2/new" {} +
+            mv "$2/new" "$2/bin"
         "#;
         let status = Command::new("bash")
             .args(["-euo", "pipefail", "-c", script, "build", &self.commit])
