@@ -193,8 +193,9 @@ fn run_test(
         300
     };
     let runner = source.join("tests/test-runner");
+    // Test 0055 skips itself when `CI` is set.
     let tests = format!(
-        "rm -f {report}; timeout {seconds} {} -L >said 2>&1 || true",
+        "unset CI; rm -f {report}; timeout {seconds} {} -L >said 2>&1 || true",
         runner.display()
     );
     let requests = || (on == Server::Ours).then(|| requests(address)).transpose();
