@@ -104,7 +104,7 @@ impl Release {
             rm -rf "$2" && mkdir -p "$2/source" "$2/new"
             git archive "$1" | tar -x -m -C "$2/source"
             cd "$2/source"
-            sed -i '/^\[profile\./,$d' Cargo.toml
+            awk '/^\[/ { skip = /^\[profile/ } !skip' Cargo.toml >edited && mv edited Cargo.toml
             CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo build --locked --release --workspace --bins \
                 --exclude quorate-sim --exclude quorate-xtask
             find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -executable -name 'quorate*' \
