@@ -80,7 +80,7 @@ pub const PARTS: &[Part] = &[
     Part { name: "processes", about: "each kind under faults, on processes", steps: &[
         step("crashes", 5, Processes("raft_cluster::kills:: raft_cluster::power_loss:: \
             a_killed_broker_keeps_acknowledged_records")),
-        step("raft-cluster", 12, Processes("--ignored raft_cluster:: --skip=etcd::")),
+        step("raft-cluster", 25, Processes("--ignored raft_cluster:: --skip=etcd::")),
         step("cache", 15, Processes("--ignored cache:: --skip=suites:: --skip=migration:: \
             --skip=memory::")),
         step("cache-memory", 32, Processes("--ignored cache::memory::")),
@@ -95,13 +95,13 @@ pub const PARTS: &[Part] = &[
     ] },
     Part { name: "clients", about: "third-party clients and their test suites", steps: &[
         step("etcd", 25, Processes("--ignored raft_cluster::etcd::")),
-        step("redis", 15, Processes("--ignored cache::suites::")),
-        step("redis-migration", 8, Processes("--ignored cache::migration::")),
+        step("redis", 20, Processes("--ignored cache::suites::")),
+        step("redis-migration", 3, Processes("--ignored cache::migration::")),
         step("kafka", 25, Processes("--ignored commit_log::suites:: --skip=librdkafka::")),
-        step("librdkafka", 15, Processes("--ignored librdkafka::")),
+        step("librdkafka", 20, Processes("--ignored librdkafka::")),
         step("dynamodb", 12, Processes("--ignored kv_store::dynamodb::")),
         step("flink", 5, Processes("--ignored stream_processor::flink::")),
-        step("openapi", 5, Processes("--ignored openapi::")),
+        step("openapi", 10, Processes("--ignored openapi::")),
     ] },
     Part { name: "lab", about: "the chaos lab and the demos", steps: &[
         step("plans", 30, Processes("--ignored every_example_plan_has")),
@@ -110,18 +110,18 @@ pub const PARTS: &[Part] = &[
     ] },
     Part { name: "contract", about: "the contract table", steps: &[
         step("processes", 70, Processes("--ignored contract_table::")),
-        step("kubernetes", 60, KubernetesWith(KUBERNETES_CELLS, "--ignored contract_table::")),
+        step("kubernetes", 30, KubernetesWith(KUBERNETES_CELLS, "--ignored contract_table::")),
     ] },
     Part { name: "recovery", about: "restores, and failures of the operator and of etcd", steps: &[
         step("s3-outage", 1, Units("--ignored an_upload_survives_a_minute_of_503")),
         step("invalid-spec", 2, Processes("--ignored invalid_spec::")),
         step("restore", 7, Kubernetes("--ignored recovery:: clusters_claims::")),
-        step("requests", 10, Kubernetes("--ignored an_interrupted_operator_ends")),
-        step("kills", 15, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
+        step("requests", 20, Kubernetes("--ignored an_interrupted_operator_ends")),
+        step("kills", 50, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
         step("on-quorate", 12, KubernetesWith("QUORATE_TEST_ON_QUORATE='true'", "fast::")),
     ] },
     Part { name: "upgrades", about: "upgrades from each release, canaries and rollbacks", steps: &[
-        step("processes", 20, Processes("--ignored releases:: adoption::")),
+        step("processes", 60, Processes("--ignored releases:: adoption::")),
         step("rollouts", 15, Processes("--ignored rollouts::")),
         step("kubernetes", 25, Kubernetes("--ignored releases::")),
         step("analyses", 15, Kubernetes("--ignored argo_rollouts_analyses_each_build")),
@@ -146,7 +146,7 @@ pub const PARTS: &[Part] = &[
         step("shop", 12, Kubernetes("--ignored shop:: policies::")),
     ] },
     Part { name: "install", about: "release builds work without the checkout", steps: &[
-        step("tarball", 75, Processes("--ignored the_tarball_serves_every_kind")),
-        step("cargo", 40, Processes("--ignored cargo_install_serves_every_kind")),
+        step("tarball", 90, Processes("--ignored the_tarball_serves_every_kind")),
+        step("cargo", 60, Processes("--ignored cargo_install_serves_every_kind")),
     ] },
 ];
