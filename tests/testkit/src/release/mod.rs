@@ -94,6 +94,7 @@ impl Release {
             return Ok(build);
         }
         // Optimising takes most of the build time, and the upgrade tests send only a light load.
+        // The exception is the store: unoptimised, it delays each restart by seconds.
         // Cargo passes the RocksDB archive of `.cargo/local.toml` on in our environment.
         // Without their own profiles, the releases share the builds of their dependencies.
         // `tar -m` makes the sources newer than another release's build of them.
@@ -106,7 +107,8 @@ impl Release {
             cd "$2/source"
             awk '/^\[/ { skip = /^\[profile/ } !skip' Cargo.toml >edited && mv edited Cargo.toml
             CARGO_PROFILE_RELEASE_OPT_LEVEL=0 cargo build --locked --release --workspace --bins \
-                --exclude quorate-sim --exclude quorate-xtask
+                --exclude quorate-sim --exclude quorate-xtask \
+                --config profile.release.package.quorate-store.opt-level=2
             find "$CARGO_TARGET_DIR/release" -maxdepth 1 -type f -executable -name 'quorate*' \
                 -exec mv -t "$2/new" {} +
             mv "$2/new" "$2/bin"
