@@ -151,7 +151,7 @@ fn start_stream_processor(
         return Ok(None);
     }
     let (resource, clients) = start_pipeline(cluster, Some(OLD_IMAGE))?;
-    let load = Load::start_slow(resource.kind, resource.endpoints()?, clients)?;
+    let load = Load::start(resource.kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }
 
@@ -175,7 +175,7 @@ fn start(
         spec[field] = Value::Null;
     }
     let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
-    let load = Load::start_slow(kind, resource.endpoints()?, clients)?;
+    let load = Load::start(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }
 
