@@ -56,9 +56,13 @@ impl Unconfirmed {
             });
         }
         let members = || views().flat_map(|view| view.members.values());
-        let is_doubtful = members().any(Member::missed_poll)
-            && !members().any(|member| is_silent(member) && !member.is_ready())
-            && !first.was_degraded_by(&SYMPTOMS);
+        let is_slow = members().any(Member::missed_poll)
+            && !members().any(|member| is_silent(member) && !member.is_ready());
+        // The rollout's own leadership transfers and promotions make an updated member unhealthy
+        // for a moment.
+        let may_change_role = symptom.is_some_and(|(reason, _)| *reason == Reason::UPGRADE_STOPPED)
+            && (member_sets.iter()).all(|it| rollout::late_members_have_served(*it));
+        let is_doubtful = (is_slow || may_change_role) && !first.was_degraded_by(&SYMPTOMS);
         Some(Self {
             symptom: symptom.filter(|_| is_doubtful)?.clone(),
             stays_ready: false,

@@ -268,6 +268,15 @@ fn is_late<'a>(member_set: &dyn MemberSet<'a>, member: &Member<'a>) -> bool {
     is_overdue(view, member) && view.is_updated(member) && !arrived
 }
 
+/// Whether every late member has served at the new revision, and still reports the right version.
+pub(super) fn late_members_have_served(member_set: &dyn MemberSet<'_>) -> bool {
+    let view = member_set.view();
+    let mut late = view.members.values().filter(|it| is_late(member_set, it));
+    late.all(|member| {
+        member.has_served() && member.status.is_some() && version_mismatch(view, member).is_none()
+    })
+}
+
 /// Whether a pod has had its time to start. The startup probe limits a process that still opens its
 /// data, which takes long on a slow disk.
 pub(super) fn is_overdue(view: &View<'_>, member: &Member<'_>) -> bool {

@@ -70,3 +70,18 @@ fn a_missed_poll_holds_an_upgrade_and_degrades_it_if_it_lasts() {
     persist(&mut upgrade);
     assert_eq!(reasons(&upgrade), ["MemberUnavailable"; 2]);
 }
+
+#[test]
+fn an_updated_member_that_has_served_stops_an_upgrade_only_if_it_stays_unhealthy() {
+    let mut upgrade = ready();
+    upgrade.outdate([0, 1]);
+    upgrade.set_partition(2);
+    upgrade.lag(2);
+    assert_eq!(reasons(&upgrade), ["Upgrading", "Healthy"]);
+    assert_eq!(upgrade.condition("Unconfirmed").1, "UpgradeStopped");
+    assert!(upgrade.decide().events.iter().all(|event| !event.warning));
+    for _ in 0..2 {
+        persist(&mut upgrade);
+        assert_eq!(reasons(&upgrade), ["UpgradeStopped"; 2]);
+    }
+}

@@ -86,6 +86,7 @@ fn a_stopped_upgrade_says_what_the_member_lacks() {
         stopped.outdate([0, 1]);
         stopped.set_partition(2);
         stopped.answer_unready(2, leader, caught_up);
+        stopped.unready(2);
         let reported = stopped.message("Degraded");
         assert!(reported.contains(text), "{reported}");
     }
