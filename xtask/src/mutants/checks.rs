@@ -131,6 +131,9 @@ impl Check {
             // One mutant's failing cases must not become the input of the next.
             .env("PROPTEST_DISABLE_FAILURE_PERSISTENCE", "1")
             .env("PROPTEST_MAX_SHRINK_ITERS", "0")
+            // The soak's case counts would make each mutant take minutes.
+            .env_remove("PROPTEST_CASES")
+            .env_remove("QUORATE_SOAK")
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .status()
