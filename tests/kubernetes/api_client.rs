@@ -5,7 +5,7 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use http::Method;
 use kube::config::{KubeConfigOptions, Kubeconfig};
 use kube::{Client, Config};
@@ -94,6 +94,8 @@ const KINDS: [(&str, &str, &str, bool); 31] = [
 
 /// The read timeout, so that the client does not hang on an unreachable server.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
+/// How often a write is sent if it fails with a server error.
+const MAX_ATTEMPTS: usize = 3;
 
 /// The client configuration for this kubeconfig.
 pub async fn config(kubeconfig: &Path) -> Result<Config> {
@@ -143,16 +145,35 @@ impl ApiClient {
         response.with_context(|| format!("{what:?} in {namespace}"))
     }
 
-    /// Sends a request. Returns the API server's error message, or `None` if it is accepted.
-    pub fn try_send(&self, method: Method, path: &str, body: &Value) -> Result<Option<String>> {
-        let request = http::Request::builder().method(method).uri(path);
-        let request = request
-            .header("content-type", "application/json")
-            .body(serde_json::to_vec(body)?)?;
-        match runtime().block_on(self.0.request::<Value>(request)) {
-            Ok(_) => Ok(None),
-            Err(kube::Error::Api(status)) => Ok(Some(status.message.clone())),
-            Err(error) => Err(error.into()),
+    /// Sends a write. Returns the reason why the API server refuses it, or `None` if it is accepted.
+    ///
+    /// A server error says nothing about the object, so the write is repeated. One occurs when the
+    /// storage's leader dies, and the write may have been applied all the same.
+    pub fn try_send(&self, method: &Method, path: &str, body: &Value) -> Result<Option<String>> {
+        let mut attempt = 1;
+        loop {
+            let request = http::Request::builder().method(method).uri(path);
+            let request = request
+                .header("content-type", "application/json")
+                .body(serde_json::to_vec(body)?)?;
+            let status = match runtime().block_on(self.0.request::<Value>(request)) {
+                Ok(_) => return Ok(None),
+                Err(kube::Error::Api(status)) => status,
+                Err(error) => return Err(error.into()),
+            };
+            if attempt > 1 && status.reason == "AlreadyExists" {
+                return Ok(None);
+            }
+            if status.code < 500 {
+                return Ok(Some(status.message.clone()));
+            }
+            ensure!(
+                attempt < MAX_ATTEMPTS,
+                "{method} {path}: {}",
+                status.message
+            );
+            println!("repeating {method} {path}: {}", status.message);
+            attempt += 1;
         }
     }
 

@@ -280,7 +280,7 @@ impl Cluster {
         if dry {
             path += "&dryRun=All";
         }
-        self.api.try_send(method, &path, object)
+        self.api.try_send(&method, &path, object)
     }
 
     /// Starts kubectl in the background, with all output in this file.
