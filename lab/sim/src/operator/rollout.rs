@@ -71,21 +71,19 @@ impl Policy {
 
 /// A user's response to a paused or rolled back rollout, with its counter name. The user promotes a good version, and
 /// retries one that was rolled back because its members crashed. A bad version is aborted if its requests fail, and
-/// retried if the analysis was inconclusive.
+/// retried if the analysis was inconclusive. If the operator offers no abort, the user edits the spec instead.
 pub(super) fn user_response(
     status: &Value,
     version: &str,
     aborts: bool,
 ) -> Option<(&'static str, String)> {
     let progress = &status["rollout"]["progress"];
-    let fails = || {
-        let message = progress["message"].as_str();
-        message.is_some_and(|message| message.contains("requests fail"))
-    };
+    let message = progress["message"].as_str().unwrap_or_default();
     let (word, what) = match (progress["phase"].as_str()?, is_bad(version)) {
         ("Paused", _) if aborts => ("abort", "rollout aborted"),
         ("Paused", false) => ("promote", "rollout promoted"),
-        ("Paused", true) if fails() => ("abort", "rollout aborted"),
+        ("Paused", true) if !message.contains("`abort`") => return None,
+        ("Paused", true) if message.contains("requests fail") => ("abort", "rollout aborted"),
         ("Paused", true) | ("RolledBack", false) => ("retry", "rollout retried"),
         _ => return None,
     };

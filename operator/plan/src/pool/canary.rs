@@ -372,8 +372,13 @@ impl<'p, 'a> CanaryProgress<'p, 'a> {
     /// Pauses the rollout, and tells the user why and which commands apply.
     fn await_approval(&self, old: &Progress, why: String) -> Step {
         let resource = self.view.pool.owner.qualified_name();
+        let abort = if self.can_roll_back() {
+            ", `abort` rolls back"
+        } else {
+            ""
+        };
         let text = self.view.advice(&format!(
-            "{why}. `quorate rollout promote {resource}` continues, `retry` analyses again, `abort` rolls back"
+            "{why}. `quorate rollout promote {resource}` continues, `retry` analyses again{abort}"
         ));
         let transition = self.transition(old, RolloutPhase::Paused, text.clone());
         Step::with_progress(transition)

@@ -178,6 +178,20 @@ fn a_failing_canary_is_rolled_back_early() {
     assert!(!bad.write_status().to_string().contains("Stalled"));
 }
 
+#[test]
+fn a_failing_canary_without_a_stable_revision_pauses_and_offers_no_abort() {
+    let mut bad = upgraded(ANALYSED);
+    bad.resource["status"]["stable"] = json!(null);
+    bad.advance_to("Analysing");
+    bad.set_request_counts([(5000, 0); 3]);
+    bad.write_status();
+    bad.set_request_counts([(5200, 0), (5200, 0), (5200, 40)]);
+    bad.advance_to("Paused");
+    let message = bad.progress()["message"].as_str().unwrap();
+    assert!(message.contains("change the spec"), "{message}");
+    assert!(!message.contains("abort"), "{message}");
+}
+
 /// Sets each member's memory use, with a limit of 256 MiB.
 fn set_memory_use(situation: &mut Scenario, mebibytes: [u64; 3]) {
     for (ordinal, taken) in mebibytes.into_iter().enumerate() {
