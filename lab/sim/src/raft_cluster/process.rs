@@ -1,12 +1,12 @@
 //! A member's process: its background tasks, and the audit of its store.
 
 use quorate_etcd_proto::RangeRequest;
-use quorate_multi_raft_core::{Request, TaskResult, applied_meta};
+use quorate_multi_raft_core::{Reply, Request, TaskResult, applied_meta};
 use quorate_raft::Role;
 use quorate_raft_cluster_core::{HashAction, KvError, MemberFacts, Op, View};
 
 use super::model::READABLE;
-use super::state::{Process, World};
+use super::state::{Pending, Process, World};
 use crate::harness::{GROUP, GroupEvent};
 use crate::queue::micros;
 
@@ -65,13 +65,22 @@ impl World {
             );
             self.in_progress(TICK, [at, at]);
         }
-        self.process(at).pending = op.map(|op| self.propose(at, op.into()));
+        self.process(at).pending = op.map(|op| Pending {
+            is_tick: matches!(op, Op::Tick(_)),
+            id: self.propose(at, op.into()),
+        });
     }
 
     pub(super) fn observe(&mut self, at: usize, event: GroupEvent<'_>) {
         let now = self.now();
         match event {
-            GroupEvent::Reply(id, _) => _ = self.process(at).pending.take_if(|it| *it == id),
+            GroupEvent::Reply(id, reply) => {
+                let answered = self.process(at).pending.take_if(|it| it.id == id);
+                // As in the server: a tick does bounded work, so the next one follows at once.
+                if answered.is_some_and(|it| it.is_tick) && matches!(reply, Reply::Outcome { .. }) {
+                    self.wake_at(at, now);
+                }
+            }
             GroupEvent::Applied(applied) => {
                 let changes = self.kind.machine.entries()[&applied.index].changes.clone();
                 self.process(at).unpublished.extend(changes);

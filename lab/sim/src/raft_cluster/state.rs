@@ -31,10 +31,15 @@ pub struct Mvcc {
 pub struct Process {
     pub(super) hub: WatchHub,
     pub(super) maintenance: Maintenance,
-    /// The maintenance request in flight.
-    pub(super) pending: Option<u64>,
+    pub(super) pending: Option<Pending>,
     /// The changes of the batch that is being applied.
     pub(super) unpublished: Vec<Change>,
+}
+
+/// The maintenance request in flight.
+pub(super) struct Pending {
+    pub id: u64,
+    pub is_tick: bool,
 }
 
 #[derive(Default)]
