@@ -23,11 +23,10 @@ impl World {
                 .node
                 .shard()
                 .is_some_and(|it| it.slots.contains(slot_of(key)));
-            changes.push((
-                process.node.offset(),
-                key,
-                is_own.then(|| process.store.peek(key, now)),
-            ));
+            let value = is_own.then(|| process.store.peek(key, now));
+            // A read can evict keys. They are missing only from the offset of their deletion on.
+            process.node.on_executed(&mut process.store.data(now));
+            changes.push((process.node.offset(), key, value));
         }
     }
 
