@@ -324,8 +324,14 @@ impl Kind for RateLimiter {
     }
 
     fn lagging(world: &World) -> Option<String> {
-        let at = (0..world.nodes.len()).find(|at| !world.has_joined(*at))?;
-        Some(format!("n-{at} does not join the ring"))
+        (0..world.nodes.len()).find_map(|at| {
+            if !world.has_joined(at) {
+                return Some(format!("n-{at} does not join the ring"));
+            }
+            // Members leave one by one, so a shutdown can outlast the faults.
+            let is_leaving = world.nodes[at].process.as_ref()?.is_leaving;
+            is_leaving.then(|| format!("n-{at} does not finish its shutdown"))
+        })
     }
 
     fn audit(world: &mut World, at: usize) {
