@@ -16,6 +16,7 @@ impl Log {
         // Compaction and retention remove batches whose effect stays in the state.
         let mut is_whole = self.start == 0 && self.cleaned == 0;
         let mut replayed = Tail::new(self.segments().next().map_or(0, |first| first.base));
+        let mut emptied = Vec::new();
         for segment in self.segments() {
             let scanned = self.reader().with_file(segment, |file| {
                 segment::scan(file, 0..segment.bytes, &mut |_, batch| {
@@ -23,6 +24,9 @@ impl Log {
                     // An unfinished compaction has not moved the cleaner checkpoint.
                     is_whole &= batch.header.count > 0;
                     let last = batch.header.last_offset();
+                    if batch.header.count == 0 {
+                        emptied.push(batch.header.base_offset..=last);
+                    }
                     assert!(
                         last < self.start
                             || self.tail.epochs.at(last) == Some(batch.header.leader_epoch),
@@ -47,6 +51,14 @@ impl Log {
         }
         assert_eq!(replayed.end, self.tail.end, "{dir}: the end offset");
         if self.start == 0 {
+            // Without fsync, a power loss can take an abort marker whose records are compacted.
+            // The summary rightly keeps that transaction open until the marker is fetched again.
+            // A marker that compaction removed is no such case: it raises the tombstone horizon.
+            for (producer, first) in &self.tail.transactions.open {
+                if *first >= self.tombstone_horizon && emptied.iter().any(|it| it.contains(first)) {
+                    replayed.transactions.open.insert(*producer, *first);
+                }
+            }
             assert_eq!(
                 replayed.transactions.open, self.tail.transactions.open,
                 "{dir}: the open transactions"
