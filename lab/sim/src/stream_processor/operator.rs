@@ -43,36 +43,55 @@ impl World {
             self.on_job_running();
             self.renew_savepoint();
         }
+        let kept = needed.unwrap_or(NODES).max(self.kind.parameters.voters);
         for at in 0..NODES {
             let node = &mut self.nodes[at];
-            if !node.is_wanted && at < self.kind.job.replicas as usize {
+            let process = node.process.as_ref();
+            if !node.is_wanted && process.is_none() && at < self.kind.job.replicas as usize {
                 node.is_wanted = true;
                 self.start_after(ms(1), at);
-            } else if node.is_wanted
-                && at >= needed.unwrap_or(NODES).max(self.kind.parameters.voters)
-            {
-                node.is_wanted = false;
-                self.counters
-                    .add_if("members removed", node.process.is_some());
-                self.kill(at);
-                self.kind.volumes.erase(at);
-            } else if node
-                .process
-                .as_ref()
-                .is_some_and(|it| it.is_draining && it.worker.status().is_drained)
-            {
-                self.counters.add("planned restarts");
-                // A member also stops once it has missed its coordinator for a failure timeout.
-                let is_cut_off = node
-                    .process
-                    .iter()
-                    .any(|it| it.worker.status().job.is_none());
-                if is_cut_off && self.kind.parameters.has_failures {
-                    self.note_failure(0);
-                }
-                self.kill(at);
-                self.restart_later(at);
+            } else if node.is_wanted && at >= kept {
+                self.remove_member(at);
+            } else if process.is_some_and(|it| it.is_draining && it.worker.status().is_drained) {
+                self.stop_drained(at, at >= kept);
             }
+        }
+    }
+
+    /// Deletes a member's pod. Its process drains first, so the coordinator does not take it for
+    /// available if the job is scaled out again at once.
+    fn remove_member(&mut self, at: usize) {
+        let node = &mut self.nodes[at];
+        node.is_wanted = false;
+        if node.process.is_some() {
+            self.counters.add("members removed");
+            self.begin_drain(at);
+        } else {
+            self.kind.volumes.erase(at);
+        }
+    }
+
+    fn begin_drain(&mut self, at: usize) {
+        if let Some(process) = &mut self.nodes[at].process {
+            process.is_draining = true;
+            self.after_on(0, at, Event::Input(at, Input::Drain));
+        }
+    }
+
+    /// Ends a drained process. A removed member keeps its volume if it is needed again by now.
+    fn stop_drained(&mut self, at: usize, is_surplus: bool) {
+        // A member also stops once it has missed its coordinator for a failure timeout.
+        let mut process = self.nodes[at].process.iter();
+        let is_cut_off = process.any(|it| it.worker.status().job.is_none());
+        if is_cut_off && self.kind.parameters.has_failures {
+            self.note_failure(0);
+        }
+        self.kill(at);
+        if self.nodes[at].is_wanted {
+            self.counters.add("planned restarts");
+            self.restart_later(at);
+        } else if is_surplus {
+            self.kind.volumes.erase(at);
         }
     }
 
@@ -102,13 +121,8 @@ impl World {
             .job_status()
             .is_some_and(|it| it.phase == JobPhase::Running && it.required_members.is_empty())
             && processes.all(|process| process.worker.status().job.is_some());
-        if is_healthy
-            && self.kind.job.replicas > 1
-            && !self.is_restarting()
-            && let Some(process) = &mut self.nodes[at].process
-        {
-            process.is_draining = true;
-            self.after_on(0, at, Event::Input(at, Input::Drain));
+        if is_healthy && self.kind.job.replicas > 1 && !self.is_restarting() {
+            self.begin_drain(at);
         }
     }
 
