@@ -182,6 +182,12 @@ impl HintQueue {
         self.bytes > self.limits.max_bytes / 2
     }
 
+    /// Whether a hint of this size can be pushed without congesting the queue. An empty queue takes any hint.
+    #[must_use]
+    pub fn has_room(&self, bytes: usize) -> bool {
+        self.hints.is_empty() || self.bytes + bytes + OVERHEAD_BYTES <= self.limits.max_bytes / 2
+    }
+
     /// Drops expired hints and starts a retransmission that is due.
     pub fn tick(&mut self, now: Duration) {
         assert!(

@@ -129,11 +129,12 @@ impl Eventual {
             // Replicas that have confirmed are asked too, because their voters may have changed.
             for target in targets {
                 let queue = self.hint_queue(target, ctx);
-                if !write
-                    .sent
-                    .get(&target)
-                    .is_some_and(|number| queue.pending().contains(number))
-                {
+                let number = write.sent.get(&target);
+                let is_queued = number.is_some_and(|number| queue.pending().contains(number));
+                // Handoffs that overflow a queue would drop each other at every retry. If each
+                // replica then gets a different subset, none of them ever completes.
+                let must_wait = write.client.is_none() && !queue.has_room(write.hint.len());
+                if !is_queued && !must_wait {
                     write
                         .sent
                         .insert(target, queue.push(write.hint.clone(), ctx.now));

@@ -70,6 +70,30 @@ fn a_replaced_member_hands_off_its_writes_when_it_returns() {
 }
 
 #[test]
+fn handoffs_wait_for_room_in_the_hint_queues() {
+    let mut cluster = Cluster::new(EventualConfig {
+        max_hint_bytes: 3 << 10,
+        ..EventualConfig::default()
+    });
+    let names: Vec<_> = (0..20).map(|number| format!("k{number}")).collect();
+    cluster.isolate(&[2]);
+    for name in &names {
+        cluster.write(2, put(name, "v", 1)).unwrap();
+    }
+    cluster.members[2].crash(0);
+    cluster.set_voters(&[0, 1, 2, 3]);
+    assert!(cluster.drain(&[MemberId(2)]));
+    cluster.set_voters(&[0, 1, 3]);
+    cluster.isolate(&[]);
+    cluster.run(20);
+    let stats = cluster.members[2].eventual.stats();
+    assert_eq!((stats.index_bytes, stats.dropped_hints), (0, 0));
+    for name in &names {
+        assert_eq!(cluster.get(3, name, 1).unwrap(), "v");
+    }
+}
+
+#[test]
 fn a_purge_neither_loses_a_write_nor_lets_an_old_hint_undo_a_delete() {
     let mut cluster = Cluster::new(EventualConfig {
         tombstone_lifetime: Duration::from_secs(8),
