@@ -24,7 +24,11 @@ impl World {
         }
         let is_hot = self.rng.u8(..4) < if self.shape.is_skewed { 3 } else { 1 };
         let key = if is_hot {
-            self.kind.parameters.hot_key
+            // Random keys could miss a small shard until the recovery times out.
+            let healing = self.silent_shard().filter(|_| self.phase == Phase::Healing);
+            let shard = healing.and_then(|number| self.kind.map.shard(number));
+            let key = shard.and_then(|it| keys_in(&it.slots).next());
+            key.unwrap_or(self.kind.parameters.hot_key)
         } else {
             self.rng.u8(..KEYS)
         };

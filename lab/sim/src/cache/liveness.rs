@@ -9,13 +9,18 @@ use super::store::{KEYS, expires, keys_in, slot_of};
 
 impl World {
     pub(super) fn not_healed(&self) -> Option<String> {
+        let silent = self.silent_shard();
+        silent.map(|number| format!("shard {number} acknowledges no writes"))
+    }
+
+    /// The first shard that has acknowledged no write since the faults ended.
+    pub(super) fn silent_shard(&self) -> Option<u32> {
         let silent = (0..self.kind.layout.shards).find(|it| !self.kind.oracle.served.contains(it));
         // A shard that owns none of the test keys gets no writes.
-        let silent = silent.filter(|number| {
+        silent.filter(|number| {
             let state = self.kind.map.shard(*number);
             state.is_none_or(|state| keys_in(&state.slots).next().is_some())
-        });
-        silent.map(|number| format!("shard {number} acknowledges no writes"))
+        })
     }
 
     /// Describes a migration or a resync that has not finished.
