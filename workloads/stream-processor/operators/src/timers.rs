@@ -69,6 +69,11 @@ impl Timers {
             .or(sweep.map(|_| i64::MAX))
     }
 
+    /// Whether the cache has been read from the state.
+    pub fn is_loaded(&self) -> bool {
+        self.loaded
+    }
+
     /// Whether work may have been paused: a row, or some of the timers of the last fired time.
     pub fn is_paused(&self) -> bool {
         let has_timers_left = self

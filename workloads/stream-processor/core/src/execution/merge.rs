@@ -30,13 +30,21 @@ impl Execution {
         first.filter(|_| self.owned.contains(group))
     }
 
+    /// Whether this worker holds results. That is unknown for a key group that has just moved here,
+    /// until its timers are loaded.
+    fn may_hold_results(&self, node: usize) -> bool {
+        let group = self.merging_group(node);
+        let timers = &self.vertices[node].timers[group];
+        self.owned.contains(group) && (timers.first_result().is_some() || !timers.is_loaded())
+    }
+
     /// A single worker's results are in order, unless they would overtake some that it still holds.
     pub(super) fn merges_results(&self, node: usize) -> bool {
         let vertex = &self.vertices[node];
         vertex.feeds_topic
             && vertex.operator.emits_in_time_order()
             && self.has_ordered_output()
-            && (self.active_peers().next().is_some() || self.first_result(node).is_some())
+            && (self.active_peers().next().is_some() || self.may_hold_results(node))
             && !planted!(ResultsNotMerged)
     }
 
