@@ -219,7 +219,9 @@ impl Counters {
                     entry.expires_at = entry.expires_at.max(fresh_at);
                     self.mark_changed(at);
                 } else {
-                    entry.state.add(state, now, &mut self.sliding_log_capacity);
+                    entry
+                        .state
+                        .add(state, fresh_at, now, &mut self.sliding_log_capacity);
                     entry.expires_at = entry.expires_at.max(now).saturating_add(fresh_in);
                 }
                 continue;

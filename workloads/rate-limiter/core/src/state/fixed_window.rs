@@ -25,11 +25,13 @@ impl FixedWindow {
         })
     }
 
+    /// Adds separate usage. The later end applies, so that no hit expires sooner than it would have.
     pub fn add(&mut self, other: Self, now: Micros) {
         if self.ends <= now {
             *self = other;
         } else if other.ends > now {
             self.used = self.used.saturating_add(other.used);
+            self.ends = self.ends.max(other.ends);
         }
     }
 

@@ -28,7 +28,7 @@ fn assert_combines(algorithm: Algorithm, is_copy: bool, [a, b, expected]: [&[u32
         let expires_at = other.as_dyn().reset_at(&quota);
         match is_copy {
             true => own.merge(other, expires_at, now, room),
-            false => own.add(other, now, room),
+            false => own.add(other, expires_at, now, room),
         }
         let [found, expected] = [own, expected].map(|mut state| {
             state.as_dyn_mut().advance(&quota, now, room);
@@ -52,7 +52,29 @@ fn separate_usage_adds_up_in_each_window() {
         assert_combines(algorithm, false, [&[], &[4, 8], &[4, 8]]);
     }
     assert_combines(Algorithm::FixedWindow, false, [&[9], &[0, 2], &[9, 2]]);
+    assert_combines(Algorithm::SlidingWindow, false, [&[9], &[0, 2], &[9, 2]]);
     assert_combines(Algorithm::SlidingLog, false, [&[9], &[0, 2], &[9, 2]]);
+}
+
+#[test]
+fn added_usage_expires_no_sooner_although_the_clocks_are_skewed() {
+    for algorithm in [Algorithm::FixedWindow, Algorithm::SlidingWindow] {
+        let (quota, now) = (Quota::new(algorithm, 100, Unit::Day), NOW + DAY / 2);
+        for sent in [now - DAY / 24, now + DAY / 24] {
+            let (room, mut bytes) = (&mut SlidingLogCapacity::new(0), Vec::new());
+            let [mut own, other] = [1, 89].map(|hits| used(&quota, &[hits], room));
+            other.put(sent, &mut bytes);
+            let other = State::read(&mut Reader(&bytes), now, room).unwrap();
+            let [own_end, other_end] = [&own, &other].map(|it| it.as_dyn().reset_at(&quota));
+            own.add(other, other_end, now, room);
+            let sum = own.as_dyn();
+            assert_eq!(
+                (sum.remaining(&quota, now), sum.reset_at(&quota)),
+                (10, own_end.max(other_end)),
+                "{algorithm:?}"
+            );
+        }
+    }
 }
 
 #[test]

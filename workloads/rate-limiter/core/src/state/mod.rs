@@ -80,12 +80,18 @@ impl State {
         }
     }
 
-    /// Adds usage that another member counted separately.
-    pub fn add(&mut self, other: Self, now: Micros, log_capacity: &mut SlidingLogCapacity) {
+    /// Adds usage that another member counted separately, and that expires at `fresh_at`.
+    pub fn add(
+        &mut self,
+        other: Self,
+        fresh_at: Micros,
+        now: Micros,
+        log_capacity: &mut SlidingLogCapacity,
+    ) {
         match (self, other) {
             (Self::Bucket(own), Self::Bucket(other)) => own.add(other, now),
             (Self::Fixed(own), Self::Fixed(other)) => own.add(other, now),
-            (Self::Sliding(own), Self::Sliding(other)) => own.add(other),
+            (Self::Sliding(own), Self::Sliding(other)) => own.add(other, fresh_at),
             (Self::Log(own), Self::Log(other)) => own.add(*other, log_capacity),
             // A key determines its algorithm, so this is not expected.
             (_, mut other) => other.release(log_capacity),

@@ -34,12 +34,28 @@ impl SlidingWindow {
         })
     }
 
-    pub fn add(&mut self, other: Self) {
-        if (self.previous, self.used) == (0, 0) {
+    /// Adds separate usage. The later window boundaries apply, so that no hit expires sooner than it would have.
+    pub fn add(&mut self, other: Self, other_expires_at: Micros) {
+        let windows = other.windows_in_use();
+        if self.windows_in_use() == 0 {
             *self = other;
-        } else {
-            self.previous = self.previous.saturating_add(other.previous);
-            self.used = self.used.saturating_add(other.used);
+        } else if let Some(length) = other_expires_at
+            .saturating_sub(other.start)
+            .checked_div(windows)
+        {
+            let (earlier, later) = match self.start <= other.start {
+                true => (*self, other),
+                false => (other, *self),
+            };
+            let (previous, used) = match later.start - earlier.start < length {
+                true => (earlier.previous, earlier.used),
+                false => (earlier.used, 0),
+            };
+            *self = Self {
+                start: later.start,
+                previous: later.previous.saturating_add(previous),
+                used: later.used.saturating_add(used),
+            };
         }
     }
 
@@ -53,6 +69,15 @@ impl SlidingWindow {
             self.used = self.used.max(other.used);
         } else if other.start > self.start {
             *self = other;
+        }
+    }
+
+    /// For how many windows from `start` the usage counts.
+    fn windows_in_use(&self) -> u64 {
+        match (self.used, self.previous) {
+            (0, 0) => 0,
+            (0, _) => 1,
+            _ => 2,
         }
     }
 
@@ -107,13 +132,12 @@ impl CounterState for SlidingWindow {
     }
 
     fn reset_at(&self, quota: &Quota) -> Micros {
-        let windows = match (self.used, self.previous) {
-            (0, 0) => return 0,
-            (0, _) => 1,
-            _ => 2,
-        };
-        self.start
-            .saturating_add(quota.length().saturating_mul(windows))
+        match self.windows_in_use() {
+            0 => 0,
+            windows => self
+                .start
+                .saturating_add(quota.length().saturating_mul(windows)),
+        }
     }
 }
 
