@@ -38,8 +38,8 @@ pub struct Process {
     pub imported_offset: u64,
     /// While a long command blocks the node: the events that wait for it.
     pub stalled: Option<Vec<Event>>,
-    /// When its shutdown began, if it was a primary with an in-sync replica then.
-    stopping_since: Option<Time>,
+    /// When its shutdown began, and whether it was a primary with an in-sync replica then.
+    stopping_since: Option<(Time, bool)>,
 }
 
 /// The log of a persistent node that has loaded its keys.
@@ -353,12 +353,9 @@ impl World {
     pub(super) fn restart(&mut self, at: usize) {
         let generation = self.nodes[at].generation;
         let now = self.now();
-        if let Some(process) = self.nodes[at]
-            .process
-            .as_mut()
-            .filter(|it| can_hand_over(&it.node))
-        {
-            process.stopping_since.get_or_insert(now);
+        if let Some(process) = &mut self.nodes[at].process {
+            let was_primary = can_hand_over(&process.node);
+            process.stopping_since.get_or_insert((now, was_primary));
         }
         self.step_node(at, Input::Shutdown);
         self.after(ms(1500), Event::Kill { at, generation });
@@ -368,7 +365,7 @@ impl World {
     fn check_handover(&mut self, at: usize) {
         if let Some(Process {
             node,
-            stopping_since: Some(since),
+            stopping_since: Some((since, true)),
             ..
         }) = &self.nodes[at].process
         {

@@ -129,6 +129,12 @@ impl Node {
         self.step_down_until = Duration::ZERO;
         if !self.is_shutting_down {
             self.handover = Handover::Inactive;
+        } else if matches!(role, Role::Primary { .. })
+            && !was_primary
+            && self.handover.since().is_some()
+        {
+            // A replica may be promoted just before its shutdown times out. Exiting then would cost another failover.
+            self.handover.begin(now);
         }
         self.primary = None;
         self.migrating = None;

@@ -345,6 +345,30 @@ fn the_last_replica_stops_without_waiting() {
 }
 
 #[test]
+fn a_replica_that_is_promoted_while_it_stops_gets_time_to_hand_over() {
+    let mut fixture = Fixture::replicated();
+    let shard = &mut fixture.map.shards[0];
+    shard.in_sync.insert("c".into(), 1);
+    shard.revision += 1;
+    fixture.publish_map();
+    let exits_after = |fixture: &mut Fixture, wait: Duration| {
+        fixture.now += wait;
+        fixture.terminate(1).contains(&Effect::ShutdownComplete)
+    };
+    assert!(!exits_after(&mut fixture, Duration::ZERO));
+    for _ in 0..19 {
+        assert!(!exits_after(&mut fixture, LEASE / 10));
+    }
+    let shard = &mut fixture.map.shards[0];
+    (shard.epoch, shard.revision, shard.primary) = (2, shard.revision + 1, Some(id("b")));
+    fixture.publish_map();
+    for _ in 0..19 {
+        assert!(!exits_after(&mut fixture, LEASE / 10));
+    }
+    assert!((0..3).any(|_| exits_after(&mut fixture, LEASE / 10)));
+}
+
+#[test]
 fn requests_wait_during_a_planned_failover_for_a_bounded_time() {
     let mut fixture = Fixture::replicated();
     let waits = |fixture: &Fixture, at: usize, after: Duration| {
