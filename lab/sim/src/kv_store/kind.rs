@@ -222,6 +222,7 @@ impl Kind for KvStore {
         }
         config.stall_threshold = Duration::from_millis(300);
         config.slow_threshold = Duration::from_millis(600);
+        config.max_sample_age = Duration::from_secs(1);
         config.min_transfer_interval = Duration::from_secs(1);
     }
 

@@ -64,6 +64,8 @@ pub struct Config {
     pub stall_threshold: Duration,
     /// A member is slow when its write latency has been ten times that of its peers for this long.
     pub slow_threshold: Duration,
+    /// How long a latency sample counts. A slow member that gets no more writes stays slow for this long.
+    pub max_sample_age: Duration,
     /// Minimum time between two leadership transfers started by a degraded leader.
     pub min_transfer_interval: Duration,
 }
@@ -102,6 +104,7 @@ impl Config {
             max_segments: 8,
             stall_threshold: Duration::from_secs(2),
             slow_threshold: Duration::from_secs(10),
+            max_sample_age: Duration::from_secs(10),
             min_transfer_interval: Duration::from_secs(30),
         }
     }

@@ -13,10 +13,9 @@ use crate::planted::planted;
 const SLOW_FACTOR: u32 = 10;
 /// Latencies below this never count as slow, however fast the peers are.
 const MIN_SLOW_LATENCY: Duration = Duration::from_millis(20);
-/// Size of the latency window. A median needs [`MIN_SAMPLES`] samples younger than [`MAX_SAMPLE_AGE`].
+/// Size of the latency window. A median needs [`MIN_SAMPLES`] samples younger than [`Config::max_sample_age`].
 const MAX_SAMPLES: usize = 16;
 const MIN_SAMPLES: usize = 5;
-const MAX_SAMPLE_AGE: Duration = Duration::from_secs(10);
 /// Maximum number of peers whose health is tracked.
 const MAX_PEERS: usize = 1024;
 
@@ -104,9 +103,14 @@ impl LatencySamples {
         self.0.push_back((now, took));
     }
 
-    fn median(&self, now: Now) -> Option<Duration> {
-        let recent = |(at, took): &(Now, Duration)| (now < *at + MAX_SAMPLE_AGE).then_some(*took);
-        let took: Vec<Duration> = self.0.iter().filter_map(recent).collect();
+    fn expire(&mut self, now: Now, max_age: Duration) {
+        while self.0.front().is_some_and(|(at, _)| now >= *at + max_age) {
+            self.0.pop_front();
+        }
+    }
+
+    fn median(&self) -> Option<Duration> {
+        let took: Vec<Duration> = self.0.iter().map(|(_, took)| *took).collect();
         (took.len() >= MIN_SAMPLES).then(|| median(took)).flatten()
     }
 }
@@ -123,6 +127,8 @@ impl HealthMonitor {
         let passed = now.saturating_sub(self.last_tick);
         self.time += passed.min(config.election_timeout);
         self.last_tick = self.last_tick.max(now);
+        self.writes.expire(self.time, config.max_sample_age);
+        self.delays.expire(self.time, config.max_sample_age);
     }
 
     /// Records the start of a WAL write. Pass the returned time to [`HealthMonitor::write_finished`].
@@ -193,7 +199,7 @@ impl HealthMonitor {
     fn health(&self) -> NodeHealth {
         NodeHealth {
             stalled_for: self.stalled_for(),
-            write_latency: self.writes.median(self.time),
+            write_latency: self.writes.median(),
             full: self.full,
         }
     }
@@ -252,8 +258,8 @@ impl HealthMonitor {
 
     /// Median write latency plus median heartbeat delay.
     fn effective_latency(&self) -> Option<Duration> {
-        let delay = self.delays.median(self.time).unwrap_or_default();
-        Some(self.writes.median(self.time)? + delay)
+        let delay = self.delays.median().unwrap_or_default();
+        Some(self.writes.median()? + delay)
     }
 
     /// Whether a peer is known to have less free space than its reserve.
@@ -376,6 +382,22 @@ mod tests {
             [writes_in(70 * MS), writes_in(60 * MS)],
         );
         assert_eq!(monitor.degradation(), None, "all members are slow");
+    }
+
+    #[test]
+    fn a_slow_member_without_writes_recovers_when_its_samples_expire() {
+        let (mut monitor, config) = (HealthMonitor::default(), config());
+        run(&mut monitor, 120, 80 * MS, [writes_in(MS); 2]);
+        let mut idle = |ms: u32| {
+            for _ in 0..ms / 100 {
+                monitor.advance_time(monitor.last_tick + 100 * MS, &config);
+                monitor.record_peer(PEERS[0], writes_in(MS));
+                monitor.evaluate(&config);
+            }
+            monitor.degradation()
+        };
+        assert_eq!(idle(9000), Some(Degradation::Slow));
+        assert_eq!(idle(1000), None);
     }
 
     #[test]
