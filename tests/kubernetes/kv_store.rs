@@ -43,7 +43,9 @@ pub fn create(cluster: &Cluster) -> Result<IdleFixture> {
     };
     let spec = json!({
         "ranges": { "splitBytes": 32768, "mergeBytes": 0 },
-        "resources": { "requests": { "cpu": "10m", "memory": "128Mi" } },
+        // The request is also its share of a saturated machine, where the other kinds request 200m. That much
+        // would hardly fit on the nodes when all kinds scale out together.
+        "resources": { "requests": { "cpu": "100m", "memory": "128Mi" } },
         "storage": { "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } },
     });
     let demo = demo.create_from_example("examples/kv-store.yaml", spec)?;

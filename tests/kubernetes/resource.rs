@@ -95,9 +95,33 @@ impl Resource {
             load.set_endpoints(endpoints);
             Ok(())
         };
-        poll_during(follow, || {
+        let mut was_injected = false;
+        let measured = poll_during(follow, || {
+            let inject = || inject().map(|()| was_injected = true);
             load.measure_fault(fault, Expect::Service, inject)
-        })
+        });
+        // The injection may contain the measurements of other resources, which describe their own failures.
+        match was_injected {
+            true => measured.with_context(|| self.describe()),
+            false => measured,
+        }
+    }
+
+    /// Its conditions, the end of each member's log, and the machine's load. The cluster is gone when a failure is read.
+    fn describe(&self) -> String {
+        let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+        let resource = self.resource().unwrap_or_default();
+        let selector = self.selector();
+        let logs = ["logs", "--prefix", "--tail=10", "--selector", &selector];
+        let logs = self.cluster.kubectl(&logs);
+        format!(
+            "{} {} at the load average {}\n{}\n{}",
+            self.kind,
+            self.name,
+            load.trim(),
+            resource["status"]["conditions"],
+            logs.unwrap_or_else(|error| format!("no logs: {error:#}"))
+        )
     }
 
     /// The label selector of its objects. It includes the kind, because another kind may use the same name.
