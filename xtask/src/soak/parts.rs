@@ -1,6 +1,8 @@
 //! The parts of `cargo xtask soak`, and the steps of each.
 
-use super::step::Action::{Kubernetes, KubernetesWith, Planted, Processes, Simulate, Units, Xtask};
+use super::step::Action::{
+    FastTierWith, Kubernetes, KubernetesWith, Planted, Processes, Simulate, Units, Xtask,
+};
 use super::step::{Action, Step};
 
 /// A group of steps. The nightly workflow runs each part as one job.
@@ -118,7 +120,7 @@ pub const PARTS: &[Part] = &[
         step("restore", 7, Kubernetes("--ignored recovery:: clusters_claims::")),
         step("requests", 20, Kubernetes("--ignored an_interrupted_operator_ends")),
         step("kills", 50, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
-        step("on-quorate", 12, KubernetesWith("QUORATE_TEST_ON_QUORATE='true'", "fast::")),
+        step("on-quorate", 12, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
     ] },
     Part { name: "upgrades", about: "upgrades from each release, canaries and rollbacks", steps: &[
         step("processes", 60, Processes("--ignored releases:: adoption::")),

@@ -37,6 +37,9 @@ pub enum Action {
     Kubernetes(&'static str),
     /// The same, after the default of an environment variable, as `NAME='value'`.
     KubernetesWith(&'static str, &'static str),
+    /// `make e2e` with the fast tier's load, after the default of an environment variable. It runs all kinds at once, which
+    /// saturates two cores.
+    FastTierWith(&'static str),
     /// The simulation that has the step's name.
     Simulate,
     /// The same with each planted bug. This folder of `lab/sim/src` has its `planted.txt`.
@@ -50,16 +53,18 @@ impl Step {
     pub fn run(&self, root: &Path) -> Result<()> {
         let end = Instant::now() + BUILD_TIME + Duration::from_mins(2 * self.minutes);
         for mut command in self.commands(root)? {
-            // Our tests read one variable, and proptest the other.
-            command
-                .env("QUORATE_SOAK", "1")
-                .env("PROPTEST_CASES", CASES);
+            if !matches!(self.action, Action::FastTierWith(_)) {
+                // Our tests read one variable, and proptest the other.
+                command
+                    .env("QUORATE_SOAK", "1")
+                    .env("PROPTEST_CASES", CASES);
+            }
             let command_line = format!("{command:?}");
             if timeout::run(command, || Instant::now() > end)? == Termination::Killed {
                 // A killed test leaves its cluster running, which would block the next one.
                 if matches!(
                     self.action,
-                    Action::Kubernetes(_) | Action::KubernetesWith(..)
+                    Action::Kubernetes(_) | Action::KubernetesWith(..) | Action::FastTierWith(_)
                 ) {
                     Cluster::Down.run(|| Ok(root.into()))?;
                 }
@@ -101,6 +106,9 @@ impl Step {
             Action::Kubernetes(tests) => end_to_end("kubernetes", tests),
             Action::KubernetesWith(variable, tests) => {
                 end_to_end(&format!("kubernetes --config=env.{variable}"), tests)
+            }
+            Action::FastTierWith(variable) => {
+                end_to_end(&format!("kubernetes --config=env.{variable}"), "fast::")
             }
             Action::Simulate => simulate(&[])?,
             Action::Planted(folder) => {

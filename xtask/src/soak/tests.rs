@@ -67,7 +67,7 @@ fn selection(step: &Step) -> Option<(Option<&'static str>, &'static str)> {
         Action::Kubernetes(tests) | Action::KubernetesWith(_, tests) => {
             Some((Some(KUBERNETES), tests))
         }
-        Action::Simulate | Action::Planted(_) | Action::Xtask(_) => None,
+        Action::FastTierWith(_) | Action::Simulate | Action::Planted(_) | Action::Xtask(_) => None,
     }
 }
 
