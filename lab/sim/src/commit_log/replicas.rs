@@ -33,9 +33,11 @@ impl World {
         };
         let partitions = process.broker.partitions();
         process.views.resize(partitions.len(), None);
-        let mut changed = Vec::new();
+        let (mut changed, mut offline) = (Vec::new(), Vec::new());
         for ((id, partition), last) in partitions.iter().zip(&mut process.views) {
+            let led = partition.epoch().ok().zip(partition.high_watermark().ok());
             let (Ok(log), Ok(committed)) = (partition.log(), partition.committed_range()) else {
+                offline.extend(led.map(|led| (*id, led)));
                 continue;
             };
             let view = ReplicaView {
@@ -44,11 +46,16 @@ impl World {
                 committed: committed.end,
                 flushed: log.flushed(),
                 end: log.end_offset(),
-                led: partition.epoch().ok().zip(partition.high_watermark().ok()),
+                led,
             };
             if *last != Some(view) {
                 let is_new = last.replace(view).is_none_or(|it| it.id != *id);
                 changed.push((view, is_new));
+            }
+        }
+        for (id, led) in offline {
+            if self.kind.logs.get(&id).is_some_and(|it| led.1 > it.end()) {
+                self.commit_offline(at, id, led);
             }
         }
         for (view, is_new) in changed {
@@ -101,14 +108,39 @@ impl World {
             .filter_map(|node| self.log(node, view.id))
             .filter(|other| other.epoch_at(end - 1) == log.epoch_at(end - 1))
             .find_map(|log| LogSlice::read(log, committed.end()..end));
+        self.append_committed(at, view.id, epoch, slice);
+    }
+
+    /// Like [`World::commit`], for a leader that advanced its high watermark and found damage in the
+    /// same step. The records come from the other ISR members.
+    fn commit_offline(&mut self, at: usize, id: PartitionId, (epoch, end): (i32, Offset)) {
+        let committed = &self.kind.logs[&id];
+        let process = self.nodes[at].process.as_ref().expect("it leads");
+        let topic = &process.broker.cluster_metadata().topics[&committed.topic];
+        let isr = topic.partitions[id.index as usize].isr.iter();
+        let slice = isr
+            .filter_map(|broker| self.log(*broker as usize, id))
+            .filter(|log| log.end_offset() >= end && log.epoch_at(end - 1) <= Some(epoch))
+            .find_map(|log| LogSlice::read(log, committed.end()..end));
+        self.append_committed(at, id, epoch, slice);
+    }
+
+    /// `slice` is `None` if no replica can read the records.
+    fn append_committed(
+        &mut self,
+        at: usize,
+        id: PartitionId,
+        epoch: i32,
+        slice: Option<LogSlice>,
+    ) {
         let Some(slice) = slice else {
             assert!(
-                self.kind.faults.damaged.contains(&(at, view.id)),
-                "storage: broker {at} cannot read {view:?}"
+                self.kind.faults.damaged.contains(&(at, id)),
+                "storage: broker {at} cannot read the records of {id:?} that it commits"
             );
             self.counters
                 .add("partitions whose committed records were unreadable");
-            self.kind.logs.remove(&view.id);
+            self.kind.logs.remove(&id);
             return;
         };
         let now = self.now();
@@ -116,12 +148,12 @@ impl World {
             self.kind
                 .transactions
                 .model
-                .on_commit(&self.kind.logs, view.id, &batch, now);
-            let committed = self.kind.logs.get_mut(&view.id).expect("it was found");
+                .on_commit(&self.kind.logs, id, &batch, now);
+            let committed = self.kind.logs.get_mut(&id).expect("it was found");
             committed.append(&batch, &slice.batches, now);
             committed.leader_epoch = committed.leader_epoch.max(epoch);
         }
-        self.check_durability(view.id, None);
+        self.check_durability(id, None);
         self.counters.add("durability checks");
     }
 
