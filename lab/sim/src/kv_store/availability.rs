@@ -1,6 +1,6 @@
 //! Checks that every failed request has a cause.
 
-use quorate_kv_store_core::api::Error;
+use quorate_kv_store_core::api::{Error, Request};
 
 use super::state::{OpenRequest, World};
 use crate::queue::{Time, ms};
@@ -31,7 +31,14 @@ impl World {
         let parameters = &self.kind.parameters;
         let clock = &self.nodes[open.at].clock;
         let waited = clock.monotonic(self.now()) - clock.monotonic(open.sent_at);
-        let healthy_since = open.sent_at.max(self.nemesis.start + self.nemesis.duration);
+        let mut healthy_since = open.sent_at.max(self.nemesis.start + self.nemesis.duration);
+        // A stopping member gets no new replica, so the range stays too small for a write to all.
+        if let (Some((_, until)), Request::EventualWrite(write)) =
+            (self.kind.early_restart, &open.request)
+            && write.w as usize == parameters.replication_factor
+        {
+            healthy_since = healthy_since.max(until);
+        }
         // A range leader gives up slightly earlier, and by its own clock.
         waited >= parameters.request_timeout * 4 / 5
             && (parameters.slowness > 0 || self.now() < healthy_since + RECOVERY_TIME)

@@ -87,6 +87,9 @@ impl World {
         let is_required = all.any(|it| it.node.status().ranges.required_members.contains(&name));
         if !is_required && process.node.status().restart_blockers.is_empty() {
             self.counters.add("planned restarts");
+            if self.not_replicated().is_some() {
+                self.kind.early_restart = Some((at, self.now() + DRAIN_TIMEOUT));
+            }
             self.terminate(at);
         }
     }
@@ -117,6 +120,10 @@ impl World {
         if left == 0
             || !has_requests && (has_handed_over || left < DRAIN_TIMEOUT - HANDOVER_TIMEOUT)
         {
+            let now = self.now();
+            if let Some((_, until)) = self.kind.early_restart.as_mut().filter(|it| it.0 == at) {
+                *until = now.min(*until);
+            }
             self.kill(at);
             self.start_after(ms(50), at);
         }

@@ -58,6 +58,8 @@ pub struct KvStore {
     /// The member whose disk was lost.
     pub(super) lost_member: Option<MemberId>,
     pub(super) has_had_full_disk: bool,
+    /// The member whose planned restart began while a range lacked a voter, and when its process ends at the latest.
+    pub(super) early_restart: Option<(usize, Time)>,
     /// Whether a request of a backup was given up. It may still arrive and start a newer backup.
     pub(super) has_stray_backup_request: bool,
     last_token: u64,
@@ -87,6 +89,7 @@ impl KvStore {
             timeline: Timeline::default(),
             lost_member: None,
             has_had_full_disk: false,
+            early_restart: None,
             has_stray_backup_request: false,
             last_token: 0,
             parameters,
