@@ -538,8 +538,16 @@ fn a_disk_of_another_broker_is_refused() {
 
 #[test]
 fn mutated_requests_do_not_break_the_broker() {
-    let (mut lab, mut client) = Harness::with_topic();
     let mut rng = fastrand::Rng::with_seed(4);
+    let soaks = std::env::var_os("QUORATE_SOAK").is_some();
+    // One broker for all requests would spend its time on tens of thousands of tiny segments.
+    for _ in 0..if soaks { 250 } else { 1 } {
+        send_mutated_requests(&mut rng);
+    }
+}
+
+fn send_mutated_requests(rng: &mut fastrand::Rng) {
+    let (mut lab, mut client) = Harness::with_topic();
     let frames = [
         encode_request(1, 9, "me", &produce("a", ProducerStamp::NONE)).concat(),
         encode_request(1, 12, "me", &fetch(0, 100)).concat(),
@@ -554,9 +562,8 @@ fn mutated_requests_do_not_break_the_broker() {
         )
         .concat(),
     ];
-    let soaks = std::env::var_os("QUORATE_SOAK").is_some();
     let (mut taken, mut refused) = (0, 0);
-    for _ in 0..if soaks { 5_000_000 } else { 20_000 } {
+    for _ in 0..20_000 {
         let mut frame = frames[rng.usize(..frames.len())][4..].to_vec();
         frame[1] = if rng.bool() { frame[1] } else { rng.u8(..70) };
         frame[3] = if rng.bool() { frame[3] } else { rng.u8(..13) };
