@@ -27,6 +27,18 @@ pub fn make(node: Node) -> Result<()> {
     Ok(())
 }
 
+/// Gives a node's containers half the default share of a saturated machine.
+pub fn halve_cpu_weight(node: Node) -> Result<()> {
+    for folder in folders(node)? {
+        for (file, weight) in [("cpu.shares", "512"), ("cpu.weight", "50")] {
+            if folder.join(file).exists() {
+                fs::write(folder.join(file), weight)?;
+            }
+        }
+    }
+    Ok(())
+}
+
 /// The processes of a node's containers.
 pub fn processes(node: Node) -> Result<Vec<Pid>> {
     let mut pids = Vec::new();

@@ -44,6 +44,10 @@ pub fn start_runtime(paths: &ClusterPaths, node: Node, options: &Options) -> Res
         std::fs::create_dir_all(folder.join(name))?;
     }
     cgroups::make(node)?;
+    if options.on_quorate {
+        // Three unoptimised members take more CPU than etcd. Busy pods would leave the API server too little.
+        cgroups::halve_cpu_weight(node)?;
+    }
     plugins(&folder, options)?;
     std::fs::create_dir_all(folder.join(CNI_CONF))?;
     for name in [CNI_BIN, CNI_CONF] {
