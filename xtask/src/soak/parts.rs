@@ -44,10 +44,10 @@ const KUBERNETES_CELLS: &str = "QUORATE_CELLS='drain,drain-bound-volumes,orphan,
 #[rustfmt::skip]
 pub const PARTS: &[Part] = &[
     Part { name: "units", about: "long unit tests, fuzzing and mutation testing", steps: &[
-        step("slow", 10, Units("--ignored --skip=an_upload_survives_a_minute_of_503")),
-        step("all-cases", 10, Units("promtool_rule_tests_pass each_write_of_each_operation \
+        step("slow", 15, Units("--ignored --skip=an_upload_survives_a_minute_of_503")),
+        step("all-cases", 25, Units("promtool_rule_tests_pass each_write_of_each_operation \
             drift_in_any any_schedule_has_the_specified_contents preemption_settles_within")),
-        step("malformed", 10, Units("no_bytes_make_it_panic hostile_bytes_are_refused \
+        step("malformed", 50, Units("no_bytes_make_it_panic hostile_bytes_are_refused \
             damaged_commands_are_refused any_bytes_are_answered a_malformed_write_is_refused \
             a_malformed_batch_is_refused mutated_requests_do_not_break_the_broker")),
         step("fuzzers", 20, Processes("--ignored fuzzers::")),
@@ -120,7 +120,7 @@ pub const PARTS: &[Part] = &[
         step("restore", 7, Kubernetes("--ignored recovery:: clusters_claims::")),
         step("requests", 20, Kubernetes("--ignored an_interrupted_operator_ends")),
         step("kills", 50, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
-        step("on-quorate", 12, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
+        step("on-quorate", 30, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
     ] },
     Part { name: "upgrades", about: "upgrades from each release, canaries and rollbacks", steps: &[
         step("processes", 60, Processes("--ignored releases:: adoption::")),
