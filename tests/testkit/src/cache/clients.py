@@ -12,6 +12,7 @@ SECONDS is each client's pause between writes. A line on standard input replaces
 """
 
 import json
+import math
 import sys
 import threading
 import time
@@ -19,10 +20,14 @@ import time
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
 
-CLIENTS, KEYS = 8, 50
+CLIENTS, MAX_KEYS = 8, 50
+# A key waits while its client writes all others, twice if its write fails. That counts as time without writes, so slow clients
+# have only as many keys as they write in this many seconds.
+MAX_ROUND = 1.5
 # A client reconnects with the latest addresses after this many seconds without an acknowledgement.
 RECONNECT_AFTER = 5
 PAUSE, addresses = float(sys.argv[1]), sys.argv[2:]
+KEYS = min(MAX_KEYS, math.ceil(MAX_ROUND / PAUSE)) if PAUSE else MAX_KEYS
 FAILURES = (RedisError, OSError, RedisClusterException)
 
 
