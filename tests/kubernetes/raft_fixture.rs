@@ -57,9 +57,9 @@ impl RaftFixture {
     /// share two cores with the cluster.
     pub fn load(&self) -> Result<Load> {
         let options = ClientOptions {
-            // Two groups under the full load saturate two cores, and starve the operator.
+            // The fast tier runs them beside every other kind. 100 requests a second would take a quarter of two cores.
             clients: if is_soak() { 24 } else { 10 },
-            pause: Duration::from_millis(if is_soak() { 20 } else { 100 }),
+            pause: Duration::from_millis(if is_soak() { 20 } else { 300 }),
             ..ClientOptions::default()
         };
         if is_soak() {
