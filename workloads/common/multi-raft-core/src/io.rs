@@ -24,6 +24,9 @@ pub enum Input {
     },
     /// The connection to a member failed. Messages sent to it may or may not have arrived.
     Unreachable(MemberId),
+    /// Messages to a member were dropped before they were sent. The transport refuses each forwarded command among
+    /// them, so the outcome of the others is still decided by the member's replies.
+    Dropped(MemberId),
     /// These [`Effect::Log`] writes are durable. Returned by [`crate::LogWriter::sync`].
     Written(Durable),
     /// A task is done.

@@ -226,9 +226,16 @@ impl Group {
         if self.self_removed || self.is_quiescent() {
             return;
         }
-        self.step_raft(CoreInput::Unreachable(member), ctx);
+        self.dropped(member, ctx);
         let lost = self.requests.unreachable(ctx.shared, member);
         self.send_replies(lost, ctx);
+    }
+
+    /// Messages to a member were not sent.
+    pub(crate) fn dropped(&mut self, member: MemberId, ctx: &mut StepContext<'_>) {
+        if !self.self_removed && !self.is_quiescent() {
+            self.step_raft(CoreInput::Unreachable(member), ctx);
+        }
     }
 
     /// Ends an input batch.

@@ -126,11 +126,13 @@ impl Groups {
                 self.receive(from, message, now, out);
             }
             Input::Unreachable(member) => {
-                // A group without a timer has nothing in flight.
-                let groups: BTreeSet<GroupId> =
-                    self.armed.keys().chain(&self.touched).copied().collect();
-                for group in groups {
+                for group in self.active_groups() {
                     self.with_group(group, now, out, |group, ctx| group.unreachable(member, ctx));
+                }
+            }
+            Input::Dropped(member) => {
+                for group in self.active_groups() {
+                    self.with_group(group, now, out, |group, ctx| group.dropped(member, ctx));
                 }
             }
             Input::Written(durable) => self.written(durable, now, out),
@@ -355,6 +357,11 @@ impl Groups {
         self.timers.clear();
         self.shared.liveness = Default::default();
         out.push(Effect::Changed);
+    }
+
+    /// The groups that may have messages in flight. A group without a timer has none.
+    fn active_groups(&self) -> BTreeSet<GroupId> {
+        self.armed.keys().chain(&self.touched).copied().collect()
     }
 
     fn with_group(

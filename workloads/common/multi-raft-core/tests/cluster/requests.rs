@@ -322,6 +322,24 @@ fn unanswered_forward_is_unknown_and_unsent_write_is_refused() {
 }
 
 #[test]
+fn forwarded_write_is_answered_when_other_messages_are_dropped() {
+    let mut net = Net::group_of(3, |_| {});
+    let (leader, follower) = (net.wait_leader(), follower(&mut net));
+    let write = Request::Write(Write {
+        session: None,
+        command: "add x 1".into(),
+    });
+    let sent = net.send_request(&follower, write);
+    assert!(!net.replies.contains_key(&sent));
+    let id = net.id(&leader);
+    net.step(&follower, Input::Dropped(id));
+    net.run_for(Duration::from_secs(1));
+    let reply = &net.replies[&sent];
+    assert!(matches!(reply, Reply::Outcome { .. }), "{reply:?}");
+    assert_eq!(net.read(&leader, "x"), 1);
+}
+
+#[test]
 fn overwritten_proposal_is_refused() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();

@@ -80,7 +80,7 @@ impl Peers {
                 .is_none_or(|reported| reported.elapsed() >= self.options.core.heartbeat_interval)
             {
                 peer.drop_reported = Some(peer.used);
-                self.events.send(Event::Input(Input::Unreachable(to)));
+                self.events.send(Event::Input(Input::Dropped(to)));
             }
         }
     }

@@ -98,8 +98,12 @@ impl PeerSender {
                 .await
                 .map_or_else(|disconnect| disconnect, |never| match never {});
             self.drain_outbox();
-            self.events
-                .send(Event::Input(Input::Unreachable(self.peer)));
+            // Nothing is sent before the welcome. A write that waits for an election is forwarded again and again,
+            // and a failed reconnect must not make its outcome unknown.
+            self.events.send(Event::Input(match welcomed {
+                true => Input::Unreachable(self.peer),
+                false => Input::Dropped(self.peer),
+            }));
             if welcomed {
                 backoff = Backoff::default();
                 last_logged.clear();

@@ -206,6 +206,13 @@ impl Endpoint {
             .await;
     }
 
+    /// Waits for the report of unsent messages, and asserts that no connection is reported as broken before it.
+    async fn dropped(&mut self, peer: MemberId) {
+        let is_report = |input: &Input| matches!(input, Input::Dropped(id) | Input::Unreachable(id) if *id == peer);
+        let report = self.input(is_report).await;
+        assert!(matches!(report, Input::Dropped(_)), "{report:?}");
+    }
+
     /// Asserts that nothing is delivered for 300 ms.
     async fn assert_nothing_received(&mut self) {
         let quiet = timeout(Duration::from_millis(300), self.deliveries.recv()).await;
@@ -275,7 +282,7 @@ async fn large_messages_pass_and_too_large_ones_never_leave() {
     a.send(&b, &largest);
     assert_eq!(texts(&b.delivery().await)[0].len(), largest.len());
     a.send(&b, &"x".repeat(a.options.transport.max_message_bytes()));
-    a.unreachable(b.me).await;
+    a.dropped(b.me).await;
     a.send_until(&mut b, "the connection stands").await;
     assert_eq!(a.connections(), 1.0);
 }
@@ -306,7 +313,7 @@ async fn a_hello_that_is_too_large_is_not_read() {
     let mut a = Endpoint::open(1, oversized.clone()).await;
     let mut b = Endpoint::open(2, oversized).await;
     a.send(&b, "never");
-    a.unreachable(b.me).await;
+    a.dropped(b.me).await;
     b.assert_nothing_received().await;
 }
 
@@ -343,7 +350,7 @@ async fn a_silent_peer_is_noticed() {
     };
     a.send_as(MemberId(2), member_address, "x", None);
     let begun = std::time::Instant::now();
-    a.unreachable(MemberId(2)).await;
+    a.dropped(MemberId(2)).await;
     assert!(
         begun.elapsed() < Duration::from_secs(5),
         "{:?}",
@@ -372,12 +379,13 @@ async fn a_command_that_never_left_is_refused_and_not_unknown() {
     let first = a.input(|_| true).await;
     assert!(
         matches!(&first, Input::Peer { from: MemberId(2), message, .. } if *message == refusal),
-        "the refusal must precede the Unreachable input: {first:?}"
+        "the refusal must precede the Dropped input: {first:?}"
     );
-    a.unreachable(MemberId(2)).await;
+    a.dropped(MemberId(2)).await;
     a.send_as(MemberId(2), member_address, "x", None);
     a.input(|input| matches!(input, Input::Peer { message, .. } if *message == refusal))
         .await;
+    a.dropped(MemberId(2)).await;
 }
 
 /// A faulty receiver that admits every sender.
@@ -439,7 +447,7 @@ async fn the_sender_too_refuses_another_cluster_and_another_identity() {
         let mut a = Endpoint::open(1, Setup::default()).await;
         a.send_as(MemberId(2), member_address, "x", None);
         if !right {
-            a.unreachable(MemberId(2)).await;
+            a.dropped(MemberId(2)).await;
         }
         let hello = timeout(TIMEOUT, received.recv()).await.unwrap().unwrap();
         assert!(matches!(hello.kind, Some(from_sender::Kind::Hello(_))));
@@ -465,7 +473,7 @@ async fn a_member_of_another_cluster_is_refused() {
     )
     .await;
     a.send(&b, "x");
-    a.unreachable(b.me).await;
+    a.dropped(b.me).await;
     b.assert_nothing_received().await;
 }
 
@@ -477,7 +485,7 @@ async fn another_identity_at_a_known_address_is_refused() {
     );
     // Member 2 was at this address. Its disk was replaced, and the new identity is 3.
     a.send_as(MemberId(2), b.member_address.clone(), "x", None);
-    a.unreachable(MemberId(2)).await;
+    a.dropped(MemberId(2)).await;
     b.assert_nothing_received().await;
     a.send_until(&mut b, "under its new identity it is welcome")
         .await;

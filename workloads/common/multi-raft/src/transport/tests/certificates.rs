@@ -61,12 +61,12 @@ async fn with_certificates_only_members_of_the_authority_talk() {
     a.send_until(&mut b, "x").await;
     for untrusted in [&mut foreign, &mut misnamed, &mut plain] {
         a.send(untrusted, "x");
-        a.unreachable(untrusted.me).await;
+        a.dropped(untrusted.me).await;
         untrusted.assert_nothing_received().await;
     }
     for untrusted in [&mut foreign, &mut plain] {
         untrusted.send(&b, "x");
-        untrusted.unreachable(b.me).await;
+        untrusted.dropped(b.me).await;
     }
     b.assert_nothing_received().await;
 }
@@ -83,7 +83,7 @@ async fn certificates_rotate_without_restart() {
         &a,
         "with the new authority, which the other side does not know yet",
     );
-    b.unreachable(a.me).await;
+    b.dropped(a.me).await;
     issue(dir_a.path(), &new, "127.0.0.1");
     assert!(tls_a.reload_if_changed().unwrap());
     b.send_until(&mut a, "with the new authority").await;
