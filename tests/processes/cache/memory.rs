@@ -224,6 +224,26 @@ fn a_member_stays_within_its_memory_budget_under_every_load() -> Result<()> {
 }
 
 #[test]
+fn the_smallest_limit_has_room_for_keys() -> Result<()> {
+    let _lock = lock_machine();
+    let spec = json!({
+        "mode": "Cluster", "shards": 3, "replicas": 0, "memory": "32Mi", "eviction": "NoEviction",
+    });
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    let host = super::primary::primary(&cache, 0)?.address;
+    let mut client = Client::open(&format!("{host}:6379"))?;
+    // A primary on a busy machine can be without its lease for a moment.
+    cache.up.wait("100 keys are stored", DEADLINE, || {
+        for key in 0..100 {
+            // The hash tag is in the first shard.
+            let reply = client.call(&format!("SET {{b}}{key} {:01000}", 0))?;
+            ensure!(reply == "+OK", "key {key}: {reply}");
+        }
+        Ok(true)
+    })
+}
+
+#[test]
 #[ignore = "slow: make soak PART=processes/cache-memory"]
 fn strings_get_the_memory_of_freed_collections() -> Result<()> {
     const MEGABYTES: u64 = 128;

@@ -83,7 +83,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         jobs,
         engine,
         limits,
-        rss: Some(RssSampler::open().context("/proc must be mounted")?),
+        rss: Some(RssSampler::open(settings.memory_bytes).context("/proc must be mounted")?),
         tls: member.info.tls.clone(),
         heartbeat: member.heartbeat.clone(),
         metrics: Metrics::new(&member.registry)?,

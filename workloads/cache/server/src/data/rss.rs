@@ -18,6 +18,9 @@ const SLACK_DIVISOR: u64 = 50;
 const MAX_DIVISOR: u64 = 2;
 /// Holes in the heap are charged on top of that, but leave 1/N of the budget for data.
 const MIN_DATA_DIVISOR: u64 = 16;
+/// The program's code leaves this much of the limit. The kernel decides how much of it is resident, which can be more than the
+/// smallest limit, and an empty member would then refuse every write. The pod has memory for the rest.
+const MIN_BYTES_BESIDE_CODE: u64 = 16 << 20;
 
 /// Reads the resident set size from `/proc/self/statm`.
 #[derive(Debug)]
@@ -26,19 +29,21 @@ pub struct RssSampler {
     sampled_at: Millis,
     untracked: u64,
     holes: HeapHoles,
+    max_file_backed: u64,
 }
 
 impl RssSampler {
-    /// Opens the sampler for this process.
+    /// Opens the sampler for this process, whose configured limit is `memory_bytes`.
     ///
     /// # Errors
     /// There is no `/proc`.
-    pub fn open() -> io::Result<Self> {
+    pub fn open(memory_bytes: u64) -> io::Result<Self> {
         Ok(Self {
             file: File::open("/proc/self/statm")?,
             sampled_at: 0,
             untracked: 0,
             holes: HeapHoles::default(),
+            max_file_backed: memory_bytes.saturating_sub(MIN_BYTES_BESIDE_CODE),
         })
     }
 
@@ -68,17 +73,19 @@ impl RssSampler {
         holes
     }
 
-    /// The resident bytes, and the file-backed part of them.
+    /// The resident bytes that count against the limit, and the file-backed part of them.
     fn read(&self) -> Option<(u64, u64)> {
         let mut line = [0; 128];
         let length = self.file.read_at(&mut line, 0).ok()?;
         let fields = str::from_utf8(&line[..length]).ok()?.split(' ');
         let mut bytes = fields.map(|pages| Some(pages.parse::<u64>().ok()? * page_size() as u64));
-        Some((bytes.nth(1)??, bytes.next()??))
+        let (resident, file_backed) = (bytes.nth(1)??, bytes.next()??);
+        let excess = file_backed.saturating_sub(self.max_file_backed);
+        Some((resident.saturating_sub(excess), file_backed - excess))
     }
 }
 
-/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are always charged.
+/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are charged apart.
 fn untracked_bytes(resident: u64, file_backed: u64, tracked: u64, budget: u64) -> u64 {
     let rest = resident.saturating_sub(file_backed + tracked + budget / SLACK_DIVISOR);
     file_backed + rest.min(budget / MAX_DIVISOR)
@@ -98,8 +105,16 @@ mod tests {
     }
 
     #[test]
+    fn code_is_charged_only_up_to_its_share() {
+        let sampler = RssSampler::open(MIN_BYTES_BESIDE_CODE + 4096).unwrap();
+        let (resident, file_backed) = sampler.read().unwrap();
+        assert_eq!(file_backed, 4096);
+        assert!(resident > file_backed);
+    }
+
+    #[test]
     fn touched_memory_appears_in_the_sample() {
-        let mut resident = RssSampler::open().unwrap();
+        let mut resident = RssSampler::open(1 << 28).unwrap();
         let taken = std::hint::black_box(vec![1_u8; 40 << 20]);
         resident.sample(
             0,
