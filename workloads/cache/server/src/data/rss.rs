@@ -18,8 +18,8 @@ const SLACK_DIVISOR: u64 = 50;
 const MAX_DIVISOR: u64 = 2;
 /// Holes in the heap are charged on top of that, but leave 1/N of the budget for data.
 const MIN_DATA_DIVISOR: u64 = 16;
-/// The program's code leaves this much of the limit. The kernel decides how much of it is resident, which can be more than the
-/// smallest limit, and an empty member would then refuse every write. The pod has memory for the rest.
+/// The part of the limit that is never charged for the program's code. The resident code can exceed the smallest limit, and an
+/// empty member would then refuse every write. The pod's limit has room for the uncharged code.
 const MIN_BYTES_BESIDE_CODE: u64 = 16 << 20;
 
 /// Reads the resident set size from `/proc/self/statm`.
@@ -85,7 +85,7 @@ impl RssSampler {
     }
 }
 
-/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are charged apart.
+/// Tracked memory may not be resident yet. It must not hide the program's file-backed pages, so those are charged separately.
 fn untracked_bytes(resident: u64, file_backed: u64, tracked: u64, budget: u64) -> u64 {
     let rest = resident.saturating_sub(file_backed + tracked + budget / SLACK_DIVISOR);
     file_backed + rest.min(budget / MAX_DIVISOR)
