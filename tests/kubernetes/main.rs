@@ -56,6 +56,8 @@ mod rate_limiter;
 mod recovery;
 mod releases;
 mod resource;
+#[path = "../processes/selection.rs"]
+mod selection;
 mod service_load;
 mod shop;
 mod simulated;

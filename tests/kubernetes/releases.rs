@@ -17,6 +17,7 @@ use crate::cluster::{Cluster, NAMESERVER, RunningCluster, load_image, lock_machi
 use crate::install::{SYSTEM, path, wait_for_crds};
 use crate::raft_fixture::curl;
 use crate::resource::Resource;
+use crate::selection::assert_each_passes;
 use crate::stages::{Scenario, in_parallel, stage};
 use crate::stream_processor::start_pipeline;
 
@@ -24,19 +25,38 @@ const NEW_IMAGE: &str = "quorate.local/quorate:dev";
 const OLD_IMAGE: &str = "quorate.local/quorate:released";
 /// The clients' pause between operations: they share two cores with the cluster.
 const CLIENT_PAUSE: Duration = Duration::from_millis(100);
+/// The kinds that share a cluster. Two cores are too few for all of them under load.
+const BATCHES: [&[&str]; 2] = [
+    &["raft-cluster", "cache", "rate-limiter", "commit-log"],
+    &["geo-store", "kv-store", "stream-processor"],
+];
 
 #[test]
 #[ignore = "builds earlier releases: make soak PART=upgrades/kubernetes"]
 fn every_kind_is_upgraded_from_every_release() -> Result<()> {
     let _lock = lock_machine();
-    for release in Release::all(Path::new(&path("")))? {
-        let build = release.build()?;
-        stage(&format!("from {}", release.commit), || upgrade_from(&build))?;
-    }
+    let releases = Release::all(Path::new(&path("")))?;
+    let commits: Vec<_> = releases.iter().map(|it| it.commit.clone()).collect();
+    assert_each_passes(&commits, |commit| {
+        let release = releases.iter().find(|it| it.commit == commit);
+        let upgrade = || upgrade_from(&release.context("no such release")?.build()?);
+        stage(&format!("from {commit}"), upgrade).is_ok()
+    });
     Ok(())
 }
 
 fn upgrade_from(build: &Build) -> Result<()> {
+    for batch in BATCHES {
+        let mut apps = batch.to_vec();
+        apps.retain(|app| build.binary(&format!("quorate-{app}")).is_file());
+        if !apps.is_empty() {
+            upgrade_batch(build, &apps)?;
+        }
+    }
+    Ok(())
+}
+
+fn upgrade_batch(build: &Build, apps: &[&str]) -> Result<()> {
     let cluster = stage("the cluster starts", RunningCluster::up)?;
     load_image(&[])?;
     load_release(build)?;
@@ -45,7 +65,11 @@ fn upgrade_from(build: &Build) -> Result<()> {
     install_operator(&cluster, &crds, &manifest.replace(NEW_IMAGE, OLD_IMAGE))?;
 
     let namespace = cluster.create_namespace("upgraded")?;
-    let running = start_resources(&namespace, build)?;
+    let running = start_resources(&namespace, apps)?;
+    ensure!(
+        running.len() == apps.len(),
+        "one of {apps:?} was not started"
+    );
     let services = || namespace.items(&["services"], "app.kubernetes.io/managed-by=quorate");
     let before = cluster_ips(&services()?);
     stage("the operator is upgraded", || {
@@ -61,7 +85,10 @@ fn upgrade_from(build: &Build) -> Result<()> {
         before == after,
         "Services changed from {before:?} to {after:?}"
     );
-    the_raft_cluster_answers_by_service_name(&namespace, &after)
+    if apps.contains(&"raft-cluster") {
+        the_raft_cluster_answers_by_service_name(&namespace, &after)?;
+    }
+    Ok(())
 }
 
 /// Loads an image of the release's binaries.
@@ -70,7 +97,10 @@ fn load_release(build: &Build) -> Result<()> {
     for entry in std::fs::read_dir(build.binary(""))? {
         let entry = entry?;
         let (name, file) = (entry.file_name(), entry.path());
-        arguments.push(format!("--bin={}={}", name.display(), file.display()));
+        // The pod network has an image of its own.
+        if name != quorate_cluster::pod_network::NAME {
+            arguments.push(format!("--bin={}={}", name.display(), file.display()));
+        }
     }
     load_image(&arguments.iter().map(String::as_str).collect::<Vec<_>>())
 }
@@ -90,8 +120,8 @@ fn install_operator(cluster: &Cluster, crds: &str, manifest: &str) -> Result<()>
     system.kubectl(&rollout).map(drop)
 }
 
-/// One resource of each kind that the release has, with its clients.
-fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Load)>> {
+/// One resource of each of these kinds, with its clients.
+fn start_resources(cluster: &Cluster, apps: &[&str]) -> Result<Vec<(Resource, Load)>> {
     let nameserver = Some(NAMESERVER.into());
     let raft_clients = ClientOptions {
         pause: CLIENT_PAUSE,
@@ -121,7 +151,7 @@ fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Lo
         pause: CLIENT_PAUSE,
         ..KvWorkload::default()
     };
-    let (at, limiter_spec) = ((cluster, build), rate_limiter::spec());
+    let (at, limiter_spec) = ((cluster, apps), rate_limiter::spec());
     let started = [
         start(at, ("raftcluster", "raft-cluster"), json!({}), raft_clients)?,
         start(at, ("cache", "cache"), cache_spec, cache_clients)?,
@@ -145,23 +175,26 @@ fn start_resources(cluster: &Cluster, build: &Build) -> Result<Vec<(Resource, Lo
 }
 
 fn start_stream_processor(
-    (cluster, build): (&Cluster, &Build),
+    (cluster, apps): (&Cluster, &[&str]),
 ) -> Result<Option<(Resource, Load)>> {
-    if !build.binary("quorate-stream-processor").is_file() {
+    if !apps.contains(&"stream-processor") {
         return Ok(None);
     }
-    let (resource, clients) = start_pipeline(cluster, Some(OLD_IMAGE))?;
-    let load = Load::start(resource.kind, resource.endpoints()?, clients)?;
+    // The request is also its share of a saturated machine: with less than the other kinds, its brokers elect no leader.
+    let resources = json!({ "requests": { "cpu": "200m", "memory": "128Mi" } });
+    let common = json!({ "image": OLD_IMAGE, "resources": resources });
+    let (resource, clients) = start_pipeline(cluster, &common)?;
+    let load = Load::start_slow(resource.kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }
 
 fn start(
-    (cluster, build): (&Cluster, &Build),
+    (cluster, apps): (&Cluster, &[&str]),
     (kind, app): (&'static str, &str),
     mut spec: Value,
     clients: impl Workload,
 ) -> Result<Option<(Resource, Load)>> {
-    if !build.binary(&format!("quorate-{app}")).is_file() {
+    if !apps.contains(&app) {
         return Ok(None);
     }
     let resource = Resource {
@@ -175,7 +208,7 @@ fn start(
         spec[field] = Value::Null;
     }
     let resource = resource.create_from_example(&format!("examples/{app}.yaml"), spec)?;
-    let load = Load::start(kind, resource.endpoints()?, clients)?;
+    let load = Load::start_slow(kind, resource.endpoints()?, clients)?;
     Ok(Some((resource, load)))
 }
 

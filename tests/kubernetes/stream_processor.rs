@@ -86,7 +86,7 @@ fn a_stream_processor_survives_an_upgrade_scaling_and_a_node_failure() -> Result
     check(&cluster)?;
     check_revenue(&cluster)?;
     let namespace = cluster.create_namespace("pipeline")?;
-    let (demo, workload) = start_pipeline(&namespace, None)?;
+    let (demo, workload) = start_pipeline(&namespace, &json!({}))?;
     let hooks = KindHooks {
         program: Some(PROGRAM),
         sizes: [(5, 5), (3, 3)],
@@ -171,16 +171,12 @@ fn a_generated_user_reaches_declared_topics() -> Result<()> {
     delete(&demo)
 }
 
-/// Creates the lab's job on three brokers.
-pub fn start_pipeline(
-    cluster: &Cluster,
-    image: Option<&str>,
-) -> Result<(Resource, PipelineWorkload)> {
-    let demo = create(
-        cluster,
-        json!({ "brokers": 3, "image": image }),
-        json!({ "sql": PipelineWorkload::SQL, "image": image }),
-    )?;
+/// Creates the lab's job on three brokers. Both resources get the spec fields in `common`.
+pub fn start_pipeline(cluster: &Cluster, common: &Value) -> Result<(Resource, PipelineWorkload)> {
+    let (mut log, mut processor) = (common.clone(), common.clone());
+    log["brokers"] = json!(3);
+    processor["sql"] = json!(PipelineWorkload::SQL);
+    let demo = create(cluster, log, processor)?;
     let log = brokers(cluster);
     let workload = PipelineWorkload {
         // The clients share two cores with the cluster.
@@ -207,7 +203,9 @@ fn brokers(cluster: &Cluster) -> Resource {
 /// Creates both resources of the example with these spec fields.
 fn create(cluster: &Cluster, log: Value, processor: Value) -> Result<Resource> {
     let small = |mut spec: Value| {
-        spec["resources"] = json!({ "requests": { "cpu": "10m", "memory": "128Mi" } });
+        if spec["resources"].is_null() {
+            spec["resources"] = json!({ "requests": { "cpu": "10m", "memory": "128Mi" } });
+        }
         spec["storage"] =
             json!({ "retention": { "whenScaled": "Delete", "whenDeleted": "Delete" } });
         spec

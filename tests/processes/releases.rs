@@ -301,7 +301,7 @@ fn upgrade_from<W: Workload>(
     )?;
     old.wait_ready(&kind, NAME, DEADLINE)?;
     let members = old.members()?.len();
-    let load = Load::start(name, old.endpoints(&kind, NAME)?, clients(&old)?)?;
+    let load = Load::start_slow(name, old.endpoints(&kind, NAME)?, clients(&old)?)?;
     // Members outlive a killed `up`, and the next one adopts them.
     old.stop(Signal::KILL, DEADLINE)?;
     let up = Up::start(&quorate(), &state, &[&image])?;

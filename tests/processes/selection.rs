@@ -1,4 +1,4 @@
-//! Selects among the plans or demos that one test runs.
+//! Selects among the plans, demos or releases that one test runs.
 
 const FILTER: &str = "QUORATE_ONLY";
 
