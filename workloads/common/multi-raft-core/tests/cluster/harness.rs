@@ -17,7 +17,7 @@ pub const CLUSTER: &str = "cluster";
 const STEP: Duration = Duration::from_millis(5);
 
 /// A test state machine: `add KEY N` returns the new sum, and `fill KEY N` sets a value of N bytes.
-/// `split KEY N` moves the key to the new group N.
+/// `split KEY N` moves the key to the new group N. `delete KEY 0` is the only command that needs no space.
 #[derive(Debug)]
 pub struct Adder;
 
@@ -41,6 +41,10 @@ impl StateMachine for Adder {
             txn.put(key.as_bytes(), vec![7; number.parse().unwrap()].into());
             return Ok(Bytes::new());
         }
+        if verb == "delete" {
+            txn.delete(key.as_bytes());
+            return Ok(Bytes::new());
+        }
         if verb == "split" {
             let pair = txn
                 .get(key.as_bytes())?
@@ -55,8 +59,8 @@ impl StateMachine for Adder {
         Ok(new)
     }
 
-    fn needs_space(&self, _: &Bytes) -> bool {
-        true
+    fn needs_space(&self, command: &Bytes) -> bool {
+        !command.starts_with(b"delete ")
     }
 
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {

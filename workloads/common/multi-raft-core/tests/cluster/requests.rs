@@ -399,7 +399,7 @@ fn partitioned_leader_serves_only_stale_reads_with_a_bound() {
 }
 
 #[test]
-fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_go_on() {
+fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_and_deletes_go_on() {
     let mut net = Net::group_of(3, |_| {});
     let (leader, follower) = (net.wait_leader(), follower(&mut net));
     net.write_ok(&leader, None, "add x 1");
@@ -418,11 +418,12 @@ fn below_the_reserve_writes_are_refused_here_and_when_forwarded_but_reads_go_on(
         Reply::Refused(Refused::ReadOnly)
     );
     assert_eq!(net.read(&follower, "x"), 1);
+    net.write_ok(&follower, None, "delete x 0");
     for name in ["a", "b", "c"] {
         net.step(name, Input::ReadOnly(false));
     }
     net.run_for(Duration::from_millis(200));
-    assert_eq!(net.write_ok(&follower, None, "add x 1"), "2");
+    assert_eq!(net.write_ok(&follower, None, "add x 5"), "5");
 }
 
 #[test]

@@ -5,7 +5,7 @@ use quorate_kafka::Float64;
 use super::*;
 
 /// Sets the producer rate of an entity, in which an empty name is the default.
-fn set(entity: &str, rate: f64) -> AlterClientQuotasRequest {
+pub(super) fn set(entity: &str, rate: f64) -> AlterClientQuotasRequest {
     let entity = entries(entity).into_iter().map(|it| QuotaComponent {
         kind: it.name,
         name: it.value.filter(|name| !name.is_empty()),

@@ -32,8 +32,9 @@ fn controller_requests_fail_after_ten_seconds() {
         expires(lab, &create_partitions("t", 3), 10_000),
         expires(lab, &delete, 10_000),
         expires(lab, &ElectLeadersRequest::default(), 10_000),
+        expires(lab, &super::quotas::set("user=a", 1.0), 10_000),
     ];
-    assert_eq!(errors, [ErrorCode::REQUEST_TIMED_OUT; 4]);
+    assert_eq!(errors, [ErrorCode::REQUEST_TIMED_OUT; 5]);
     let find = FindCoordinatorRequest {
         keys: words("g"),
         ..Default::default()

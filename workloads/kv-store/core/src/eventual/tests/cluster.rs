@@ -216,7 +216,7 @@ impl Cluster {
         (0..20 * seconds).for_each(|_| self.tick());
     }
 
-    fn tick(&mut self) {
+    pub fn tick(&mut self) {
         let connected: Vec<_> = self
             .members
             .iter()

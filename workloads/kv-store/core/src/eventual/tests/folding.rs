@@ -69,13 +69,9 @@ fn a_replaced_member_hands_off_its_writes_when_it_returns() {
     assert_eq!(cluster.members[2].eventual.stats().index_bytes, 0);
 }
 
-#[test]
-fn handoffs_wait_for_room_in_the_hint_queues() {
-    let mut cluster = Cluster::new(EventualConfig {
-        max_hint_bytes: 3 << 10,
-        ..EventualConfig::default()
-    });
-    let names: Vec<_> = (0..20).map(|number| format!("k{number}")).collect();
+/// Member 2 takes these writes alone, and is then replaced.
+fn replace_member_with_writes(cluster: &mut Cluster, count: usize) -> Vec<String> {
+    let names: Vec<_> = (0..count).map(|number| format!("k{number}")).collect();
     cluster.isolate(&[2]);
     for name in &names {
         cluster.write(2, put(name, "v", 1)).unwrap();
@@ -84,6 +80,31 @@ fn handoffs_wait_for_room_in_the_hint_queues() {
     cluster.set_voters(&[0, 1, 2, 3]);
     assert!(cluster.drain(&[MemberId(2)]));
     cluster.set_voters(&[0, 1, 3]);
+    names
+}
+
+#[test]
+fn the_handoffs_in_flight_are_limited() {
+    let mut cluster = Cluster::new(EventualConfig::default());
+    replace_member_with_writes(&mut cluster, 50);
+    cluster.isolate(&[0, 1, 3]);
+    let in_flight = (0..200).map(|_| {
+        cluster.tick();
+        cluster.members[2].eventual.handoffs()
+    });
+    assert_eq!(in_flight.max(), Some(32));
+    cluster.isolate(&[]);
+    cluster.run(20);
+    assert_eq!(cluster.members[2].eventual.stats().index_bytes, 0);
+}
+
+#[test]
+fn handoffs_wait_for_room_in_the_hint_queues() {
+    let mut cluster = Cluster::new(EventualConfig {
+        max_hint_bytes: 3 << 10,
+        ..EventualConfig::default()
+    });
+    let names = replace_member_with_writes(&mut cluster, 20);
     cluster.isolate(&[]);
     cluster.run(20);
     let stats = cluster.members[2].eventual.stats();
