@@ -205,8 +205,10 @@ impl Net {
         config.segment_bytes = 16 << 10;
         configure(&mut config);
         let feature_level = config.feature_level;
-        let Recovered { groups, log, .. } =
-            recover(config, &member.identity, &disk, &member.store, now).unwrap();
+        let Recovered {
+            mut groups, log, ..
+        } = recover(config, &member.identity, &disk, &member.store, now).unwrap();
+        groups.set_machine(Arc::new(Adder));
         member.running = Some(Running {
             status: ObservedStatus::of(&groups),
             groups,
