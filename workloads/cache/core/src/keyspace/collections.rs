@@ -316,3 +316,21 @@ impl Keyspace {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_size_class_counts_until_its_last_collection_is_removed() {
+        let (mut collections, set) = (Collections::default(), Collection::new(Kind::Set));
+        collections.totals.add(&set);
+        collections.totals.add(&set);
+        let largest = collections.largest();
+        assert!(largest > 0);
+        for expected in [largest, 0] {
+            collections.totals.remove(&set);
+            assert_eq!(collections.largest(), expected);
+        }
+    }
+}

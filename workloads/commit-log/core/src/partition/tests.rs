@@ -98,6 +98,33 @@ fn the_isr_shrinks_to_the_leader_only_after_a_checkpoint() {
 }
 
 #[test]
+fn a_follower_that_is_close_holds_back_the_high_watermark_until_it_joins() {
+    let state = state_with(0, &[0, 1]);
+    let mut leader = LeaderState::new(&state, 1, 0);
+    let report = |leader: &mut LeaderState, broker, flushed| {
+        let position = ReplicaPosition {
+            end: flushed,
+            flushed,
+            ..ReplicaPosition::default()
+        };
+        leader.update_follower(broker, 1, position, true, flushed, 0);
+        leader.advance_high_watermark(30);
+    };
+    let proposal = |leader: &mut LeaderState| {
+        let proposal = leader.propose_isr(30, 0, 100, 0, |_| true);
+        proposal.map(|(_, isr)| Vec::from_iter(isr.into_keys()))
+    };
+    report(&mut leader, 1, 20);
+    report(&mut leader, 2, 10);
+    assert_eq!(proposal(&mut leader), None);
+    // Under steady writes, it would otherwise never reach the high watermark.
+    report(&mut leader, 1, 30);
+    assert_eq!(leader.high_watermark(), Some(20));
+    report(&mut leader, 2, 30);
+    assert_eq!(proposal(&mut leader), Some(vec![0, 1, 2]));
+}
+
+#[test]
 fn committed_records_are_readable_below_min_isr() {
     let mut partition = follower(2);
     partition.assign(1, &state_with(1, &[1]), 2, &TopicSettings::default());

@@ -340,6 +340,28 @@ fn forwarded_write_is_answered_when_other_messages_are_dropped() {
 }
 
 #[test]
+fn after_dropped_messages_a_follower_gets_no_entries_until_the_next_heartbeat() {
+    let mut net = Net::group_of(3, |_| {});
+    let (leader, follower) = (net.wait_leader(), follower(&mut net));
+    let messages_of_a_write = |net: &mut Net| {
+        let before = net.sent[&GROUP];
+        let write = Write {
+            session: None,
+            command: "add x 1".into(),
+        };
+        net.send_request(&leader, Request::Write(write));
+        let sent = net.sent[&GROUP] - before;
+        net.run_for(Duration::from_secs(1));
+        sent
+    };
+    assert_eq!(messages_of_a_write(&mut net), 2);
+    let id = net.id(&follower);
+    net.step(&leader, Input::Dropped(id));
+    assert_eq!(messages_of_a_write(&mut net), 1);
+    assert_eq!(net.value(&follower, "x"), 2);
+}
+
+#[test]
 fn overwritten_proposal_is_refused() {
     let mut net = Net::group_of(3, |_| {});
     let leader = net.wait_leader();

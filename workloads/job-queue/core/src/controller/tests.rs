@@ -253,6 +253,18 @@ fn a_poll_returns_when_it_is_replaced_times_out_or_has_news() {
 }
 
 #[test]
+fn a_poll_that_lacks_an_assignment_returns_at_once() {
+    let mut host = Host::leading();
+    host.call(1, poll(1, vec![]));
+    assert_eq!(host.call(0, submission()).len(), 2);
+    // The agent has not received that response.
+    let [(1, Ok(Reply::Agent(response)))] = &host.call(1, poll(2, vec![]))[..] else {
+        panic!("the poll waits")
+    };
+    assert_eq!(response.assignments.len(), 1);
+}
+
+#[test]
 fn a_silent_worker_is_avoided_and_then_removed_after_its_lease_and_a_margin() {
     for (millis, state) in [
         (2500, Some("Ready")),

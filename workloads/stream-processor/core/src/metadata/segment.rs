@@ -99,3 +99,30 @@ impl Metadata {
         self.segments.retain(|segment| !segment.groups.is_empty());
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_base_must_be_of_this_attempt_and_of_a_completed_checkpoint() {
+        let mut metadata = Metadata {
+            cluster_id: 7,
+            attempt: 2,
+            min_epoch: 4,
+            ..Metadata::default()
+        };
+        metadata.checkpoint.epoch = 5;
+        for (cluster_id, attempt, epoch, is_accepted) in [
+            (7, 2, 4, true),
+            (7, 2, 5, true),
+            (7, 2, 3, false),
+            (7, 2, 6, false),
+            (7, 1, 5, false),
+            (8, 2, 5, false),
+        ] {
+            let base = Segment::new(cluster_id, attempt, epoch, "w");
+            assert_eq!(metadata.accepts_base(&base), is_accepted, "{}", base.name);
+        }
+    }
+}

@@ -87,3 +87,29 @@ impl ControllerClient {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_controller_is_replaced_by_the_next_member() {
+        let group: Vec<Name> = vec!["a".into(), "b".into(), "c".into()];
+        let settings = Settings {
+            group: group.clone(),
+            ..Settings::default()
+        };
+        let mut client = ControllerClient::new(Duration::ZERO);
+        client.on_active_controller(&group[0], Some(group[0].clone()), Duration::ZERO);
+        let mut out = Vec::new();
+        for renewal in 1..=6 {
+            assert!(client.is_due(settings.renew_interval * renewal, &settings));
+            client.send(ControllerRequest::FAILURES, &settings, &mut out);
+        }
+        let receivers = out.iter().map(|effect| match effect {
+            Effect::Send { to, .. } => &**to,
+            other => panic!("{other:?}"),
+        });
+        assert_eq!(Vec::from_iter(receivers), ["a", "a", "b", "b", "b", "c"]);
+    }
+}

@@ -221,4 +221,30 @@ mod tests {
         }
         assert_eq!(replica.engine.len(0), target.engine.len(0));
     }
+
+    #[test]
+    fn the_stream_restarts_after_silence_but_not_after_a_slow_round() {
+        let mut importing = Importing::default();
+        importing.set_source(Some(ImportSource {
+            id: ProcessId {
+                name: "a".into(),
+                incarnation: 1,
+            },
+            epoch: 1,
+            migration: 1,
+        }));
+        let timeout = Duration::from_secs(10);
+        for (seconds, has_applied, restarts) in [
+            (0, false, true),
+            (9, false, false),
+            (30, true, false),
+            (39, false, false),
+            (40, false, true),
+        ] {
+            let mut out = Vec::new();
+            importing.has_applied = has_applied;
+            importing.flush(1, 0, timeout, Duration::from_secs(seconds), &mut out);
+            assert_eq!(out.len(), usize::from(restarts), "at {seconds} s");
+        }
+    }
 }

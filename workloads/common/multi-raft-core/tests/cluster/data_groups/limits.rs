@@ -90,3 +90,26 @@ fn snapshots_are_sent_two_at_a_time_and_leave_no_files() {
     }
     assert_eq!((most, files(&net), net.installs("c")), (2, 0, 8));
 }
+
+#[test]
+fn a_snapshot_is_given_up_when_its_receiver_crashes() {
+    let mut net = cluster(3, |config| {
+        sharded(config);
+        (config.max_log_bytes, config.chunk_bytes) = (0, 100);
+    });
+    net.crash("c");
+    net.group = 2;
+    net.write_ok("a", None, "fill k 40000");
+    net.run_for(SECOND * 2);
+    net.start("c");
+    let has_file = |net: &Net| {
+        let files = net.members["a"]
+            .disk
+            .list(Path::new("snapshots/0000000000000002"));
+        files.is_ok_and(|files| !files.is_empty())
+    };
+    net.until("the snapshot is taken", has_file);
+    net.crash("c");
+    net.run_for(SECOND * 3);
+    assert!(!has_file(&net));
+}

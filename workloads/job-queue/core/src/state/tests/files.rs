@@ -196,3 +196,23 @@ fn an_unused_input_is_collected_and_its_name_is_not_reused() {
     assert!(f.upload(None, 0, 1));
     assert_ne!(f.read_blob(user("a"), 0, None).unwrap(), object);
 }
+
+#[test]
+fn an_unfinished_upload_does_not_exempt_the_next_from_the_quota() {
+    let mut f = fixture();
+    let begin = |f: &mut Fixture, size| {
+        let upload = Upload {
+            requester: user("a"),
+            kind: None,
+            blob: Blob {
+                sha256: sha256(0),
+                size,
+            },
+        };
+        f.state
+            .handle_files(FileCall::BeginUpload(upload, "c.".into()))
+    };
+    assert!(matches!(begin(&mut f, 1), Ok(FileReply::Admitted(..))));
+    assert!(f.upload(None, 1, 1000));
+    assert!(matches!(begin(&mut f, 1000 << 10), Ok(FileReply::Full(_))));
+}
