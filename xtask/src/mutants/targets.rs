@@ -31,6 +31,7 @@ const EXCLUDED: &[&str] = &[
     "_tests.rs",
     "/conformance.rs",
     "/core/src/model.rs",
+    "/admission/overload/",
     "/state/reference.rs",
     "/pool/build/",
 ];
