@@ -51,7 +51,7 @@ pub const PARTS: &[Part] = &[
             damaged_commands_are_refused any_bytes_are_answered a_malformed_write_is_refused \
             a_malformed_batch_is_refused mutated_requests_do_not_break_the_broker")),
         step("fuzzers", 20, Processes("--ignored fuzzers::")),
-        step("mutants", 30, Xtask("mutants")),
+        step("mutants", 35, Xtask("mutants")),
     ] },
     Part { name: "simulations", about: "each simulation, for a fixed CPU time", steps: &[
         step("raft", 2, Simulate),
@@ -96,7 +96,7 @@ pub const PARTS: &[Part] = &[
         step("telemetry", 7, Processes("--ignored observed:: traces::")),
     ] },
     Part { name: "clients", about: "third-party clients and their test suites", steps: &[
-        step("etcd", 25, Processes("--ignored raft_cluster::etcd::")),
+        step("etcd", 31, Processes("--ignored raft_cluster::etcd::")),
         step("redis", 20, Processes("--ignored cache::suites::")),
         step("redis-migration", 3, Processes("--ignored cache::migration::")),
         step("kafka", 25, Processes("--ignored commit_log::suites:: --skip=librdkafka::")),
@@ -119,15 +119,15 @@ pub const PARTS: &[Part] = &[
         step("invalid-spec", 2, Processes("--ignored invalid_spec::")),
         step("restore", 7, Kubernetes("--ignored recovery:: clusters_claims::")),
         step("requests", 20, Kubernetes("--ignored an_interrupted_operator_ends")),
-        step("kills", 50, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
-        step("on-quorate", 30, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
+        step("kills", 30, Kubernetes("--ignored a_raft_cluster_survives_every_cluster_fault")),
+        step("on-quorate", 13, FastTierWith("QUORATE_TEST_ON_QUORATE='true'")),
     ] },
     Part { name: "upgrades", about: "upgrades from each release, canaries and rollbacks", steps: &[
         step("processes", 60, Processes("--ignored releases:: adoption::")),
         step("rollouts", 15, Processes("--ignored rollouts::")),
-        step("kubernetes", 25, Kubernetes("--ignored releases::")),
-        step("analyses", 15, Kubernetes("--ignored argo_rollouts_analyses_each_build")),
-        step("charts", 10, Kubernetes("--ignored chart_upgrades_experiments")),
+        step("kubernetes", 65, Kubernetes("--ignored releases::")),
+        step("analyses", 22, Kubernetes("--ignored argo_rollouts_analyses_each_build")),
+        step("charts", 17, Kubernetes("--ignored chart_upgrades_experiments")),
     ] },
     Part { name: "kubernetes", about: "each kind, the operator and the pod network", steps: &[
         step("kinds", 6, Kubernetes("--ignored kinds::")),
@@ -139,13 +139,13 @@ pub const PARTS: &[Part] = &[
         step("operator", 12, Kubernetes("--ignored clusters_namespaces:: clusters_operator:: \
             clusters_pods:: the_stateful_set_model_matches")),
         step("cli", 6, Kubernetes("--ignored port_forwards:: diagnostics::")),
-        step("network", 20, Kubernetes("--ignored network::")),
+        step("network", 38, Kubernetes("--ignored network::")),
     ] },
     Part { name: "gitops", about: "Helm, Argo CD, WebApp and the tutorial", steps: &[
         step("tutorial", 3, Processes("--ignored web_app::")),
         step("argo-cd", 7, Kubernetes("--ignored gitops::")),
         step("web-app", 7, Kubernetes("--ignored web_app::")),
-        step("shop", 12, Kubernetes("--ignored shop:: policies::")),
+        step("shop", 8, Kubernetes("--ignored shop:: policies::")),
     ] },
     Part { name: "install", about: "release builds work without the checkout", steps: &[
         step("tarball", 90, Processes("--ignored the_tarball_serves_every_kind")),
