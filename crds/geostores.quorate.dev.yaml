@@ -1648,8 +1648,8 @@ spec:
                 type: string
               imagesWithoutOverlap:
                 description: |-
-                  The images that ran under an operator before 0.5.0. Their pods do not mount that Secret, because adding it would
-                  restart them.
+                  The images whose pods do not mount the Secret of `overlap`, because adding it would restart them. See the upgrade
+                  guide.
                 items:
                   type: string
                 type: array

@@ -1856,8 +1856,8 @@ spec:
                 type: object
               imagesWithoutOverlap:
                 description: |-
-                  The images that ran under an operator before 0.5.0. Their pods do not mount that Secret, because adding it would
-                  restart them.
+                  The images whose pods do not mount the Secret of `overlap`, because adding it would restart them. See the upgrade
+                  guide.
                 items:
                   type: string
                 type: array
@@ -2268,9 +2268,9 @@ spec:
                         type: string
                       type: array
                     legacySizing:
-                      description: |-
-                        Whether neither of `capacity` and `resources` follows the other, because an earlier release
-                        created the pool.
+                      description: >-
+                        Whether neither of `capacity` and `resources` follows the other. See the
+                        upgrade guide.
                       type: boolean
                     name:
                       description: The pool's name.

@@ -105,8 +105,8 @@ pub struct Status {
     /// The Secret that keeps bound clients working while a password changes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap: Option<OverlapStatus>,
-    /// The images that ran under an operator before 0.5.0. Their pods do not mount that Secret, because adding it would
-    /// restart them.
+    /// The images whose pods do not mount the Secret of `overlap`, because adding it would restart them. See the upgrade
+    /// guide.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub images_without_overlap: Vec<String>,
     /// How many pods there are.
