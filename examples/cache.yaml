@@ -37,7 +37,7 @@ spec:
   # Requests per second from which the metrics count a key as hot.
   #hotKeyRequests: 1000
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the `quorate-cache`
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the `quorate-cache`
   # next to `quorate`.
 
   # Memory is raised to what a full member needs.

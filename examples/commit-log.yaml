@@ -21,7 +21,7 @@ spec:
   # With `declaredTopics: [{name: orders, partitions: 12}]` the brokers create a topic and keep it so. `users` does the same for
   # ACLs and quotas: see docs/kinds/commit-log-declarations.md.
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-commit-log` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.

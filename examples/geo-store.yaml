@@ -40,7 +40,7 @@ spec:
   # How far a region may be behind another before that counts against the divergence objective.
   #divergenceObjectiveMs: 5000
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-geo-store` next to `quorate`.
 
   # Memory is raised to what the cache and the hints need.

@@ -31,7 +31,7 @@ spec:
   #  mergeBytes: 1048576
   #  replaceAfterMs: 300000
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-kv-store` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.

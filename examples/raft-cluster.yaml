@@ -16,7 +16,7 @@ spec:
   # Serves etcd's v3 API at `status.endpoints.etcd`: see docs/kinds/raft-cluster-etcd.md, which also describes `history`.
   etcd: {}
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-raft-cluster` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.

@@ -46,7 +46,7 @@ spec:
   # If true, Envoy adds the headers RateLimit and RateLimit-Policy to its responses.
   #responseHeaders: false
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-rate-limiter` next to `quorate`.
 
   # Memory is raised to what the counters need.

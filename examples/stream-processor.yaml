@@ -66,7 +66,7 @@ spec:
   # How far output may trail its input before that counts against the freshness objective.
   #freshnessObjectiveMs: 60000
 
-  # The image (`image: registry.example.com/quorate:0.5.0`) defaults to the operator's, or on this machine to the
+  # The image (`image: registry.example.com/quorate:0.6.0`) defaults to the operator's, or on this machine to the
   # `quorate-stream-processor` next to `quorate`.
 
   # The size can grow later; the class (`storageClassName: fast`) cannot change.

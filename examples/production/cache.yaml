@@ -15,7 +15,7 @@ spec:
   replication: { acknowledge: Replica }
   persistence: { appendFsync: Always } # the volume needs three times `memory`, plus 256Mi
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1" } # the operator derives the memory
   storage:

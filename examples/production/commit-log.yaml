@@ -20,7 +20,7 @@ spec:
         - { resource: Topic, name: totals, operations: [Read] }
         - { resource: Group, name: reports, operations: [Read] }
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 4Gi }
   storage: { size: 200Gi, storageClassName: encrypted-ssd }

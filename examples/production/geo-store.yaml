@@ -15,7 +15,7 @@ spec:
   strictIsolation: true
   cacheSize: 1Gi
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1" } # the operator derives the memory
   storage: { size: 50Gi, storageClassName: encrypted-ssd }

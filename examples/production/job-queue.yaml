@@ -27,7 +27,7 @@ spec:
   files:
     s3: { bucket: my-job-files, region: eu-central-1, secretName: s3-credentials }
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 1Gi }
   storage: { size: 20Gi, storageClassName: encrypted-ssd }

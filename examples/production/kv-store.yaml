@@ -15,7 +15,7 @@ spec:
     strictValidation: true
     encryptedVolumes: true # only if the storage class encrypts
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "2", memory: 2Gi }
   storage: { size: 100Gi, storageClassName: encrypted-ssd }

@@ -11,7 +11,7 @@ spec:
   members: 3
   etcd: {}
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 1Gi }
   storage: { size: 20Gi, storageClassName: encrypted-ssd }

@@ -20,7 +20,7 @@ spec:
       sharing: Owner
       onPartition: Deny
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1" } # the operator derives the memory
   storage:

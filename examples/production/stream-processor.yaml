@@ -31,7 +31,7 @@ spec:
     FROM TABLE(TUMBLE(TABLE orders, DESCRIPTOR(ordered_at), INTERVAL '1' MINUTE))
     GROUP BY customer, window_start, window_end;
 
-  image: registry.example.com/quorate:0.5.0
+  image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 1Gi }
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
