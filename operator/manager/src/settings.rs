@@ -230,15 +230,17 @@ fn url_text(url: Option<&Uri>) -> Option<String> {
 }
 
 impl Settings {
-    /// Starts logging to standard error.
+    /// Starts logging to standard error, and makes a panic end the process.
     ///
     /// # Errors
     /// If the filter is invalid or a logger is already installed.
     pub fn init_logging(&self) -> anyhow::Result<()> {
+        quorate_telemetry::exit_on_panic("quorate-operator");
         let filter =
             EnvFilter::try_new(&self.log).map_err(|error| anyhow::anyhow!("--log: {error}"))?;
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
+            .log_internal_errors(false)
             .with_writer(std::io::stderr);
         match self.log_format {
             LogFormat::Human => builder

@@ -6,6 +6,7 @@ use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
 use quorate_member_runtime::{ClientListener, Member};
+use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 
 use crate::backends::{Backends, OriginClient, TierFile};
@@ -97,12 +98,10 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     }
 
     if let Some(file) = acl_file {
-        tokio::spawn(
-            member
-                .stop
-                .clone()
-                .run_until_cancelled_owned(acl_file::watch(file, handle.clone())),
-        );
+        tokio::spawn(member.stop.clone().run_until_cancelled_owned(required(
+            "ACL reload",
+            acl_file::watch(file, handle.clone()),
+        )));
     }
     if let Some(authenticator) = authenticator {
         let watch = password::watch(authenticator, member.overlap.clone(), handle.clone());

@@ -4,6 +4,7 @@ use prometheus::IntGauge;
 use quorate_commit_log_core::PRODUCER_RESERVE;
 use quorate_member_runtime::volume::FreeSpace;
 use quorate_server_base::metrics::Registry;
+use quorate_server_base::required_task::required;
 use quorate_wire::commit_log::PRODUCER_RESERVE_BYTES;
 use tokio::sync::watch::Receiver;
 
@@ -17,11 +18,11 @@ pub const RESERVE_BYTES: u64 = PRODUCER_RESERVE + (2 << 20);
 pub fn watch(mut space: Receiver<FreeSpace>, registry: &Registry) -> prometheus::Result<()> {
     let free = gauge(registry)?;
     space.mark_changed();
-    tokio::spawn(async move {
+    tokio::spawn(required("free space", async move {
         while space.changed().await.is_ok() {
             free.set(i64::try_from(space.borrow().bytes).unwrap_or(i64::MAX));
         }
-    });
+    }));
     Ok(())
 }
 

@@ -18,6 +18,7 @@ use quorate_multi_raft_core::metadata::{self, Action, Controller, Driver, GROUP,
 use quorate_raft::MemberAddress;
 use quorate_rocks::{RocksOptions, RocksStore};
 use quorate_server_base::member_info::MemberInfo;
+use quorate_server_base::required_task::required;
 use quorate_store::Disk;
 use tokio::net::TcpListener;
 use tokio::sync::mpsc;
@@ -200,6 +201,7 @@ impl<M: Machine> MetadataGroup<M> {
                 }
             }
         };
+        let run = required("controller", run);
         // On a worker thread, a long step or a stalled disk would hold up Raft's heartbeats.
         spawn_blocking(move || tokio::runtime::Handle::current().block_on(run));
     }

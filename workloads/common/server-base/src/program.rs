@@ -1,10 +1,14 @@
 //! The `main` that Quorate's servers share: loads the settings, starts the runtime and maps errors to exit codes.
 
+use std::io::{Write, stderr};
 use std::process::ExitCode;
 use std::time::Duration;
 
+use quorate_telemetry::{EXIT_INTERNAL_ERROR, exit_on_panic};
+
 use crate::config::{Loaded, Program, Settings, load};
 use crate::fault_hooks;
+use crate::required_task::{self, TaskEnded};
 
 /// A flag, variable or file key is wrong (EX_USAGE).
 const USAGE: u8 = 64;
@@ -22,6 +26,7 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
     run: impl FnOnce(S) -> F,
     exit_code: impl Fn(&anyhow::Error) -> Option<u8>,
 ) -> ExitCode {
+    exit_on_panic(program.name);
     let settings: S = match load(program) {
         Ok(Loaded::Run(settings)) => settings,
         Ok(Loaded::Print(text)) => {
@@ -48,7 +53,11 @@ pub fn main<S: Settings, F: Future<Output = anyhow::Result<()>>>(
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{}: {}", program.name, format_error(&error));
+            // `eprintln!` would panic if the log is on the disk that has just failed.
+            let _ = writeln!(stderr(), "{}: {}", program.name, format_error(&error));
+            if error.is::<TaskEnded>() {
+                return ExitCode::from(EXIT_INTERNAL_ERROR);
+            }
             ExitCode::from(exit_code(&error).unwrap_or(CONFIG))
         }
     }
@@ -62,7 +71,13 @@ fn block_on<F: Future<Output = anyhow::Result<()>>>(
         .worker_threads(threads)
         .enable_all()
         .build()?;
-    let ended = runtime.block_on(run());
+    let ended = runtime.block_on(async {
+        tokio::select! {
+            biased;
+            ended = run() => ended,
+            failure = required_task::failure() => Err(failure.into()),
+        }
+    });
     if ended.is_err() {
         runtime.shutdown_timeout(FAILURE_TIMEOUT);
     }

@@ -14,6 +14,12 @@ pub fn on_signal() -> io::Result<CancellationToken> {
     let mut terminate = signal(SignalKind::terminate())?;
     let mut interrupt = signal(SignalKind::interrupt())?;
     let stop = CancellationToken::new();
+    // A member also cancels the token itself, to restart after a restore.
+    let stopped = stop.clone().cancelled_owned();
+    tokio::spawn(async move {
+        stopped.await;
+        crate::required_task::begin_shutdown();
+    });
     let token = stop.clone();
     tokio::spawn(async move {
         for second in [false, true] {

@@ -57,6 +57,8 @@ pub fn init(format: LogFormat, filter: &LogFilter) -> anyhow::Result<()> {
     let filter = filter.to_env_filter()?;
     let builder = tracing_subscriber::fmt()
         .with_env_filter(filter)
+        // Its report of a failed write would panic, and so end a member whose log is on a full disk.
+        .log_internal_errors(false)
         .with_writer(std::io::stderr);
     match format {
         LogFormat::Human => builder

@@ -23,6 +23,7 @@ use rustls::{ClientConfig, ServerConfig, ServerConnection};
 use tokio::sync::watch;
 
 use crate::metrics::Registry;
+use crate::required_task::required;
 
 /// How often [`Tls::watch`] polls the files.
 const POLL_INTERVAL: Duration = Duration::from_secs(2);
@@ -117,7 +118,7 @@ pub fn open(
         allowed_peers: allowed_peers_file.map(allowed_peers::follow).transpose()?,
         ..Tls::load_for_names(dir, names)?
     });
-    tokio::spawn(Arc::clone(&tls).watch());
+    tokio::spawn(required("certificate reload", Arc::clone(&tls).watch()));
     Ok(Some(tls))
 }
 

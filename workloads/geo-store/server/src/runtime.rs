@@ -12,6 +12,7 @@ use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::volume::{FreeSpace, Volume};
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::metrics::Registry;
+use quorate_server_base::required_task::required;
 use quorate_store::StateError;
 use tokio::net::TcpListener;
 use tokio::sync::watch;
@@ -123,20 +124,20 @@ impl Runtime {
         driver.publish();
 
         let mut tasks = JoinSet::new();
-        tasks.spawn(driver.transport.listen(listener));
+        tasks.spawn(required("peer listener", driver.transport.listen(listener)));
         tasks.spawn(repair::finish(Arc::clone(&data.disk), Arc::clone(&shared)));
         let (path, region) = (settings.topology_file.clone(), settings.region.clone());
         let problem = shared.topology_problem.clone();
-        tasks.spawn(topology_file::reload(
-            path,
-            region,
-            topology,
-            inbox.clone(),
-            problem,
+        tasks.spawn(required(
+            "topology reload",
+            topology_file::reload(path, region, topology, inbox.clone(), problem),
         ));
         volume.add_store(data.space);
         let gauge = driver.metrics.free_bytes.clone();
-        tasks.spawn(follow_free_space(volume.free_space(), gauge, inbox.clone()));
+        tasks.spawn(required(
+            "free space",
+            follow_free_space(volume.free_space(), gauge, inbox.clone()),
+        ));
 
         let tokens = Tokens::new(settings.store_id().as_bytes());
         let timeout = Duration::from_millis(settings.request_timeout_ms);

@@ -16,6 +16,7 @@ use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::required_task::required;
 use quorate_store::StateError;
 use tokio::sync::watch;
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -84,7 +85,10 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         settings.request_timeout(),
     );
     follow_replicas(&groups, handle.clone()).await?;
-    tokio::spawn(follow_free_space(free_space, handle.clone()));
+    tokio::spawn(required(
+        "free space",
+        follow_free_space(free_space, handle.clone()),
+    ));
     let peers = member.peer_config(settings.bus_port, CONNECT_TIMEOUT);
     let bus = EventLoop::start("bus")?;
     let driver = Driver {
@@ -144,7 +148,12 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         error_format: Some(dynamodb::format_error),
         ..ClientListener::new(dynamodb_port, fds.clients, routes, None)
     });
-    tokio::spawn(member.stop.clone().run_until_cancelled_owned(background));
+    tokio::spawn(
+        member
+            .stop
+            .clone()
+            .run_until_cancelled_owned(required("DynamoDB maintenance", background)),
+    );
 
     // The node stops last, so that it redirects other members' requests while its leaders move.
     let serve = async {

@@ -13,6 +13,7 @@ use quorate_raft_cluster_core::{
     HashAction, MVCC_LEVEL, Maintenance, MaintenanceConfig, MemberFacts, Op, View,
 };
 use quorate_rocks::StoreSpace;
+use quorate_server_base::required_task::required;
 use quorate_store::{Disk, StateError};
 use quorate_wire::{MemberState, Role, Suffrage};
 use tokio::task::spawn_blocking;
@@ -64,14 +65,17 @@ pub fn spawn(
         replica,
         stop: member.stop.clone(),
     });
-    tokio::spawn(member.stop.clone().run_until_cancelled_owned(async move {
-        tokio::join!(
-            tasks.maintain(config),
-            tasks.check_hashes(),
-            tasks.reclaim_space(),
-            tasks.measure()
-        );
-    }));
+    tokio::spawn(member.stop.clone().run_until_cancelled_owned(required(
+        "maintenance",
+        async move {
+            tokio::join!(
+                tasks.maintain(config),
+                tasks.check_hashes(),
+                tasks.reclaim_space(),
+                tasks.measure()
+            );
+        },
+    )));
     Ok(())
 }
 

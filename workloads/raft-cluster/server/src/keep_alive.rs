@@ -5,6 +5,7 @@ use std::time::Duration;
 use quorate_multi_raft::GroupAccess;
 use quorate_multi_raft_core::{Outcome, Refused, Reply};
 use quorate_raft_cluster_core::{LeaseIds, Op, OpResponse, Output};
+use quorate_server_base::required_task::required;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, sleep};
 
@@ -30,7 +31,7 @@ impl KeepAlives {
     /// Starts the task that proposes the batches.
     pub fn start(group: LocalGroup) -> Self {
         let (sender, receiver) = mpsc::channel(MAX_BATCH);
-        tokio::spawn(run(group, receiver));
+        tokio::spawn(required("lease renewals", run(group, receiver)));
         Self(sender)
     }
 

@@ -8,6 +8,7 @@ use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_rate_limiter_core::ring;
+use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 
 use crate::admission::{AdmissionMetrics, Services};
@@ -38,7 +39,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
     };
     let rules = Arc::new(RuleStore::new(rules, secret, metrics.clone()));
     if let Some(file) = settings.rules_file.clone().map(WatchedFile::new) {
-        tokio::spawn(rule_store::watch(Arc::clone(&rules), file, is_standalone));
+        tokio::spawn(required(
+            "rules reload",
+            rule_store::watch(Arc::clone(&rules), file, is_standalone),
+        ));
     }
     let store = Arc::new(CounterStore::new(settings.max_counters));
     let (cluster, group) = match is_standalone {
@@ -61,7 +65,10 @@ pub async fn run(settings: MemberSettings) -> anyhow::Result<()> {
         metrics,
     ));
     let heartbeat = member.heartbeat.clone();
-    tokio::spawn(limiter::tick(Arc::clone(&limiter), heartbeat));
+    tokio::spawn(required(
+        "counter expiry",
+        limiter::tick(Arc::clone(&limiter), heartbeat),
+    ));
     let status = StatusReporter::new(&member, Arc::clone(&limiter), peers.zip(group.as_ref()));
     let (status, grpc) = (Arc::new(status), clients.health.clone());
     tokio::spawn(quorate_grpc::tools::report_health(

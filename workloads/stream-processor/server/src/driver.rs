@@ -2,12 +2,11 @@
 //! bounded amount of work, and executes the effects.
 
 use std::collections::HashMap;
-use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
-use anyhow::{Result, bail};
-use quorate_multi_raft::{Fatal, GroupsStatus};
+use anyhow::Result;
+use quorate_multi_raft::GroupsStatus;
 use quorate_server_base::health::Heartbeat;
 use quorate_store::StateStore;
 use quorate_stream_processor_core::{
@@ -84,7 +83,6 @@ impl Driver {
                         responders.insert(last_request, responder);
                         Input::Request(last_request, request)
                     }
-                    Event::TaskPanicked => bail!(Fatal::Ended("a checkpoint task")),
                     // The next process then loads only the newer checkpoints.
                     Event::Stop => return Ok(self.state.flush()?),
                 };
@@ -130,10 +128,7 @@ impl Driver {
                     self.handle.clone(),
                 );
                 tokio::task::spawn_blocking(move || {
-                    match catch_unwind(AssertUnwindSafe(|| task.run(&*state, &*checkpoints))) {
-                        Ok(result) => worker.input(Input::Done(result)),
-                        Err(_) => worker.send(Event::TaskPanicked),
-                    }
+                    worker.input(Input::Done(task.run(&*state, &*checkpoints)));
                 });
             }
             Effect::Response(id, result) => drop(

@@ -14,7 +14,6 @@ pub enum Event {
     /// A peer's message, which counts against the inbound limit until the worker has it.
     Message(Bytes, OwnedSemaphorePermit),
     Request(Request, Responder),
-    TaskPanicked,
     Stop,
 }
 

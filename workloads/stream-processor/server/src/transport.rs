@@ -9,6 +9,7 @@ use bytes::Bytes;
 use quorate_member_runtime::bus::Bus;
 use quorate_member_runtime::link::LinkLimits;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
+use quorate_server_base::required_task::required;
 use quorate_stream_processor_core::MAX_MESSAGE_BYTES;
 use quorate_wire::stream_processor::MAX_MEMBERS;
 use tokio::net::TcpListener;
@@ -61,14 +62,17 @@ pub fn listen(
         budget: Semaphore::new(MAX_INBOUND_BYTES).into(),
     };
     let acceptor = config.acceptor(listener, max_connections);
-    tokio::spawn(acceptor.run(pending(), move |incoming| {
-        let (config, receiver) = (config.clone(), receiver.clone());
-        async move {
-            receiver
-                .serve(config.handshake(incoming, LIMITS).await?)
-                .await
-        }
-    }));
+    tokio::spawn(required(
+        "peer listener",
+        acceptor.run(pending(), move |incoming| {
+            let (config, receiver) = (config.clone(), receiver.clone());
+            async move {
+                receiver
+                    .serve(config.handshake(incoming, LIMITS).await?)
+                    .await
+            }
+        }),
+    ));
 }
 
 #[derive(Clone)]

@@ -13,6 +13,7 @@ use quorate_cache_core::cluster::{
 use quorate_member_runtime::bus::{Bus, read_all};
 use quorate_member_runtime::link::LinkLimits;
 use quorate_member_runtime::metadata::QUEUE_CAPACITY;
+use quorate_server_base::required_task::required;
 use quorate_wire::cache::MAX_MEMBERS;
 use tokio::runtime::{Builder, LocalOptions};
 use tokio::sync::mpsc;
@@ -79,7 +80,9 @@ pub fn start(context: ClusterContext) -> io::Result<BusQueues> {
             .enable_all()
             .build_local(LocalOptions::default())
         {
-            Ok(runtime) => runtime.block_on(run(context, router, outbound)),
+            Ok(runtime) => {
+                runtime.block_on(required("cluster bus", run(context, router, outbound)))
+            }
             Err(error) => tracing::error!(%error, "cannot start the cluster bus thread"),
         },
     )?;

@@ -42,6 +42,7 @@ use std::time::Duration;
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::required_task::required;
 use quorate_server_base::tls::Tls;
 use quorate_wire::cache::CacheMemberStatus;
 use tokio::net::TcpListener;
@@ -235,7 +236,10 @@ async fn serve(
         .transpose()?;
     let jobs = spawn_local(jobs.run(Rc::clone(&server)));
     let snapshots = snapshots.map(|it| spawn_local(it.run(Rc::clone(&server))));
-    spawn_local(tick(Rc::clone(&server), reports, heartbeat));
+    spawn_local(required(
+        "expiry and reports",
+        tick(Rc::clone(&server), reports, heartbeat),
+    ));
     // Keep accepting during the failover, so that new clients are redirected to the new primary.
     let shutdown = async {
         stop.cancelled().await;

@@ -9,6 +9,7 @@ use anyhow::{Context as _, Result};
 use quorate_cache_core::aof::{AppendFsync, Checkpoint, DiskState, LogBuffer, Provenance};
 use quorate_cache_core::cluster::member::Input;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::required_task::required;
 use tokio::sync::{mpsc, oneshot};
 
 use super::server::Server;
@@ -205,7 +206,7 @@ impl SnapshotHandle {
             server.engine.start_log(loaded);
             server.snapshots.log = Some(writer.clone());
             let shared = server.this.upgrade().expect("the server is shared");
-            tokio::task::spawn_local(log::run(shared, writer));
+            tokio::task::spawn_local(required("log", log::run(shared, writer)));
         })
     }
 

@@ -18,6 +18,7 @@ use quorate_cache_core::aof::{AppendFsync, DiskState, LogFileOptions};
 use quorate_member_runtime::Member;
 use quorate_member_runtime::backup::{Backups, Sink};
 use quorate_member_runtime::volume::Volume;
+use quorate_server_base::required_task::required;
 use quorate_store::RealFs;
 use quorate_wire::cache::SNAPSHOT_FAILED;
 use quorate_wire::{DISK_FULL, MemberProblem};
@@ -157,7 +158,7 @@ impl Persistence {
         tokio::spawn(
             self.stop
                 .clone()
-                .run_until_cancelled_owned(self.save_regularly()),
+                .run_until_cancelled_owned(required("snapshots", self.save_regularly())),
         );
         Ok(())
     }

@@ -32,6 +32,7 @@ use quorate_commit_log_core::{Broker, Millis, StandaloneController};
 use quorate_server_base::client_tls::{ClientCa, ClientTls};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
+use quorate_server_base::required_task::required;
 use quorate_server_base::tls::Tls;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::net::TcpListener;
@@ -202,8 +203,11 @@ async fn serve(
         }
         Mode::Cluster(links, own) => peers::connect(&shard, *links, own),
     }
-    spawn_local(tick(Rc::clone(&shard), reports, options.heartbeat.clone()));
-    spawn_local(jobs.run(Rc::clone(&shard)));
+    spawn_local(required(
+        "broker timers",
+        tick(Rc::clone(&shard), reports, options.heartbeat.clone()),
+    ));
+    spawn_local(required("broker requests", jobs.run(Rc::clone(&shard))));
     let flushing = spawn_local(flush::run(Rc::clone(&shard)));
     let reading = spawn_local(read::run(Rc::clone(&shard)));
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));

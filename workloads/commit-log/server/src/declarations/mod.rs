@@ -16,6 +16,7 @@ use quorate_commit_log_core::cluster::Command;
 use quorate_commit_log_core::declarations::{Difference, Subject};
 use quorate_commit_log_core::internal_apis::DeclarationsVersionRequest;
 use quorate_commit_log_core::{ErrorCode, Users};
+use quorate_server_base::required_task::required;
 use serde::Serialize;
 use tokio::sync::{oneshot, watch};
 
@@ -76,12 +77,12 @@ pub fn start(
         retry_at: Instant::now(),
         blocked_since: None,
     };
-    tokio::spawn(async move {
+    tokio::spawn(required("declared topics and users", async move {
         while reconciler.reconcile().await.is_some() {
             sender.send_replace(reconciler.report.clone());
             tokio::time::sleep(INTERVAL).await;
         }
-    });
+    }));
     receiver
 }
 

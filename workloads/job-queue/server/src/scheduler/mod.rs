@@ -39,6 +39,7 @@ use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::origin_policy::OriginPolicy;
 use quorate_server_base::http_listeners::HttpListener;
 use quorate_server_base::patterns::Patterns;
+use quorate_server_base::required_task::required;
 use quorate_server_base::watched_file::WatchedFile;
 
 use self::http::Api;
@@ -96,17 +97,23 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         events,
         move |output| on_output(&shared, &metrics, output),
     );
-    tokio::spawn(reload::run(
-        handle.clone(),
-        policy_file,
-        tokens.clone(),
-        member.heartbeat.clone(),
+    tokio::spawn(required(
+        "policy reload",
+        reload::run(
+            handle.clone(),
+            policy_file,
+            tokens.clone(),
+            member.heartbeat.clone(),
+        ),
     ));
-    tokio::spawn(reload::follow_free_space(
-        handle.clone(),
-        group.runtime().status(),
+    tokio::spawn(required(
+        "free space",
+        reload::follow_free_space(handle.clone(), group.runtime().status()),
     ));
-    tokio::spawn(webhooks::run(handle.clone(), settings.secrets_dir.clone()));
+    tokio::spawn(required(
+        "webhooks",
+        webhooks::run(handle.clone(), settings.secrets_dir.clone()),
+    ));
     if settings.kubernetes {
         tokio::spawn(run_backend(
             handle.clone(),
@@ -118,7 +125,7 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     let name = &member.info.name;
     let peers = Peers::new(handle.clone(), name.clone(), bus_config(), tokens.clone());
     let files = FileStore::open(peers, &member.info.cluster, settings).await?;
-    tokio::spawn(files.clone().maintain());
+    tokio::spawn(required("file store", files.clone().maintain()));
 
     let api = Api {
         handle: handle.clone(),

@@ -12,6 +12,7 @@ use quorate_raft_cluster_core::{KvError, View};
 use quorate_server_base::http::admission::Admission;
 use quorate_server_base::http::metrics::HttpMetrics;
 use quorate_server_base::metrics::Registry;
+use quorate_server_base::required_task::required;
 use quorate_server_base::resolve::Resolver;
 use quorate_store::{Read, StateError};
 use quorate_wire::MemberState;
@@ -113,7 +114,7 @@ impl Server {
             scan_permits: Semaphore::new(MAX_SCANS).into(),
             cluster_id: u64::from_be_bytes(cluster.as_ref()[..8].try_into()?),
         });
-        tokio::spawn(server.clone().monitor());
+        tokio::spawn(required("etcd alarms", server.clone().monitor()));
         Ok(server)
     }
 

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use quorate_rate_limiter_core::admission::{PeerMessage, Service, TICK, Topology};
 use quorate_rate_limiter_core::ring::ProcessId;
+use quorate_server_base::required_task::required;
 use quorate_wire::rate_limiter::{AdmissionMode, PrometheusSignal, ProtectedService};
 use tokio::sync::mpsc;
 use tokio::time::{MissedTickBehavior, interval};
@@ -55,7 +56,7 @@ impl Services {
         let (this, mut current) = (Arc::clone(self), rules.snapshot());
         self.configure(&current.backpressure.services);
         self.tick();
-        tokio::spawn(async move {
+        tokio::spawn(required("admission control", async move {
             let mut ticks = interval(Duration::from_micros(TICK));
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
             loop {
@@ -70,7 +71,7 @@ impl Services {
                     }
                 }
             }
-        });
+        }));
     }
 
     pub(super) fn get(&self, name: &str) -> Option<Arc<ServiceHandle>> {

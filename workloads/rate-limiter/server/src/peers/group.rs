@@ -12,6 +12,7 @@ use quorate_rate_limiter_core::Checkpoint;
 use quorate_rate_limiter_core::ring::{Machine, ProcessId};
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_server_base::metrics::{Registry, register};
+use quorate_server_base::required_task::required;
 
 use super::Peers;
 use super::handover::hand_over;
@@ -75,16 +76,24 @@ pub async fn start(
     peers.local_fallback = Some(local_fallback);
     let peers = Arc::new(peers);
 
-    tokio::spawn(serve_peers(Arc::clone(&peers), bus, MAX_PEER_CONNECTIONS));
-    tokio::spawn(checkpointer::run(Arc::clone(&checkpointer)));
-    tokio::spawn(replicate(Arc::clone(&peers)));
+    tokio::spawn(required(
+        "peer listener",
+        serve_peers(Arc::clone(&peers), bus, MAX_PEER_CONNECTIONS),
+    ));
+    tokio::spawn(required(
+        "checkpoints",
+        checkpointer::run(Arc::clone(&checkpointer)),
+    ));
+    tokio::spawn(required("replication", replicate(Arc::clone(&peers))));
     let (trigger, rules) = (Arc::clone(&checkpointer), Arc::clone(rule_store));
-    tokio::spawn(hand_over(Arc::clone(&peers), move || {
-        trigger.request_checkpoint()
-    }));
-    tokio::spawn(run_notifier(Arc::clone(&peers), move || {
-        rules.snapshot().has_gossip
-    }));
+    tokio::spawn(required(
+        "handover",
+        hand_over(Arc::clone(&peers), move || trigger.request_checkpoint()),
+    ));
+    tokio::spawn(required(
+        "notifications",
+        run_notifier(Arc::clone(&peers), move || rules.snapshot().has_gossip),
+    ));
     start_controller(
         &mut group,
         Arc::clone(&peers),

@@ -1,0 +1,28 @@
+//! The panic hook that ends the process.
+//!
+//! By default a panic unwinds only its own task, and the other tasks go on with the state that it
+//! left half changed. The hook runs before any unwinding, so the locks of that state stay held.
+
+use std::io::Write;
+
+/// The exit code after a bug, such as a panic. Rust uses it for a panic of the main thread.
+pub const EXIT_INTERNAL_ERROR: u8 = 101;
+
+/// Makes a panic in any thread print its message and end the process with [`EXIT_INTERNAL_ERROR`].
+pub fn exit_on_panic(program: &'static str) {
+    let print_panic = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        print_panic(panic);
+        // Kubernetes keeps only the end of the log, which a backtrace would fill.
+        let cause = panic.to_string().replace('\n', " ");
+        // A closed or full log must not prevent the exit.
+        let _ = writeln!(std::io::stderr(), "{program}: {cause}");
+        // `process::exit` would wait for RocksDB's compactions while other threads still serve,
+        // and `abort` would dump the stored data and the keys into a core file.
+        #[expect(unsafe_code, reason = "std has no exit without handlers")]
+        // SAFETY: `_exit` has no preconditions.
+        unsafe {
+            libc::_exit(EXIT_INTERNAL_ERROR.into())
+        }
+    }));
+}
