@@ -28,7 +28,7 @@ const NEW_IMAGE: &str = "quorate:working-tree";
 /// Cargo runs tests in their package's folder.
 fn releases() -> Result<Vec<Release>> {
     let releases = Release::all(&Path::new("..").canonicalize()?)?;
-    ensure!(releases.len() >= 4, "fixtures are missing: {releases:?}");
+    ensure!(releases.len() >= 5, "fixtures are missing: {releases:?}");
     Ok(releases)
 }
 
@@ -41,7 +41,8 @@ fn the_data_of_every_release_opens_intact() -> Result<()> {
         let min_backups = match release.format {
             ..3 => 0,
             3 => 3,
-            _ => 13,
+            4 => 13,
+            _ => 18,
         };
         ensure!(backups >= min_backups, "{release:?} has {backups} backups");
     }

@@ -3,10 +3,10 @@
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 
-use crate::Up;
+use crate::{Member, Up};
 
 /// A generous timeout that only catches hangs.
 /// Opening an earlier release's fixture upgrades all of its resources at once, pod by pod.
@@ -72,6 +72,14 @@ impl Case {
         let endpoints = up.endpoints(&self.kind.to_ascii_lowercase(), self.name)?;
         ensure!(!endpoints.is_empty(), "{} has no endpoint", self.key());
         Ok(endpoints)
+    }
+
+    /// The member with the lowest name.
+    pub(crate) fn first_member(&self, up: &Up) -> Result<Member> {
+        let mut members = up.members()?;
+        members.retain(|it| it.name.starts_with(&format!("{}-", self.name)));
+        let first = members.into_iter().min_by_key(|it| it.name.clone());
+        first.with_context(|| format!("{} has no member", self.key()))
     }
 
     pub(crate) fn backup_volume(&self) -> Value {

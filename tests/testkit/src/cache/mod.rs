@@ -1,6 +1,7 @@
 //! Client load for Cache fault tests, made with redis-py, and its check: no acknowledged write is lost, and no value is invented.
 
 pub(crate) mod fixture;
+pub(crate) mod log_fixture;
 pub(crate) mod snapshot_fixture;
 
 use std::io::{BufRead, BufReader, Write};

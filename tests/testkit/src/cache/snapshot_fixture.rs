@@ -13,7 +13,7 @@ pub(crate) fn case() -> Case {
         name: "persistent",
         binaries: &["quorate-cache"],
         spec: json!({ "memory": "64Mi", "persistence": {} }),
-        write,
+        write: |up, case| write_to(&case.endpoints(up)?[0]),
         read,
         read_restorable: Some(read),
         may_gain_fields: false,
@@ -21,7 +21,7 @@ pub(crate) fn case() -> Case {
     }
 }
 
-fn write(up: &Up, case: &Case) -> Result<()> {
+pub(super) fn write_to(url: &str) -> Result<()> {
     let commands = [
         r#"SET string "\x00\xff""#,
         "SET expires soon PXAT 7000000000000",
@@ -43,10 +43,14 @@ fn write(up: &Up, case: &Case) -> Result<()> {
         "SELECT 3",
         "SET string other",
     ];
-    redis(&case.endpoints(up)?[0], &commands).map(drop)
+    redis(url, &commands).map(drop)
 }
 
 fn read(up: &Up, case: &Case) -> Result<Value> {
+    read_from(&case.endpoints(up)?[0])
+}
+
+pub(super) fn read_from(url: &str) -> Result<Value> {
     let commands = [
         "DBSIZE",
         "MGET string expires counter",
@@ -64,5 +68,5 @@ fn read(up: &Up, case: &Case) -> Result<Value> {
         "SELECT 3",
         "GET string",
     ];
-    redis(&case.endpoints(up)?[0], &commands)
+    redis(url, &commands)
 }

@@ -2,6 +2,7 @@
 //! stored exactly once and in order.
 
 mod checker;
+pub(crate) mod declaration_fixture;
 pub(crate) mod fixture;
 mod kafka;
 pub(crate) mod open_transaction_fixture;

@@ -3,6 +3,7 @@
 mod client;
 pub(crate) mod fixture;
 pub(crate) mod redis_fixture;
+pub(crate) mod redo_log_fixture;
 mod workload;
 
 pub use client::Client;

@@ -26,7 +26,7 @@ pub(crate) fn case() -> Case {
     }
 }
 
-fn redis_urls(up: &Up, case: &Case) -> Result<Vec<String>> {
+pub(super) fn redis_urls(up: &Up, case: &Case) -> Result<Vec<String>> {
     let url = |endpoint: &String| {
         let (host, _) = endpoint.strip_prefix("http://")?.rsplit_once(':')?;
         Some(format!("redis://{host}:6379"))

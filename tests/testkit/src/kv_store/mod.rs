@@ -3,6 +3,7 @@
 mod aws;
 pub(crate) mod fixture;
 mod migration;
+pub(crate) mod stream_fixture;
 pub(crate) mod transaction_fixture;
 mod workload;
 
