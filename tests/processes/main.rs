@@ -30,6 +30,7 @@ mod local_host;
 mod namespace;
 mod observed;
 mod openapi;
+mod packages;
 mod quick_starts;
 mod raft_cluster;
 mod rate_limiter;

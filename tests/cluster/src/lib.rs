@@ -30,6 +30,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clap::Subcommand;
 use quorate_devtools::say::say;
 use quorate_devtools::shipped::Profile;
+use quorate_devtools::tool;
 
 use addresses::Node;
 use build::Binaries;
@@ -349,18 +350,19 @@ fn require_running(paths: &ClusterPaths) -> Result<()> {
 /// Checks for one program of each required Debian package.
 fn require_tools() -> Result<()> {
     let needed = [
-        ("/usr/bin/containerd", "containerd"),
-        ("/usr/sbin/runc", "runc"),
+        ("containerd", "containerd"),
+        ("runc", "runc"),
         ("/usr/lib/cni/bridge", "containernetworking-plugins"),
-        ("/usr/sbin/iptables", "iptables"),
-        ("/usr/sbin/conntrack", "conntrack"),
-        ("/usr/sbin/ipset", "ipset"),
-        ("/usr/bin/socat", "socat"),
-        ("/usr/bin/nsenter", "util-linux"),
+        ("iptables", "iptables"),
+        ("conntrack", "conntrack"),
+        ("ipset", "ipset"),
+        ("socat", "socat"),
+        ("nsenter", "util-linux"),
     ];
-    let missing = needed
-        .iter()
-        .filter(|(program, _)| !Path::new(program).exists());
+    // Docker's packages put runc in another folder than Debian's. `join` keeps an absolute path.
+    let path = tool::path();
+    let is_present = |program| std::env::split_paths(&path).any(|it| it.join(program).exists());
+    let missing = needed.iter().filter(|(program, _)| !is_present(program));
     let missing: Vec<&str> = missing.map(|(_, package)| *package).collect();
     let list = missing.join(" ");
     ensure!(

@@ -1,7 +1,7 @@
 # Fetches the libraries into the current folder. Debian's PHP packages are installed on the machine, which needs root.
 set -eu
 sources=$(dirname "$0")
-apt-get install -qq --no-install-recommends php-cli php-redis php-illuminate-{cache,redis,container} php-nesbot-carbon
+apt-get install --no-remove -qq --no-install-recommends php-cli php-redis php-illuminate-{cache,redis,container} php-nesbot-carbon
 apt-get download -qq prometheus-redis-exporter
 dpkg -x prometheus-redis-exporter_*.deb exporter
 python3 -m pip install -q --target python redis==5.2.1 django==5.2 django-redis==6.0.0 django-cacheops==7.2 limits==5.6.0 celery==5.5.3
