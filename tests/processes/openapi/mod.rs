@@ -1,72 +1,16 @@
 //! Tests the OpenAPI document of every kind against its example under `quorate up`.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 use std::process::Command;
 
 use anyhow::{Context, Result, ensure};
-use base64::prelude::{BASE64_STANDARD, Engine};
-use quorate_testkit::Up;
 use serde_json::Value;
 
-use crate::local_host::DEADLINE;
+use crate::examples::for_each_kind;
 use crate::shell::{cached, run_shell};
-use crate::test_lock::{lock_machine, quorate};
 
 const SCHEMATHESIS_VERSION: &str = "4.32.5";
 const ROOT: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/..");
-
-/// One member of a kind's example.
-struct Target {
-    app: &'static str,
-    host: String,
-    url: String,
-    /// A bearer token, if the example has tenants.
-    token: Option<String>,
-}
-
-/// Starts the example of each kind in turn, and runs `test` in a temporary folder.
-/// `QUORATE_OPENAPI_KIND`, such as `kv-store`, selects one kind.
-fn for_each_kind(mut test: impl FnMut(&Target, &Path) -> Result<()>) -> Result<()> {
-    let _lock = lock_machine();
-    let mut kinds = Vec::from_iter(quorate_plan::stateful_kinds());
-    if let Ok(app) = std::env::var("QUORATE_OPENAPI_KIND") {
-        kinds.retain(|kind| app == kind.kind_names().app);
-        ensure!(!kinds.is_empty(), "no kind is named {app}");
-    }
-    for kind in kinds {
-        let (names, folder) = (kind.kind_names(), tempfile::tempdir()?);
-        let (app, resource) = (names.app, names.app.replace('-', ""));
-        let example = format!("{ROOT}/examples/{app}.yaml");
-        let up = Up::start(&quorate(), &folder.path().join("state"), &["-f", &example])?;
-        up.wait_ready(&resource, "demo", DEADLINE)?;
-
-        let port = |name| names.ports.iter().find(|port| port.name == name);
-        let port = port("http").or(port("client")).context("no HTTP port")?;
-        let endpoint = up.endpoints(&resource, "demo")?.remove(0);
-        let host = endpoint.rsplit([':', '/']).nth(1).context("no host")?;
-        let url = format!("http://{host}:{}", port.number);
-        let secret = up.get("secret", &format!("demo-{}-tenant-default", names.tag));
-        let token = secret.ok().as_ref().map(token).transpose()?;
-        test(
-            &Target {
-                app,
-                host: host.into(),
-                url,
-                token,
-            },
-            folder.path(),
-        )
-        .context(app)?;
-        up.ensure_no_restarts()?;
-    }
-    Ok(())
-}
-
-fn token(secret: &Value) -> Result<String> {
-    let encoded = secret["data"]["token"].as_str().context("no token")?;
-    Ok(String::from_utf8(BASE64_STANDARD.decode(encoded)?)?)
-}
 
 /// The string values of all fields with this name, at any depth.
 fn strings<'a>(value: &'a Value, name: &str) -> Vec<&'a str> {

@@ -103,6 +103,7 @@ pub const PARTS: &[Part] = &[
         step("librdkafka", 20, Processes("--ignored librdkafka::")),
         step("dynamodb", 12, Processes("--ignored kv_store::dynamodb::")),
         step("flink", 5, Processes("--ignored stream_processor::flink::")),
+        step("malformed", 10, Processes("malformed::")),
         step("openapi", 10, Processes("--ignored openapi::")),
     ] },
     Part { name: "lab", about: "the chaos lab and the demos", steps: &[
