@@ -15,6 +15,7 @@ use http::Method;
 use serde_json::Value;
 
 use crate::api_client::{self, ApiClient};
+use crate::crashes::CrashWatch;
 
 /// Guards against hangs. Two members joining while operators are killed have taken over 90 s, next to other scenarios.
 const DEADLINE: Duration = Duration::from_secs(360);
@@ -127,8 +128,9 @@ pub struct Cluster {
     api: ApiClient,
 }
 
-/// A cluster that is torn down on drop, unless it is external or reused.
-pub struct RunningCluster(Cluster);
+/// A cluster that is torn down on drop, unless it is external or reused. The drop panics if a
+/// member or the operator has crashed.
+pub struct RunningCluster(Cluster, Option<CrashWatch>);
 
 impl Deref for RunningCluster {
     type Target = Cluster;
@@ -140,19 +142,31 @@ impl Deref for RunningCluster {
 
 impl Drop for RunningCluster {
     fn drop(&mut self) {
-        if external_loader().is_some() || std::env::var_os(REUSE).is_some() {
-            return;
-        }
-        if let Err(error) = run(cluster(&["down"])) {
+        let crashes = self.1.take().map(CrashWatch::stop).unwrap_or_default();
+        let is_ours = external_loader().is_none() && std::env::var_os(REUSE).is_none();
+        if is_ours && let Err(error) = run(cluster(&["down"])) {
             eprintln!("the cluster may still be there: {error:#}");
+        }
+        if !crashes.is_empty() {
+            let report = format!("pods have crashed:\n{}", crashes.join("\n"));
+            // A second panic would abort the other tests.
+            assert!(std::thread::panicking(), "{report}");
+            eprintln!("{report}");
         }
     }
 }
 
 impl RunningCluster {
+    fn watched(cluster: Cluster) -> Self {
+        let watch = CrashWatch::start(cluster.command(&[]));
+        Self(cluster, Some(watch))
+    }
+
     pub fn reused() -> Result<Option<Self>> {
         let reuse = std::env::var_os(REUSE);
-        reuse.map(|_| Cluster::external().map(Self)).transpose()
+        reuse
+            .map(|_| Cluster::external().map(Self::watched))
+            .transpose()
     }
 
     /// Starts a cluster, or uses the external one. Quorate must not be installed on it.
@@ -164,7 +178,7 @@ impl RunningCluster {
     pub fn up_with(options: &[&str]) -> Result<Self> {
         let it = match external_loader() {
             None => Self::start(options)?,
-            Some(_) => Self(Cluster::external()?),
+            Some(_) => Self::watched(Cluster::external()?),
         };
         // Check before installing anything, because the tests delete everything of Quorate at the end.
         let kinds = it.kubectl(&["api-resources", "-o", "name"])?;
@@ -187,7 +201,7 @@ impl RunningCluster {
                 .to_owned())
         };
         println!("{printed}");
-        Ok(Self(Cluster::at(
+        Ok(Self::watched(Cluster::at(
             value("export KUBECONFIG=", "")?.into(),
             value("export PATH=", "$PATH")?,
         )?))

@@ -25,6 +25,7 @@ mod commit_log_listener;
 #[path = "../contract/mod.rs"]
 mod contract;
 mod contract_table;
+mod crashes;
 mod diagnostics;
 mod drain;
 mod drift;

@@ -9,6 +9,8 @@ use crate::raft_fixture::RaftFixture;
 /// Each mistake gets a Degraded message, and its reason appears in `kubectl get`.
 pub fn check_mistakes_are_reported(cluster: &Cluster) -> Result<()> {
     let cluster = &cluster.create_namespace("mistakes")?;
+    // A member refuses to start with an invalid certificate.
+    crate::crashes::expect_fatal_errors(&cluster.namespace);
     let quota = json!({
         "apiVersion": "v1", "kind": "ResourceQuota", "metadata": { "name": "few" },
         "spec": { "hard": { "pods": "1" } },

@@ -374,6 +374,13 @@ impl Drop for Member {
         }
         if std::thread::panicking() {
             eprintln!("---- {} ----\n{}", self.name, self.logged());
+        } else {
+            let log = self.logged();
+            assert!(
+                !log.contains("panicked at"),
+                "{} panicked:\n{log}",
+                self.name
+            );
         }
     }
 }

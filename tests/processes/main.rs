@@ -15,6 +15,7 @@ mod connect;
 #[path = "../contract/mod.rs"]
 mod contract;
 mod contract_table;
+mod crashes;
 mod demonstrations;
 mod diagnostics;
 mod examples;

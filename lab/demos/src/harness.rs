@@ -5,13 +5,14 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
+use quorate_faults::CrashWatch;
 use quorate_faults::signal;
 use quorate_kind_clients::status::{is_ready, process};
 use quorate_kind_clients::table::timed;
 use quorate_local::{
     Images, Notice, Options, ResourceType, RunMode, StateDir, Up, resource_rows, resource_types,
 };
-use quorate_resource_client::ResourceClient;
+use quorate_resource_client::{Query, ResourceClient};
 use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -211,6 +212,12 @@ impl Harness {
             .get(self.resource_type, None, Some(&self.name))
             .await;
         Ok(resource?)
+    }
+
+    /// Watches the resource's pods for crashes.
+    pub async fn watch_crashes(&self) -> anyhow::Result<CrashWatch> {
+        let pods = Query::pods_of(&self.resource().await?);
+        CrashWatch::start(&self.client, vec![pods]).await
     }
 
     /// Polls until the closure returns a value. Errors count as "not yet".

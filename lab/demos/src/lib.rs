@@ -106,8 +106,14 @@ async fn run_demo(
         kind.name, demonstration.name, demonstration.about
     ));
     let show = async {
+        let crashes = harness.watch_crashes().await?;
         harness.wait_ready().await?;
-        (demonstration.show)(&harness).await
+        let mut assertions = (demonstration.show)(&harness).await?;
+        let crashes: Vec<_> = crashes.crashes()?.iter().map(ToString::to_string).collect();
+        if !crashes.is_empty() {
+            assertions.push(Assertion::unless("no member crashed", &crashes));
+        }
+        Ok(assertions)
     };
     let interrupted = || Err(anyhow!("interrupted"));
     let assertions = tokio::select! {

@@ -8,6 +8,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod crash_fs;
+mod crashes;
 mod disk;
 mod external;
 mod injector;
@@ -23,6 +24,7 @@ mod signals;
 mod watchdog;
 
 pub use crash_fs::{Crash, CrashFs, FolderFault};
+pub use crashes::{CrashCause, CrashLog, CrashWatch, MemberCrash};
 pub use disk::{FaultFs, unmount_if_stale};
 pub use external::ExternalCluster;
 pub use injector::{ActiveFault, Effect, Injector};

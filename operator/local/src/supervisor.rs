@@ -309,7 +309,8 @@ impl Supervisor {
                     } else {
                         None
                     };
-                    self.terminate(&mut process).await;
+                    let exit = self.terminate(&mut process).await;
+                    self.record_stop(exit);
                     return None;
                 }
                 () = prober.changed() => {}
@@ -343,13 +344,28 @@ impl Supervisor {
         }
     }
 
-    fn record_exit(&mut self, exit: Exit, delay: Duration) {
-        self.report.restarts += 1;
-        self.report.health = Health {
-            started: false,
-            ready: false,
-            alive: true,
+    /// Reports a member that failed during its graceful shutdown.
+    fn record_stop(&mut self, exit: Exit) {
+        let has_failed = match exit {
+            Exit::Code(code) => code != 0,
+            Exit::Signal(signal) => ![Signal::TERM, Signal::KILL]
+                .map(Signal::as_raw)
+                .contains(&signal),
+            Exit::Unknown => false,
         };
+        // Applications exit with all kinds of codes after SIGTERM.
+        if has_failed && !self.runs_application() {
+            self.record_termination(exit);
+            self.write_report();
+            self.node.notify(format!(
+                "{} ended with {exit} while it was stopping (log: {})",
+                self.key.name,
+                self.files.log().display()
+            ));
+        }
+    }
+
+    fn record_termination(&mut self, exit: Exit) {
         let (code, signal) = match exit {
             Exit::Code(code) => (code, None),
             // The exit code, as a container runtime reports it.
@@ -364,6 +380,16 @@ impl Supervisor {
             "exitCode": code, "signal": signal, "reason": reason, "finishedAt": now(),
             "message": message,
         } }));
+    }
+
+    fn record_exit(&mut self, exit: Exit, delay: Duration) {
+        self.report.restarts += 1;
+        self.report.health = Health {
+            started: false,
+            ready: false,
+            alive: true,
+        };
+        self.record_termination(exit);
         let log = self.files.log().display();
         if delay.is_zero() {
             self.node.notify(format!(

@@ -6,6 +6,7 @@ mod authority;
 pub mod cache;
 mod command;
 pub mod commit_log;
+mod crashes;
 mod fixture_case;
 pub mod geo_store;
 pub mod job_queue;

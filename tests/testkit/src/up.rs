@@ -1,18 +1,21 @@
 //! Lets a test drive `quorate up` (the operator with local processes instead of pods) through the CLI, as a user would.
 
 use std::fs::File;
+use std::io::Read;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use crate::{Crash, CrashFs, signal};
+use crate::{Crash, CrashFs, crashes, signal};
 
-/// One `quorate up` with its state folder. Stopped when dropped.
+/// One `quorate up` with its state folder. When dropped, it stops, and panics if a member has
+/// crashed, unless the test [expects](Up::expect_fatal_errors) that.
 pub struct Up {
     quorate: PathBuf,
     state: PathBuf,
@@ -22,6 +25,9 @@ pub struct Up {
     child: Option<Child>,
     /// More environment variables, for [`Up::start_again`].
     pub env: Vec<(&'static str, String)>,
+    /// Reads `log` from this `Up`'s first line on, also after the test has deleted the folder.
+    output: File,
+    expects_fatal_errors: AtomicBool,
 }
 
 /// A member as `quorate get pods` and the resource's status show it.
@@ -39,6 +45,12 @@ impl Up {
     pub fn start(quorate: &Path, state: &Path, arguments: &[&str]) -> Result<Self> {
         let arguments = arguments.iter().map(|a| (*a).to_owned()).collect();
         let log = state.with_extension("log");
+        let mut output = File::options()
+            .create(true)
+            .append(true)
+            .read(true)
+            .open(&log)?;
+        std::io::copy(&mut output, &mut std::io::sink())?;
         let mut up = Self {
             quorate: quorate.into(),
             state: state.into(),
@@ -46,6 +58,8 @@ impl Up {
             arguments,
             child: None,
             env: Vec::new(),
+            output,
+            expects_fatal_errors: AtomicBool::new(false),
         };
         up.start_again()?;
         Ok(up)
@@ -116,6 +130,22 @@ impl Up {
     fn pods(&self) -> Result<Vec<Value>> {
         let mut list: Value = serde_json::from_str(&self.run(&["get", "pods", "-o", "json"])?)?;
         serde_json::from_value(list["items"].take()).context("the list has no items")
+    }
+
+    /// Declares that the test makes members exit with an error, for example by breaking a disk. A
+    /// panic still fails it.
+    pub fn expect_fatal_errors(&self) {
+        self.expects_fatal_errors.store(true, Ordering::Relaxed);
+    }
+
+    /// Describes the crashes that the test did not cause.
+    fn unexpected_crashes(&mut self) -> Result<Vec<String>> {
+        let mut output = Vec::new();
+        self.output.read_to_end(&mut output)?;
+        let output = String::from_utf8_lossy(&output);
+        let exits = crashes::in_output(&output, *self.expects_fatal_errors.get_mut());
+        let exits = exits.into_iter().map(crashes::with_cause);
+        Ok(exits.chain(crashes::panics_in_logs(&self.state)).collect())
     }
 
     /// Fails, with the end of its log, if any pod's process has exited.
@@ -299,5 +329,14 @@ impl Drop for Up {
         {
             eprintln!("{error:#}");
         }
+        let crashes = self.unexpected_crashes();
+        let crashes = crashes.unwrap_or_else(|error| vec![format!("{error:#}")]);
+        if crashes.is_empty() {
+            return;
+        }
+        let report = format!("members have crashed:\n{}", crashes.join("\n"));
+        // A second panic would abort the other tests.
+        assert!(std::thread::panicking(), "{report}");
+        eprintln!("{report}");
     }
 }

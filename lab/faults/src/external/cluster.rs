@@ -79,11 +79,14 @@ impl ExternalCluster {
             .collect()
     }
 
-    /// Kills the nodes, and warns of those that had exited by themselves.
-    pub async fn stop(&self) {
+    /// Kills the nodes, and describes each time that one had exited by itself.
+    pub async fn stop(&self) -> Vec<String> {
+        let mut exits = Vec::new();
         for node in &self.nodes {
             node.kill().await;
+            exits.append(&mut node.exits());
         }
+        exits
     }
 }
 

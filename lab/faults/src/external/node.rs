@@ -54,6 +54,8 @@ pub(super) struct Node {
     log: PathBuf,
     network: Arc<Network>,
     state: Mutex<State>,
+    /// A description of each time that it exited by itself.
+    exits: Mutex<Vec<String>>,
 }
 
 enum State {
@@ -97,6 +99,7 @@ impl Node {
             log,
             network,
             state: Mutex::new(State::Down(1)),
+            exits: Mutex::default(),
         };
         node.release()?;
         Ok(node)
@@ -104,6 +107,11 @@ impl Node {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The exits that [`Node::kill`] found to have happened before it.
+    pub fn exits(&self) -> MutexGuard<'_, Vec<String>> {
+        self.exits.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The argument of `kill(2)` for the node's processes.
@@ -118,7 +126,7 @@ impl Node {
     pub async fn kill(&self) -> bool {
         let exited = self
             .ensure_not_exited()
-            .inspect_err(|error| eprintln!("warning: {error}"))
+            .inspect_err(|error| self.exits().push(error.to_string()))
             .is_err();
         let mut listeners = {
             let mut state = self.state();

@@ -1,11 +1,11 @@
 //! The running target of a plan, on any host.
 
 use anyhow::{Result, bail, ensure};
-use quorate_faults::{ExternalCluster, Injector};
+use quorate_faults::{CrashWatch, ExternalCluster, Injector};
 use quorate_kind_clients::status::is_ready;
 use quorate_lab_plan::Nodes;
 use quorate_lab_workloads::{Endpoints, Node};
-use quorate_resource_client::{Access, ResourceClient};
+use quorate_resource_client::{Access, Query, ResourceClient};
 use serde_json::Value;
 
 /// The name of a resource on its host.
@@ -30,6 +30,15 @@ impl ResourceRef {
             Some(&self.name),
         )
         .await?)
+    }
+
+    /// Watches the pods of the resource and of its dependency.
+    pub async fn watch_crashes(&self) -> Result<CrashWatch> {
+        let mut pods = vec![Query::pods_of(self.read().await?.resource())];
+        if self.dependency.is_some() {
+            pods.push(Query::pods_of(self.read_serving().await?.resource()));
+        }
+        CrashWatch::start(&self.client, pods).await
     }
 
     /// Fails with the reason unless the resource, its dependency and all their pods are ready.
@@ -61,14 +70,14 @@ impl ResourceRef {
 }
 
 pub(super) enum Cluster {
-    Resource(Box<ResourceRef>, Box<dyn Injector>),
+    Resource(Box<ResourceRef>, Box<dyn Injector>, CrashWatch),
     External(Box<ExternalCluster>),
 }
 
 impl Cluster {
     pub fn injector(&self) -> &dyn Injector {
         match self {
-            Self::Resource(_, injector) => injector.as_ref(),
+            Self::Resource(_, injector, _) => injector.as_ref(),
             Self::External(cluster) => cluster.as_ref(),
         }
     }
@@ -76,14 +85,14 @@ impl Cluster {
     /// The spec with its defaults, or `null` for another system.
     pub async fn spec(&self) -> Result<Value> {
         Ok(match self {
-            Self::Resource(resource, _) => resource.read().await?.resource()["spec"].clone(),
+            Self::Resource(resource, ..) => resource.read().await?.resource()["spec"].clone(),
             Self::External(_) => Value::Null,
         })
     }
 
     pub async fn endpoints(&self, target: &quorate_lab_plan::Target) -> Result<Endpoints> {
         match self {
-            Self::Resource(resource, _) => {
+            Self::Resource(resource, ..) => {
                 Endpoints::discover(&resource.read_serving().await?, target.other_protocol()).await
             }
             Self::External(cluster) => {
@@ -104,7 +113,7 @@ impl Cluster {
     pub async fn nodes(&self) -> Result<Nodes> {
         let mut nodes = Nodes::default();
         match self {
-            Self::Resource(resource, _) => {
+            Self::Resource(resource, ..) => {
                 let access = resource.read().await?;
                 for member in access.members().await? {
                     if member.port("client").is_some() {

@@ -81,6 +81,7 @@ impl<'a> Deployment<'a> {
             name,
         };
         let access = resource.read().await?;
+        let crashes = resource.watch_crashes().await?;
         let label = format!("{} {}", self.plan.target.name(), resource.name);
         progress(&format!("waiting for {label}"));
         let ready = wait_for(&label, self.plan.ready_timeout, async || {
@@ -98,7 +99,7 @@ impl<'a> Deployment<'a> {
             ready.await?;
         }
         let injector = self.injector(&resource.client, access.resource()).await?;
-        Ok(Cluster::Resource(Box::new(resource), injector))
+        Ok(Cluster::Resource(Box::new(resource), injector, crashes))
     }
 
     async fn start_external(&mut self, nodes: &[ExternalNode]) -> Result<Cluster> {

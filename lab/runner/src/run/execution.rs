@@ -212,7 +212,7 @@ impl Execution<'_> {
     async fn await_recovery(&self) -> Result<(), Abort> {
         let since = self.recorder.now();
         self.wait("the target to recover", async || {
-            if let Cluster::Resource(resource, _) = self.cluster {
+            if let Cluster::Resource(resource, ..) = self.cluster {
                 resource.ensure_ready().await?;
             }
             let (_, writes) = self.recorder.acknowledged(since, u64::MAX);

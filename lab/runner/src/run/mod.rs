@@ -2,6 +2,7 @@
 
 mod admission;
 mod cluster;
+mod crashes;
 mod deployment;
 mod evidence;
 mod execution;
@@ -116,10 +117,13 @@ async fn record(
         let cluster = interrupt.or(Box::pin(deployment.start(args))).await?;
         config.spec = cluster.spec().await?;
         let recording = Box::pin(execute(plan, steps, config.clone(), &cluster, &interrupt)).await;
-        if let Cluster::External(cluster) = cluster {
-            cluster.stop().await;
-        }
-        recording
+        let crashes = match cluster {
+            Cluster::Resource(.., watch) => crashes::check(plan, watch.crashes()),
+            Cluster::External(cluster) => crashes::of_exits(cluster.stop().await),
+        };
+        let mut recording = recording?;
+        recording.results.push(crashes);
+        anyhow::Ok(recording)
     };
     let recording = recording.await;
     if let Err(error) = deployment.remove().await {

@@ -61,6 +61,10 @@ fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
         // Counters are replicated asynchronously, so only older usage must survive the kill.
         std::thread::sleep(COUNTER_LOSS_WINDOW);
     }
+    // A member exits if one of its writes fails before it has released the ballast.
+    if let Some(up) = &demo.host.up {
+        up.expect_fatal_errors();
+    }
     // The first member starts on a full disk, and the others' disks fill under them.
     while_killed(demo, 1, || volumes.fill(0))?;
     check_full(demo, &work)?;
