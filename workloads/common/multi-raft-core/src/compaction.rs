@@ -75,7 +75,7 @@ impl Compaction {
     }
 
     /// Completes a flush and returns the index to compact to. `flushed` is the durably applied index, and `hold` is the
-    /// index of a snapshot that is being sent, after which the receiver needs the log.
+    /// index after which a follower that catches up from a snapshot needs the log.
     pub(crate) fn flushed(
         &mut self,
         flushed: Index,

@@ -36,6 +36,7 @@ mod install;
 mod io;
 mod keys;
 mod liveness;
+mod log_hold;
 mod log_index;
 mod log_writer;
 mod machine;

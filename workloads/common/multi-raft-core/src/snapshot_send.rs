@@ -299,11 +299,12 @@ impl Sender {
             .min()
     }
 
-    /// The lowest index of the snapshots being sent. The log should be retained from there if possible.
+    /// The lowest index of the snapshots being written or sent. The log should be retained from there if possible.
     pub(crate) fn lowest(&self) -> Option<Index> {
         self.transfers
             .values()
             .map(|transfer| transfer.snapshot.meta.index)
+            .chain(self.waiting.values().copied())
             .min()
     }
 

@@ -11,7 +11,7 @@ use crate::step_context::StepContext;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
-/// While a snapshot is being sent, the log may grow to this multiple of `compact_after_bytes`.
+/// While a follower catches up from a snapshot, the log in memory may grow to this multiple of `compact_after_bytes`.
 const HOLD_FACTOR: u64 = 4;
 
 impl Group {
@@ -182,7 +182,11 @@ impl Group {
     pub(crate) fn flushed(&mut self, flushed: Index, ctx: &mut StepContext<'_>) {
         let (config, applied) = (&ctx.shared.config, self.raft.applied());
         let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
-        let hold = self.sender.lowest().filter(|_| room);
+        let log_start = self.raft.log_start().index;
+        let hold = self
+            .holds
+            .lowest(&self.raft.progress(), log_start, ctx.now)
+            .filter(|_| room);
         let compact_to = self.compaction.flushed(flushed, applied, config, hold);
         let before = self.raft.log_start();
         if compact_to > before.index {

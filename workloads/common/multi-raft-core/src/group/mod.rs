@@ -18,6 +18,7 @@ use quorate_raft::{
 
 use crate::compaction::Compaction;
 use crate::io::Effect;
+use crate::log_hold::LogHolds;
 use crate::message::PeerBody;
 use crate::pending_requests::{
     AddressedReply, ForwardDedup, Origin, PendingRequests, to_client_refusal,
@@ -59,6 +60,7 @@ pub(crate) struct Group {
     forward_dedup: ForwardDedup,
     reads: Reads,
     sender: Sender,
+    holds: LogHolds,
     receiver: Receiver,
     compaction: Compaction,
     /// The last applied configuration. `upcoming` holds the committed ones not yet applied.
@@ -123,6 +125,7 @@ impl Group {
             requests: PendingRequests::default(),
             reads: Reads::default(),
             sender: Sender::default(),
+            holds: LogHolds::default(),
             receiver: Receiver::default(),
             configuration,
             upcoming: VecDeque::new(),

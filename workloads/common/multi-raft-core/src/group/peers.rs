@@ -149,6 +149,7 @@ impl Group {
             senders.insert(ctx.group);
             at_least = at_least.max(self.configuration_index);
         }
+        self.holds.hold(to, at_least, ctx.now);
         let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
         self.send_snapshots(actions, ctx);
     }
@@ -171,6 +172,7 @@ impl Group {
             match action {
                 Send::Take => ctx.task(Task::TakeSnapshot),
                 Send::Offer(to, snapshot) => {
+                    self.holds.hold(to, snapshot.meta.index, ctx.now);
                     let snapshot = SnapshotFile::clone(&snapshot);
                     self.send(to, PeerBody::SnapshotOffer { term, snapshot }, None, ctx);
                 }

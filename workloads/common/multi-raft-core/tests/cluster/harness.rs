@@ -132,6 +132,8 @@ pub struct Net {
     pub duplicate: bool,
     /// The share of messages lost, in percent.
     pub lose: u32,
+    /// Tasks of this kind do not complete, while the others go on.
+    pub stalled_task: Option<TaskKind>,
     pub rng: fastrand::Rng,
     next: u64,
     pub configure: fn(&mut Config),
@@ -150,6 +152,7 @@ impl Net {
             cut: BTreeSet::new(),
             duplicate: false,
             lose: 0,
+            stalled_task: None,
             rng: fastrand::Rng::with_seed(seed),
             next: 0,
             configure,
@@ -470,7 +473,9 @@ impl Net {
     pub fn run_task(&mut self, name: &str) {
         let member = self.members.get_mut(name).unwrap();
         let running = member.running.as_mut().unwrap();
-        let Some((group, task)) = running.tasks.pop_front() else {
+        let mut tasks = running.tasks.iter();
+        let next = tasks.position(|(_, task)| Some(task.kind()) != self.stalled_task);
+        let Some((group, task)) = next.and_then(|at| running.tasks.remove(at)) else {
             return;
         };
         running.done.push(task.kind());

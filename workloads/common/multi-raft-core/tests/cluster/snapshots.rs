@@ -81,6 +81,38 @@ fn a_lagging_member_gets_a_snapshot_with_the_sessions_in_it() {
 }
 
 #[test]
+fn one_snapshot_suffices_however_long_each_of_its_steps_takes() {
+    for step in [
+        TaskKind::TakeSnapshot,
+        TaskKind::WritePart,
+        TaskKind::Install,
+    ] {
+        let (mut net, _) = lagging();
+        net.stalled_task = Some(step);
+        net.start("c");
+        // Several compactions, and longer than the sender repeats its offer.
+        for _ in 0..10 {
+            fill(&mut net, "a", 15);
+            net.run_for(Duration::from_secs(10));
+        }
+        net.stalled_task = None;
+        fill(&mut net, "a", 60);
+        net.caught_up("c");
+        let leader = net.wait_leader();
+        let tasks = net.running(&leader).done.iter();
+        let written = tasks.filter(|it| **it == TaskKind::TakeSnapshot).count();
+        assert_eq!((written, installs(&mut net, "c")), (1, 1), "{step:?}");
+
+        fill(&mut net, "a", 60);
+        let raft = net.groups(&leader).raft(GROUP).unwrap();
+        assert!(
+            raft.applied() - raft.log_start().index < 40,
+            "the log is still held"
+        );
+    }
+}
+
+#[test]
 fn receiving_survives_losses_duplicates_cuts_and_restarts_of_both() {
     for seed in 0..20 {
         let (mut net, _) = lagging();
