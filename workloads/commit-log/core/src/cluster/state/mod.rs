@@ -8,6 +8,8 @@ mod apply;
 mod balance_tests;
 #[cfg(test)]
 mod command_tests;
+#[cfg(test)]
+mod exhaustive_tests;
 mod level;
 mod moves;
 mod outcome;
