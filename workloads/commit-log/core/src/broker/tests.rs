@@ -19,6 +19,7 @@ mod full_volume;
 mod group_coordinator;
 mod group_migration;
 mod groups;
+mod incomplete_disk;
 mod isolation;
 mod peers;
 mod produce;

@@ -18,8 +18,9 @@
 //!    and only the metadata group can shrink the ISR.
 //! 4. **A replaced disk is never in sync.** Each disk has a random ID (`incarnation`). When a broker registers with a different
 //!    disk ID, the same metadata change removes it from every ISR.
-//! 5. **A log that may have lost its tail is not trusted.** After a power loss, a replica's log is compared with those of other
-//!    replicas before it is relied on. At least two are compared, so one of them may be corrupt (see `PartitionState`).
+//! 5. **A log that may have lost its tail is not trusted.** After a power loss, or if the disk is stale or lacks a log, a
+//!    replica's log is compared with those of other replicas before it is relied on. At least two are compared, so one of them
+//!    may be corrupt (see `PartitionState`).
 //! 6. **Consumers never read records that can be truncated.** A leader reports no high watermark until the whole ISR has reported
 //!    in its epoch. The high watermark is then at least its predecessor's.
 

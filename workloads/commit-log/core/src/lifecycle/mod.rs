@@ -2,8 +2,10 @@
 
 mod channel;
 mod identity;
+mod last_session;
 mod shutdown_marker;
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -17,6 +19,7 @@ use crate::planted::planted;
 use crate::settings::Settings;
 use crate::{Millis, standalone_metadata};
 use identity::Identity;
+use last_session::LastSession;
 use shutdown_marker::ShutdownMarker;
 
 pub use channel::{CONTROLLER_TIMEOUT, ClusterChannel};
@@ -28,6 +31,7 @@ pub struct BrokerLifecycle {
     settings: Settings,
     identity: Identity,
     shutdown_marker: ShutdownMarker,
+    last_session: LastSession,
     /// A random id of this process; 0 after [`BrokerLifecycle::end_session`].
     session: i64,
     /// The latest known metadata.
@@ -56,6 +60,7 @@ impl BrokerLifecycle {
             },
             identity: Identity::open(&disk, &settings, rng.i64(1..))?,
             shutdown_marker: ShutdownMarker::open(&disk, settings.boot_id)?,
+            last_session: LastSession::read(&disk),
             session: rng.i64(1..),
             metadata: Arc::default(),
             is_shutting_down: false,
@@ -155,6 +160,7 @@ impl BrokerLifecycle {
         if self.is_registered() {
             self.was_registered = true;
             self.shutdown_marker.mark_reported(&self.disk);
+            self.last_session.record(&self.disk, self.session);
         }
         Some(before)
     }
@@ -188,7 +194,7 @@ impl BrokerLifecycle {
         self.shutdown_marker.mark_clean(&self.disk)
     }
 
-    /// Sends the registration. It includes the ends of all logs if a power loss may have cost their tails.
+    /// Sends the registration. It includes the ends of all logs if the disk may lack acknowledged records.
     fn register<C>(
         &self,
         channel: &mut ClusterChannel<C>,
@@ -199,14 +205,17 @@ impl BrokerLifecycle {
         }
         let own = &self.settings;
         let known = self.metadata.brokers.get(&own.broker);
-        let mut is_unverified = self.shutdown_marker.may_have_lost_tails;
+        let log_ends = log_ends();
+        let mut is_unverified = self.shutdown_marker.may_have_lost_tails
+            || known.is_some_and(|known| self.last_session.may_have_missed(known.session))
+            || self.lacks_a_log(&log_ends);
         if planted!(PowerLossStaysInIsr) {
             is_unverified = false;
         }
         let register = Command::Register(Register {
             broker: own.broker,
             replaces: known.map_or(0, |known| known.session),
-            ends: is_unverified.then(log_ends),
+            ends: is_unverified.then_some(log_ends),
             registration: BrokerRegistration {
                 session: self.session,
                 incarnation: self.identity.incarnation,
@@ -221,6 +230,18 @@ impl BrokerLifecycle {
         let begin = begins.then(|| Command::Bootstrap(self.bootstrap_metadata.clone()));
         let commands = begin.into_iter().chain([register]);
         channel.notify_controller(commands.collect());
+    }
+
+    /// Whether this broker could be elected for a partition of which it has no log. It would lead
+    /// with a new, empty log, and the other replicas would truncate theirs.
+    fn lacks_a_log(&self, log_ends: &[PartitionLogEnd]) -> bool {
+        let present: BTreeSet<_> = log_ends.iter().map(|end| (end.topic, end.index)).collect();
+        self.metadata.topics.values().any(|topic| {
+            (0..).zip(&topic.partitions).any(|(index, state)| {
+                state.is_leader_candidate(self.settings.broker)
+                    && !present.contains(&(topic.id, index))
+            })
+        })
     }
 
     /// Deletes the standalone metadata once the cluster has it. If the cluster's metadata were lost and bootstrapped from this

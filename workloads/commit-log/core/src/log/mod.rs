@@ -171,6 +171,21 @@ impl Log {
         recover::open(disk, dir, segment_bytes, now)
     }
 
+    /// Whether the log in `dir` has ever had a record, even if it can no longer be opened.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn was_used(disk: &Disk, dir: &Path) -> io::Result<bool> {
+        for name in disk.list(dir)? {
+            if let Some(base) = segment::base_of(&name)
+                && (base > 0 || !disk.open(&dir.join(name))?.is_empty()?)
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Sets `segment.bytes`.
     pub fn set_segment_bytes(&mut self, segment_bytes: u64) {
         self.segment_bytes = segment_bytes;

@@ -47,7 +47,8 @@ impl ReplicaManager {
             let kept =
                 document::read::<Manifest>(&*self.disk, &topic_dir(topic).join(MANIFEST_FILE))?;
             let kept = kept.map_or_else(|| self.migrate_manifest(topic), |kept| Ok(Some(kept)))?;
-            // Without the manifest, no log in the directory was ever used.
+            let kept = kept.map_or_else(|| self.recover_manifest(topic), |kept| Ok(Some(kept)))?;
+            // The creation of the logs was interrupted, and none was ever used.
             let Some(kept) = kept else {
                 self.disk.remove_dir_all(&topic_dir(topic)).map_err(io)?;
                 continue;
@@ -87,6 +88,29 @@ impl ReplicaManager {
             partitions: (0..partitions).collect(),
         };
         document::write(&*self.disk, &topic_dir(topic).join(MANIFEST_FILE), &kept)?;
+        Ok(Some(kept))
+    }
+
+    /// Writes a missing manifest again, with the logs that have ever had a record. The file may have
+    /// been lost, so only the metadata can tell that the topic was being deleted.
+    fn recover_manifest(&self, topic: u128) -> Result<Option<Manifest>, LogError> {
+        let folder = topic_dir(topic);
+        let io = |source| LogError::Io {
+            file: folder.display().to_string(),
+            source,
+        };
+        let mut kept = Manifest::default();
+        for name in self.disk.list(&folder).map_err(io)? {
+            if let Ok(index) = name.parse()
+                && Log::was_used(&self.disk, &folder.join(name)).map_err(io)?
+            {
+                kept.partitions.insert(index);
+            }
+        }
+        if kept.partitions.is_empty() {
+            return Ok(None);
+        }
+        document::write(&*self.disk, &folder.join(MANIFEST_FILE), &kept)?;
         Ok(Some(kept))
     }
 

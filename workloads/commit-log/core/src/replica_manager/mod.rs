@@ -220,20 +220,18 @@ impl ReplicaManager {
         found.ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)
     }
 
-    /// The ends of all online logs.
+    /// The ends of all logs. An offline log counts as empty.
     pub fn log_ends(&self) -> Vec<PartitionLogEnd> {
-        let logs = self.partitions.iter();
-        let ends = logs.filter_map(|(id, partition)| {
-            let log = partition.log().ok()?;
-            let log_end = LogEnd {
+        let ends = self.partitions.iter().map(|(id, partition)| {
+            let log_end = partition.log().map_or(LogEnd::default(), |log| LogEnd {
                 last_epoch: log.last_epoch().unwrap_or(-1),
                 end: log.end_offset(),
-            };
-            Some(PartitionLogEnd {
+            });
+            PartitionLogEnd {
                 topic: id.topic,
                 index: id.index,
                 log_end,
-            })
+            }
         });
         ends.collect()
     }

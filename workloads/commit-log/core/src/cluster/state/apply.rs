@@ -76,7 +76,7 @@ quorate_kafka::message! {
         replaces: i64,
         /// The new registration.
         registration: BrokerRegistration,
-        /// The ends of its logs, after an unclean shutdown that may have lost log tails.
+        /// The ends of its logs, if its disk may lack acknowledged records.
         ends: Option<Vec<PartitionLogEnd>> [3..],
     }
 
