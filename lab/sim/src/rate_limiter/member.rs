@@ -286,9 +286,11 @@ impl World {
         let id = process.id().clone();
         process.counters.close_leases(&change, time);
         let chunks = metered(|| process.counters.hand_over(0..usize::MAX, &change, time));
+        // The server drops copies later, once their recipients have confirmed them.
+        let recipients = change.after().members.keys().cloned().collect();
         process
             .counters
-            .drop_handed_over(0..usize::MAX, &change, &Default::default());
+            .drop_handed_over(0..usize::MAX, &change, &recipients);
         let mut given = process.losses.completion_notices(&change, clock);
         if !process.counters.is_complete() {
             given.clear();

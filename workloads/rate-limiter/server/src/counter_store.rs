@@ -115,10 +115,10 @@ impl CounterStore {
     }
 
     /// See [`Counters::drop_handed_over`]. Releases the lock between batches.
-    pub fn drop_handed_over(&self, change: &RingChange, unreached: &BTreeSet<String>) {
+    pub fn drop_handed_over(&self, change: &RingChange, confirmed: &BTreeSet<String>) {
         for from in (0..self.len()).step_by(4 * BATCH_SIZE) {
             let places = from..from + 4 * BATCH_SIZE;
-            self.counters().drop_handed_over(places, change, unreached);
+            self.counters().drop_handed_over(places, change, confirmed);
         }
     }
 

@@ -93,12 +93,12 @@ impl Counters {
     }
 
     /// Drops the long-window counters in the given index range that [`Counters::hand_over`] sent and this member no longer needs.
-    /// Those whose owner is `unreached` stay until the next change of owner.
+    /// Those whose owner has not `confirmed` its chunks stay until the next change of owner.
     pub fn drop_handed_over(
         &mut self,
         indexes: Range<usize>,
         change: &RingChange,
-        unreached: &BTreeSet<String>,
+        confirmed: &BTreeSet<String>,
     ) {
         let indexes = indexes.start..indexes.end.min(self.entries.len());
         for entry in self.entries.get_mut(indexes).unwrap_or_default() {
@@ -107,10 +107,10 @@ impl Counters {
                 continue;
             }
             let recipients = change.recipients(entry.key, entry.shard_key);
-            let was_sent = recipients
+            let has_arrived = recipients
                 .iter()
-                .any(|recipient| !unreached.contains(*recipient));
-            if was_sent && !change.keeps_copy(entry.shard_key) {
+                .any(|recipient| confirmed.contains(*recipient));
+            if has_arrived && !change.keeps_copy(entry.shard_key) {
                 entry.state.release(&mut self.sliding_log_capacity);
                 entry.expires_at = 0;
             }
@@ -393,7 +393,7 @@ mod tests {
     fn a_member_that_leaves_still_checkpoints_its_long_window_counters() {
         let (mut old_owner, ops) = used_up(7);
         assert_eq!(old_owner.hand_over(0..9, &ring_change(), NOW).len(), 1);
-        old_owner.drop_handed_over(0..9, &ring_change(), &BTreeSet::new());
+        old_owner.drop_handed_over(0..9, &ring_change(), &["a-1".to_owned()].into());
         let mut restarted = Counters::new(9);
         restarted
             .restore(&old_owner.snapshot(0..9, NOW), NOW, NOW)
@@ -406,6 +406,50 @@ mod tests {
     }
 
     #[test]
+    fn in_every_change_among_five_members_a_copy_is_dropped_only_once_its_new_owner_confirms() {
+        const NAMES: [&str; 5] = ["a-0", "a-1", "a-2", "a-3", "a-4"];
+        let subset = |bits: u32| {
+            (0..5)
+                .filter(move |at| bits >> at & 1 == 1)
+                .map(|at| NAMES[at])
+        };
+        let ring_of =
+            |version, bits| ring(version, &Vec::from_iter(subset(bits).map(|it| (it, 1))));
+        let id = ring_of(1, 1).id("a-0").unwrap();
+        // This member is the first, second and last choice for these keys.
+        let all = ring_of(1, 31);
+        let has_rank: [&dyn Fn(u64) -> bool; 3] = [
+            &|key| all.owner(key) == Some("a-0"),
+            &|key| all.backup(all.owner(key).unwrap(), key) == Some("a-0"),
+            &|key| (1..5).all(|at| ring_of(1, 1 | 1 << at).owner(key) != Some("a-0")),
+        ];
+        let mut drops = 0;
+        for shard_key in has_rank.map(|has_rank| (1..).find(|key| has_rank(*key)).unwrap()) {
+            for (before, after) in (0..32).flat_map(|before| (1..32).map(move |it| (before, it))) {
+                let (before, after) = (ring_of(1, before), ring_of(2, after));
+                let change = RingChange::new(&id, &before, &after);
+                let owner = after.owner(shard_key).unwrap();
+                let is_spare = after.has(&id)
+                    && owner != "a-0"
+                    && after.backup(owner, shard_key) != Some("a-0");
+                for has_confirmed in [false, true] {
+                    let confirmed = NAMES.iter().filter(|it| has_confirmed || **it != owner);
+                    let confirmed = confirmed.map(|it| (*it).to_owned()).collect();
+                    let (mut holder, _) = used_up(shard_key);
+                    let chunks = holder.hand_over(0..9, &change, NOW);
+                    let was_sent = chunks.iter().any(|(to, _)| to == owner);
+                    holder.drop_handed_over(0..9, &change, &confirmed);
+                    let is_dropped = holder.snapshot(0..9, NOW).is_empty();
+                    let may_drop = is_spare && was_sent && has_confirmed;
+                    assert_eq!(is_dropped, may_drop, "{change:?} {confirmed:?}");
+                    drops += u32::from(is_dropped);
+                }
+            }
+        }
+        assert!(drops > 0);
+    }
+
+    #[test]
     fn a_restored_counter_is_kept_until_its_owner_is_reachable() {
         let stale = ring(4, &[("a-0", 2), ("a-1", 2), ("a-2", 1)]);
         let current = ring(5, &[("a-0", 2), ("a-1", 2), ("a-2", 2)]);
@@ -415,7 +459,7 @@ mod tests {
 
         let returning = RingChange::after_restart(&id, &stale);
         holder.hand_over(0..9, &returning, NOW);
-        holder.drop_handed_over(0..9, &returning, &["a-2".to_owned()].into());
+        holder.drop_handed_over(0..9, &returning, &BTreeSet::new());
 
         let (replaced, mut owner) = (RingChange::new(&id, &stale, &current), Counters::new(9));
         for (recipient, chunk) in holder.hand_over(0..9, &replaced, NOW) {
@@ -423,7 +467,7 @@ mod tests {
             owner.take_over(&chunk, NOW).unwrap();
         }
         assert!(!owner.decide(&ops, DecisionMode::Explain, NOW).is_allowed);
-        holder.drop_handed_over(0..9, &replaced, &BTreeSet::new());
+        holder.drop_handed_over(0..9, &replaced, &["a-2".to_owned()].into());
         assert!(
             holder.snapshot(0..9, NOW).is_empty(),
             "neither owner nor backup"

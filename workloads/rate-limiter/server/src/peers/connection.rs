@@ -23,6 +23,8 @@ const QUEUE_CAPACITY: usize = 4096;
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 10_000 } else { 100 });
 /// A connection fails if a write makes no progress for this long.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);
+/// How long a peer may take to confirm earlier messages.
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// The delay before reconnecting.
 const RECONNECT_DELAY: Duration = Duration::from_millis(100);
 
@@ -119,6 +121,22 @@ impl PeerConnection {
             is_open.then(|| permit.send(Outbound::Notification(notification)))
         };
         matches!(timeout(WRITE_TIMEOUT, sent).await, Ok(Some(())))
+    }
+
+    /// Whether the peer has handled everything that was queued on connection `generation`. A peer
+    /// of any release answers an empty request, and does so after all earlier messages.
+    pub async fn confirm(&self, generation: u64) -> bool {
+        let (response, answered) = oneshot::channel();
+        let request = Outbound::Request(PendingRequest {
+            version: u64::MAX,
+            ops: Vec::new(),
+            mode: DecisionMode::Explain,
+            trace: None,
+            response,
+        });
+        self.queue.try_send(request).is_ok()
+            && matches!(timeout(CONFIRM_TIMEOUT, answered).await, Ok(Ok(_)))
+            && *self.state.borrow() == generation
     }
 }
 

@@ -1,7 +1,7 @@
 //! Sends a RateLimiter member's counters to their new owners when the hash ring (the member list) changes. On shutdown a member
 //! first leaves the ring, so that the handover completes before it exits.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures::future::join_all;
@@ -58,7 +58,7 @@ impl Peers {
     }
 
     /// Hands over the counters that moved, and then acknowledges the new ring to every peer.
-    async fn apply_change(&self, change: &RingChange) {
+    pub(super) async fn apply_change(&self, change: &RingChange) {
         let (id, version) = (self.id(), change.after().version);
         let lines = lock(&self.connections).clone();
         if self.has_joined() && change.joining().all(|name| name != id.name) {
@@ -66,14 +66,18 @@ impl Peers {
             let found = join_all(new.map(|line| line.opened(line.generation())));
             let _ = timeout(HANDOVER_CONNECT_TIMEOUT, found).await;
         }
-        let connections: Vec<_> = lines.values().map(PeerConnection::generation).collect();
+        let generations: BTreeMap<_, _> = lines
+            .iter()
+            .map(|(name, line)| (name, line.generation()))
+            .collect();
         self.store.close_leases(change);
         let (mut next, mut unreached) = (Some(0), BTreeSet::new());
+        let mut recipients = BTreeSet::new();
         while let Some((chunks, cursor)) = next.and_then(|at| self.store.hand_over(at, change)) {
             next = Some(cursor);
+            recipients.extend(chunks.iter().map(|(recipient, _)| recipient.clone()));
             self.send_chunks(chunks, &mut unreached).await;
         }
-        self.store.drop_handed_over(change, &unreached);
         if !unreached.is_empty() {
             Operation::Handover.count_error();
             tracing::warn!(
@@ -84,16 +88,43 @@ impl Peers {
         let mut completions = lock(&self.losses).completion_notices(change, self.now());
         let has_all = self.store.is_complete();
         completions.retain(|recipient, _| has_all && !unreached.contains(recipient));
-        let sends = lines.iter().zip(connections).map(|((name, line), first)| {
+        let sends = lines.iter().map(|(name, line)| {
             // If the connection was replaced, chunks may have been lost, so no completion notice is sent.
             let connection = line.generation();
-            let completion = completions.remove(name).filter(|_| connection == first);
+            let completion = completions
+                .remove(name)
+                .filter(|_| connection == generations[name]);
             let notice = Notification::RingAck(id.clone(), version, completion.unwrap_or_default());
             async move { line.deliver(connection, &notice).await }
         });
         join_all(sends).await;
         if lock(&self.membership).on_handover_done(change) {
             self.read_now();
+        }
+        // A member that has left keeps all its copies, and must not delay its exit.
+        if change.after().has(&id) {
+            let sent = recipients.difference(&unreached);
+            let sent = sent.filter_map(|name| Some((name, lines.get(name)?, generations[name])));
+            let sent = sent.collect();
+            self.drop_confirmed(change, sent).await;
+        }
+    }
+
+    /// Drops the long-window counters whose new owners confirm that they have them. A chunk that was
+    /// only queued is lost with its connection, and this member may have the last copy.
+    async fn drop_confirmed(
+        &self,
+        change: &RingChange,
+        sent: Vec<(&String, &PeerConnection, u64)>,
+    ) {
+        let confirmations = sent.into_iter().map(|(name, line, generation)| async move {
+            line.confirm(generation).await.then(|| name.clone())
+        });
+        let confirmed = join_all(confirmations).await;
+        // Under a later ring, this member may need the counters again.
+        if lock(&self.membership).version() == change.after().version {
+            let confirmed = confirmed.into_iter().flatten().collect();
+            self.store.drop_handed_over(change, &confirmed);
         }
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use quorate_rate_limiter_core::ring::Command;
+use quorate_rate_limiter_core::ring::{Command, RingChange};
 use quorate_rate_limiter_core::{
     Action, Algorithm, CounterOp, DecisionMode, OnPartition, OpResult, Quota, Sharing, Source, Unit,
 };
@@ -209,6 +209,56 @@ async fn long_window_counters_reach_the_successor() {
     while known().results[0].remaining > left {
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+#[tokio::test]
+async fn a_restored_counter_is_kept_until_its_owner_confirms_it() {
+    const KEY: u64 = 2;
+    let world = World::new().await;
+    let ring = lock(&world.ring).clone();
+    let owner = ring.owner(KEY).unwrap();
+    let at = |name| MEMBERS.iter().position(|it| *it == name).unwrap();
+    let holder = &world.peers[3 - at(owner) - at(ring.backup(owner, KEY).unwrap())];
+    // Its first handover could otherwise take the counter.
+    while lock(&holder.membership)
+        .stable_version(holder.now())
+        .is_none()
+    {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    let mut op = strict(KEY, LIMIT);
+    op.quota = Quota::new(Algorithm::SlidingLog, LIMIT, Unit::Day);
+    holder.store.decide(&[op], DecisionMode::Decide);
+    let has_counter = |member: &Peers| member.store.snapshots().any(|(_, it)| !it.is_empty());
+
+    // The owner accepts the connection, and then reads nothing.
+    let address = world.peers[at(owner)].config.dialler.from;
+    let listener = TcpListener::bind((address, 0)).await.unwrap();
+    let config = PeerConfig {
+        port: listener.local_addr().unwrap().port(),
+        ..holder.config.clone()
+    };
+    let paused = PeerConnection::open(config.clone(), owner.into());
+    let acceptor = config.acceptor(listener, 9);
+    tokio::spawn(acceptor.run(std::future::pending(), move |incoming| {
+        let config = config.clone();
+        async move {
+            let _stream = config.handshake(incoming, LIMITS).await?;
+            std::future::pending::<std::io::Result<()>>().await
+        }
+    }));
+    paused.opened(paused.generation()).await;
+    let working = lock(&holder.connections).insert(owner.into(), paused);
+    let change = RingChange::after_restart(&holder.id(), &ring);
+    holder.apply_change(&change).await;
+    assert!(has_counter(holder), "the only copy was dropped");
+
+    lock(&holder.connections).insert(owner.into(), working.unwrap());
+    // A confirmation may time out on a busy machine.
+    for _ in 0..10 {
+        holder.apply_change(&change).await;
+    }
+    assert!(!has_counter(holder) && has_counter(&world.peers[at(owner)]));
 }
 
 /// An operation with `OnPartition::Deny`, which never exceeds its limit however slow the machine is.

@@ -226,3 +226,74 @@ fn on_partition_applies_while_in_doubt() {
         assert_eq!(allowed, expected, "{on_partition:?}, {algorithm:?}");
     }
 }
+
+/// What a joining member hears from an earlier owner.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Sender {
+    Silent,
+    /// It acknowledges the ring, but could not send all counters.
+    Incomplete,
+    /// Its notice is for an earlier ring.
+    Stale,
+    /// It has sent all that it has, but it has just restarted empty.
+    Restarted,
+    Complete,
+}
+
+#[test]
+fn in_every_ring_of_up_to_five_a_counter_is_trusted_only_after_a_complete_handover() {
+    use Sender::*;
+    const STATES: [Sender; 5] = [Silent, Incomplete, Stale, Restarted, Complete];
+    const USED_SLOTS: u16 = 32;
+    let ring = |members: u32| Ring {
+        version: 10 + u64::from(members),
+        members: (0..members).map(|at| (at.to_string(), 1)).collect(),
+    };
+    let (now, quota) = (
+        MINUTE * 120,
+        Quota::new(Algorithm::SlidingLog, 1, Unit::Minute),
+    );
+    for size in 1..=4 {
+        let (before, after) = (ring(size), ring(size + 1));
+        let joining = after.id(&size.to_string()).unwrap();
+        for number in 0..STATES.len().pow(size) {
+            let state = |at| STATES[number / STATES.len().pow(at) % STATES.len()];
+            let group: Vec<_> = (0..size).map(state).collect();
+            let mut tracker = LossTracker::with_slots(joining.clone(), USED_SLOTS);
+            tracker.on_ring(&before, &after, now);
+            for (id, state) in before.ids().zip(&group) {
+                let mut sender = LossTracker::with_slots(id.clone(), USED_SLOTS);
+                let started = if *state == Restarted {
+                    now
+                } else {
+                    Duration::ZERO
+                };
+                sender.on_ring(&Ring::default(), &before, started);
+                sender.on_ring(&before, &after, now);
+                let notices =
+                    sender.completion_notices(&RingChange::new(&id, &before, &after), now);
+                let (version, notice) = match state {
+                    Silent => continue,
+                    Incomplete => (after.version, &HandoverComplete::default()),
+                    Stale => (before.version, &notices[&joining.name]),
+                    Restarted | Complete => (after.version, &notices[&joining.name]),
+                };
+                tracker.on_completion_notice(version, notice, now);
+                tracker.on_ring_ack(&id);
+            }
+            let is_trusted = |counter| tracker.in_doubt_for(counter, &quota, now).is_none();
+            let moved = (0..USED_SLOTS.into()).filter(|it| after.owns(&joining.name, *it));
+            assert!(moved.clone().count() > 0);
+            for slot in moved {
+                let sender: usize = before.owner(slot).unwrap().parse().unwrap();
+                assert_eq!(
+                    is_trusted((0, slot)),
+                    group[sender] == Complete,
+                    "{group:?}"
+                );
+            }
+            let is_complete = group.iter().all(|it| *it == Complete);
+            assert_eq!(is_trusted((1, 0)), is_complete, "gossip from {group:?}");
+        }
+    }
+}
