@@ -1,11 +1,13 @@
 //! Delays the removal of a scheduler until the leader, which stays, has a copy of all its files.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use quorate_wire::{ConfiguredMember, Suffrage};
 
 use super::responses::{Result, unavailable};
 use super::store::FileStore;
@@ -25,25 +27,71 @@ pub(in crate::scheduler) async fn guard_removal(
         .into_iter()
         .find(|member| request.uri().path() == format!("/admin/members/{}/remove", member.id));
     if let Some(member) = leaving {
-        require_copies(&store, &member.name).await?;
+        require_copies(&store, &member).await?;
     }
     Ok(next.run(request).await)
 }
 
-async fn require_copies(store: &FileStore, peer: &str) -> Result<()> {
-    let names = match tokio::time::timeout(LIST_TIMEOUT, store.peers.names(peer)).await {
-        Ok(Ok(names)) if !names.is_empty() => names,
-        // A scheduler that has failed must remain replaceable.
-        _ => return Ok(()),
+/// What a leaving scheduler has said about its files.
+enum Listing {
+    Answered(Vec<String>),
+    /// It may only be slow, and may have any file.
+    Silent,
+}
+
+impl Listing {
+    /// How many of the `missing` files may be lost with the scheduler.
+    fn at_risk(&self, missing: &BTreeSet<String>) -> usize {
+        match self {
+            Self::Answered(names) => names.iter().filter(|it| missing.contains(*it)).count(),
+            Self::Silent => missing.len(),
+        }
+    }
+}
+
+async fn require_copies(store: &FileStore, member: &ConfiguredMember) -> Result<()> {
+    let (own, peer) = (&store.peers.name, &member.name);
+    let listing = match tokio::time::timeout(LIST_TIMEOUT, store.peers.names(peer)).await {
+        Ok(Ok(names)) if names.is_empty() => return Ok(()),
+        Ok(Ok(names)) => Listing::Answered(names),
+        // Every upload is on a majority of the voters, so a join that failed can be undone.
+        _ if member.suffrage == Suffrage::Learner => return Ok(()),
+        Ok(Err(_)) | Err(_) => Listing::Silent,
     };
-    let missing = store.missing_copies().await?;
-    let count = names.iter().filter(|it| missing.contains_key(*it)).count();
+    let mut missing: BTreeSet<_> = store.missing_copies().await?.into_keys().collect();
+    if matches!(listing, Listing::Silent) && !missing.is_empty() {
+        for name in store.shared_names().await? {
+            missing.remove(&name);
+        }
+    }
+    let count = listing.at_risk(&missing);
     if count == 0 {
         return Ok(());
     }
     store.repair_now.notify_one();
-    Err(unavailable(format!(
-        "{} must first copy {count} of the files on {peer}; if this lasts, enlarge its volume",
-        store.peers.name
-    )))
+    Err(unavailable(match listing {
+        Listing::Answered(_) => format!(
+            "{own} must first copy {count} of the files on {peer}; if this lasts, enlarge its volume"
+        ),
+        Listing::Silent => format!(
+            "{peer} does not answer, and may have the last copy of {count} files that {own} lacks; \
+             bring it back, or delete its volume claim and its pod to give them up"
+        ),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_silent_scheduler_may_have_every_file_that_the_leader_lacks() {
+        let missing = ["a", "b"].map(String::from).into();
+        let answered = |names: [&str; 2]| Listing::Answered(names.map(String::from).into());
+        assert_eq!(Listing::Silent.at_risk(&missing), 2);
+        assert_eq!(answered(["b", "c"]).at_risk(&missing), 1);
+        assert_eq!(answered(["c", "d"]).at_risk(&missing), 0);
+        // A scheduler that has failed remains replaceable.
+        assert_eq!(Listing::Silent.at_risk(&BTreeSet::new()), 0);
+    }
 }

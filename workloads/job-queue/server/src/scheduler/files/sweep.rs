@@ -77,6 +77,16 @@ impl FileStore {
         Ok(missing)
     }
 
+    /// The objects in `spec.files`, if that is set.
+    pub(super) async fn shared_names(&self) -> Result<Vec<String>> {
+        match &self.backend {
+            Backend::Replicated => Ok(Vec::new()),
+            Backend::SharedVolume(directory) => directory.names().await,
+            Backend::S3(s3) => s3.bucket().await.map_err(failed)?.names().await,
+        }
+        .map_err(failed)
+    }
+
     async fn maintain_local(&self) -> Result<()> {
         let mut missing = self.missing_copies().await?;
         let mut result = Ok(());
