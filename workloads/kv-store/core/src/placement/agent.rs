@@ -239,7 +239,11 @@ fn range_info(descriptor: &Descriptor, usage: Usage, revision: u64, ctx: &Contex
 }
 
 /// The request that destroys a replica which has missed its removal or its range's merge.
-fn destroy_if_obsolete(group: GroupId, directory: &Directory, ctx: &Context) -> Option<Request> {
+pub(super) fn destroy_if_obsolete(
+    group: GroupId,
+    directory: &Directory,
+    ctx: &Context,
+) -> Option<Request> {
     let descriptor = local_descriptor(group, ctx)?;
     if directory.is_merged(descriptor) {
         return Some(Request::Destroy { removed_at: None });

@@ -6,6 +6,8 @@
 mod decide;
 mod edit;
 mod event_time;
+#[cfg(test)]
+mod exhaustive_tests;
 mod members;
 mod placement;
 mod replication;

@@ -3,6 +3,7 @@
 mod availability;
 mod backup;
 mod collections;
+mod exhaustive;
 mod expiry;
 mod first_copy;
 mod forwarding;

@@ -1,5 +1,6 @@
 //! Tests of placement without Raft. The simulator runs the agent on real Raft groups.
 
+mod exhaustive;
 mod membership;
 mod scheduling;
 
