@@ -224,7 +224,8 @@ impl Broker {
         self.clients.usage.expire(now);
         if self.lifecycle.is_registered() {
             self.publish_external_address();
-            if self.replicas.retry_log_creation(now) {
+            let has_reset = self.replicas.reset_awaiting_replicas(now);
+            if self.replicas.retry_log_creation(now) || has_reset {
                 self.reconcile_replicas(now);
             }
             self.report_failed_replicas(now);

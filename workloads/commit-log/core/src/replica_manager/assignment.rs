@@ -188,6 +188,7 @@ impl ReplicaManager {
             }
             self.partitions.remove(id);
             self.uncreated.remove(id);
+            self.awaiting_leader.remove(id);
         }
         let topics: BTreeSet<_> = gone.iter().map(|id| id.topic).collect();
         // The next start removes whatever cannot be removed now.
@@ -340,17 +341,45 @@ impl ReplicaManager {
     pub fn reset_replica(&mut self, id: PartitionId, now: Millis) -> bool {
         // Allow another report: the log may fail again, or the new metadata may not have arrived yet.
         self.repairing.remove(&id);
-        // The replica may have failed because the manifest was not written. The next start would then delete the new log.
-        if self
+        let is_offline = self
             .partitions
             .get(&id)
             .and_then(Partition::fault)
-            .is_none()
-            || self.is_leader_candidate(id)
-            || !self.add_to_manifest(id)
-        {
+            .is_some();
+        if !is_offline || self.is_leader_candidate(id) {
             return false;
         }
+        // The other copies are on silent brokers, which may never return. Until one does, there is
+        // nothing to fetch either.
+        if !self.has_leader(id) && !self.uncreated.contains(&id) {
+            self.repairing.insert(id);
+            self.awaiting_leader.insert(id);
+            return false;
+        }
+        self.empty_replica(id, now)
+    }
+
+    /// Empties the replicas that have waited for a leader. That may be this broker, if an
+    /// administrator has asked for an unclean election. Returns like [`Self::reset_replica`].
+    pub fn reset_awaiting_replicas(&mut self, now: Millis) -> bool {
+        let led = self
+            .awaiting_leader
+            .iter()
+            .filter(|id| self.has_leader(**id));
+        let mut is_changed = false;
+        for id in Vec::from_iter(led.copied().take(self.tuning.max_logs_created_per_tick)) {
+            self.repairing.remove(&id);
+            is_changed |= self.empty_replica(id, now);
+        }
+        is_changed
+    }
+
+    fn empty_replica(&mut self, id: PartitionId, now: Millis) -> bool {
+        // The replica may have failed because the manifest was not written. The next start would then delete the new log.
+        if !self.add_to_manifest(id) {
+            return false;
+        }
+        self.awaiting_leader.remove(&id);
         let Some(partition) = self.partitions.get_mut(&id) else {
             return false;
         };
@@ -365,6 +394,11 @@ impl ReplicaManager {
     fn is_leader_candidate(&self, id: PartitionId) -> bool {
         self.partition_state_of(id)
             .is_none_or(|state| state.is_leader_candidate(self.settings.broker))
+    }
+
+    fn has_leader(&self, id: PartitionId) -> bool {
+        self.partition_state_of(id)
+            .is_some_and(|state| state.leader != PartitionState::NO_LEADER)
     }
 
     /// Whether another broker can lead this partition.

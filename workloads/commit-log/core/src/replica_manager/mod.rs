@@ -84,6 +84,8 @@ pub struct ReplicaManager {
     moves_resume_at: Option<Millis>,
     /// Offline replicas that have been reported to the controller.
     repairing: BTreeSet<PartitionId>,
+    /// Offline replicas that the controller has given up, and that are emptied once their partition has a leader.
+    awaiting_leader: BTreeSet<PartitionId>,
     delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
     produce_outcomes: Vec<ProduceOutcome>,
     unknown_producers: unknown_producers::UnknownProducers,
@@ -140,6 +142,7 @@ impl ReplicaManager {
             resend_at: now,
             moves_resume_at: None,
             repairing: BTreeSet::new(),
+            awaiting_leader: BTreeSet::new(),
             delayed_produces: BTreeMap::new(),
             produce_outcomes: Vec::new(),
             unknown_producers: Default::default(),

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use super::*;
-use crate::cluster::{Command, Delete};
+use crate::cluster::{BrokerSession, Command, Delete, Elect};
 use crate::log_dirs::topic_dir;
 use crate::replica_manager::MANIFEST_FILE;
 
@@ -87,4 +87,35 @@ fn an_interrupted_deletion_ends_once_the_metadata_confirms_it() {
     lab.disk.remove(&dir.join(MANIFEST_FILE)).unwrap();
     assert!(!lab.disk.list(&dir).unwrap().is_empty());
     assert!(lab.restart().disk.list(&dir).unwrap().is_empty());
+}
+
+#[test]
+fn a_corrupt_log_is_emptied_only_once_another_replica_returns_or_an_administrator_decides() {
+    for leader in [8, 7] {
+        let mut lab = Harness::with_peers(&[&[7, 8]]);
+        let client = lab.broker.connect();
+        let request = edited(produce("a", ProducerStamp::NONE), |it| it.acks = 1);
+        lab.request(client, 9, &request);
+        lab.broker.close().unwrap();
+        lab.fence(8);
+        let segment = lab.segments().remove(0);
+        let size = lab.disk.size(&segment).unwrap();
+        lab.disk.remove(&segment.with_file_name("bounds")).unwrap();
+
+        let mut lab = lab.restart();
+        (0..5).for_each(|_| lab.advance(100));
+        assert_eq!(lab.leader_and_isr(), (-1, vec![]));
+        assert_eq!(lab.broker.offline_replicas().count(), 1);
+        assert!(size > 0 && lab.disk.size(&segment).unwrap() == size);
+
+        let topic = lab.broker.cluster_metadata().topics["t"].id;
+        lab.apply(match leader {
+            7 => Command::ElectUnclean(Elect { topic, index: 0 }),
+            broker => Command::Unfence(BrokerSession { broker, session: 1 }),
+        });
+        lab.advance(100);
+        assert_eq!(lab.leader_and_isr().0, leader);
+        assert_eq!(lab.broker.offline_replicas().count(), 0);
+        assert_eq!(lab.disk.size(&segment).unwrap(), 0);
+    }
 }
