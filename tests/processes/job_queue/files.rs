@@ -100,6 +100,7 @@ fn files_are_replicated_and_limited_and_tokens_are_scoped() -> Result<()> {
         status(&queue.client("tenant-other")?, "GET", HELLO, "")?,
         404
     );
+    a_paused_scheduler_with_the_last_copy_is_not_removed(&queue)?;
     bad_copies_are_bypassed_and_repaired(&queue, &client)?;
     a_token_reaches_only_its_workflow(&queue, &client)?;
     a_full_store_fails_only_declared_outputs(&queue, 1_500_000)
@@ -126,6 +127,46 @@ fn scaling_in_keeps_a_file_that_the_remaining_scheduler_lacked() -> Result<()> {
     fs::remove_file(&copies(0)?[0])?;
     queue.change(&json!({ "replicas": 1 }), members - 2)?;
     assert_eq!(queue.client("tenant-default")?.text(HELLO)?, "hello");
+    Ok(())
+}
+
+fn a_paused_scheduler_with_the_last_copy_is_not_removed(queue: &Queue) -> Result<()> {
+    let leader = queue.leader()?;
+    let mut names = ["demo-job-0", "demo-job-1", "demo-job-2"];
+    names.sort_by_key(|name| *name == leader.name);
+    let paused = queue.member(names[0])?;
+    let mut copies = Vec::new();
+    for name in names {
+        queue.up.wait("it has a copy", DEADLINE, || {
+            let copy = files_in(blobs_dir(queue, name))?.pop();
+            Ok(copy.map(|copy| copies.push(copy)).is_some())
+        })?;
+    }
+    let url = format!("http://{}:7073/status", paused.address);
+    let response = send_blocking(request("GET", &url, &[], "")?, DEADLINE)?;
+    let status: Value = serde_json::from_slice(response.body())?;
+    let id = status["incarnation"].as_str().context("no member ID")?;
+    let url = format!("http://{}:7072/admin/members/{id}/remove", leader.address);
+    // The index is outdated, so a removal that passes the check of the files ends with 409.
+    let remove = || {
+        let headers = [("content-type", "application/json")];
+        let request = request("POST", &url, &headers, r#"{"configurationIndex":0}"#)?;
+        anyhow::Ok(send_blocking(request, DEADLINE)?)
+    };
+
+    signal(paused.pid, Signal::STOP)?;
+    let with_copies = remove();
+    copies[1..].iter().try_for_each(fs::remove_file)?;
+    let without_copies = remove();
+    signal(paused.pid, Signal::CONT)?;
+    assert_eq!(with_copies?.status().as_u16(), 409);
+    let refusal = without_copies?;
+    let detail = String::from_utf8_lossy(refusal.body());
+    assert_eq!(refusal.status().as_u16(), 503, "{detail}");
+    assert!(detail.contains("may have the last copy of 1 "), "{detail}");
+    for copy in &copies[1..] {
+        fs::write(copy, "hello")?;
+    }
     Ok(())
 }
 
