@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use quorate_kv_store_core::api::{self, ReadLevel};
+use ring::digest::{Digest, SHA256, digest};
 use serde_json::json;
 
 use super::page::{self, PageRequest, table_with_index};
@@ -21,18 +22,26 @@ use crate::partiql::{self, Select, Statement, Verb};
 use crate::table::Table;
 use crate::value::{Item, codec, item_size};
 
+/// The digest of a request's statement and parameters, which its `NextToken` is bound to.
+pub fn identity(params: &Params) -> Digest {
+    let request = json!([params.peek("Statement"), params.peek("Parameters")]);
+    digest(&SHA256, request.to_string().as_bytes())
+}
+
 /// Executes a `SELECT` with the remaining parameters of `ExecuteStatement`.
 pub async fn page(
     catalog: &Catalog,
     statement: &Statement,
     select: &Select,
+    identity: Digest,
     mut params: Params,
     bound: Option<usize>,
 ) -> Result<Vec<u8>> {
     let mut capacity = Capacity::parse(&mut params)?;
     let level = read_level(&mut params)?;
     let limit = params.optional("Limit")?.unwrap_or(u32::MAX);
-    let start_key = params.optional("NextToken")?.map(parse_token).transpose()?;
+    let token: Option<String> = params.optional("NextToken")?;
+    let start_key = token.map(|it| parse_token(&it, identity)).transpose()?;
     params.finish()?;
     // Whole attributes, because a projection would renumber the elements of lists.
     let attributes = select.columns.as_ref().map(|columns| {
@@ -59,10 +68,10 @@ pub async fn page(
         partiql::ranges(request.filter.as_ref(), request.schema(), &select.order)?;
     request.reverse = reverse;
     let page = request.read(catalog, &ranges, &mut capacity, bound).await?;
-    let response = page.last_key.map_or(
-        json!({}),
-        |key| json!({ "NextToken": STANDARD.encode(codec::encode(&key)), "LastEvaluatedKey": key }),
-    );
+    let response = page.last_key.map_or(json!({}), |key| {
+        let token = STANDARD.encode(codec::encode_labeled(&key, identity.as_ref()));
+        json!({ "NextToken": token, "LastEvaluatedKey": key })
+    });
     let items: Vec<_> = page
         .items
         .into_iter()
@@ -71,12 +80,16 @@ pub async fn page(
     Ok(print_with("Items", Some(items), capacity.report(response)))
 }
 
-fn parse_token(token: String) -> Result<Item> {
-    let key = STANDARD
-        .decode(token)
-        .ok()
-        .and_then(|bytes| codec::decode(&Bytes::from(bytes)).ok());
-    key.ok_or_else(|| Error::validation("Invalid NextToken"))
+fn parse_token(token: &str, identity: Digest) -> Result<Item> {
+    let invalid = || Error::validation("Invalid NextToken");
+    let bytes = STANDARD.decode(token).map_err(|_| invalid())?;
+    let key = codec::decode(&bytes).map_err(|_| invalid())?;
+    // During an upgrade, members of release 0.5 still issue tokens without a label.
+    require!(
+        bytes == codec::encode_labeled(&key, identity.as_ref()) || bytes == codec::encode(&key),
+        "NextToken does not match request"
+    );
+    Ok(key)
 }
 
 /// A `SELECT` of one item.

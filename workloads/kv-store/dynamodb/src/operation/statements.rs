@@ -137,9 +137,10 @@ pub async fn execute_statement(
     mut params: Params,
     bound: Option<usize>,
 ) -> Result<Vec<u8>> {
+    let identity = select::identity(&params);
     let request = Request::parse(&mut params, false)?;
     if let Verb::Select(query) = &request.statement.verb {
-        return select::page(catalog, &request.statement, query, params, bound).await;
+        return select::page(catalog, &request.statement, query, identity, params, bound).await;
     }
     let mut capacity = Capacity::parse(&mut params)?;
     // Tools send these with every statement. A write is consistent, and evaluates one item.

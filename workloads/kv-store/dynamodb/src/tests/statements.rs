@@ -1,9 +1,11 @@
 //! PartiQL.
 
+use base64::prelude::{BASE64_STANDARD, Engine};
 use fastrand::Rng;
 use serde_json::{Value as Json, json};
 
-use super::fixture::{Fixture, item, number};
+use super::fixture::{Fixture, item, key, number};
+use crate::value::{codec, item_to_json};
 
 const FIRST: &str = "WHERE p = 'a' AND s = 1";
 
@@ -132,6 +134,57 @@ async fn a_select_reads_only_its_keys_in_order() {
         body["Limit"] = (expected.split(' ').count() + 1).into();
         assert!(db.ok("ExecuteStatement", body).await["NextToken"].is_null());
     }
+}
+
+#[tokio::test]
+async fn a_token_continues_only_its_own_statement() {
+    let db = grid().await;
+    let request = |text: &str, least: u32, token: &Json| json!({ "Statement": text, "Parameters": [number(least)], "NextToken": token });
+    let text = "SELECT * FROM items WHERE p = 'a' AND s >= ?";
+    let mut first = request(text, 0, &Json::Null);
+    first["Limit"] = 2.into();
+    let token = db.ok("ExecuteStatement", first).await["NextToken"].take();
+    for other in [
+        request(text, 1, &token),
+        request("SELECT * FROM items WHERE s >= ?", 0, &token),
+    ] {
+        db.fails(
+            "ExecuteStatement",
+            other,
+            "NextToken does not match request",
+        )
+        .await;
+    }
+    let garbage = request(text, 0, &json!("AAAA"));
+    db.fails("ExecuteStatement", garbage, "Invalid NextToken")
+        .await;
+
+    // A member of release 0.5 decodes a token as a key, and issues the plain key.
+    let last = codec::decode(&BASE64_STANDARD.decode(token.as_str().unwrap()).unwrap()).unwrap();
+    let older = json!(BASE64_STANDARD.encode(codec::encode(&last)));
+    assert_eq!(item_to_json(last), key(1));
+    for token in [token, older] {
+        let rest = db.ok("ExecuteStatement", request(text, 0, &token)).await;
+        assert_eq!(rest["Items"].as_array().unwrap().len(), 2);
+        assert_eq!(rest["Items"][0]["s"], number(2));
+    }
+}
+
+#[tokio::test]
+async fn a_start_key_of_another_partition_or_segment_is_refused() {
+    let db = grid().await;
+    let query = json!({
+        "KeyConditionExpression": "p = :p",
+        "ExpressionAttributeValues": { ":p": { "S": "b" } },
+        "ExclusiveStartKey": key(1),
+    });
+    db.fails("Query", query, "outside query boundaries").await;
+    let mut accepted = 0;
+    for segment in 0..4 {
+        let scan = json!({ "Segment": segment, "TotalSegments": 4, "ExclusiveStartKey": key(1) });
+        accepted += u32::from(db.call("Scan", scan).await.is_ok());
+    }
+    assert_eq!(accepted, 1);
 }
 
 fn random_condition(rng: &mut Rng, depth: u32) -> String {

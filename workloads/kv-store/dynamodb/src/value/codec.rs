@@ -20,7 +20,18 @@ const MAP: u8 = 8;
 
 pub fn encode(item: &Item) -> Bytes {
     let mut out = vec![FORMAT];
-    put_map(item, &mut out);
+    put_map(item.iter(), &mut out);
+    out.into()
+}
+
+/// Encodes an item with a label that [`decode`] ignores in every release. The label is written as
+/// an earlier value of the first attribute, which the real value replaces.
+pub fn encode_labeled(item: &Item, label: &[u8]) -> Bytes {
+    let label = Value::Binary(label.to_vec());
+    let replaced = item.keys().next().map(|name| (name, &label));
+    let members = Vec::from_iter(replaced.into_iter().chain(item));
+    let mut out = vec![FORMAT];
+    put_map(members.into_iter(), &mut out);
     out.into()
 }
 
@@ -36,7 +47,7 @@ pub fn decode(bytes: &[u8]) -> Result<Item> {
     ))
 }
 
-fn put_map(members: &Item, out: &mut Vec<u8>) {
+fn put_map<'a>(members: impl ExactSizeIterator<Item = (&'a String, &'a Value)>, out: &mut Vec<u8>) {
     encode_varint(members.len() as u64, out);
     for (name, value) in members {
         encode_varint(name.len() as u64, out);
@@ -57,7 +68,7 @@ fn put_value(value: &Value, out: &mut Vec<u8>) {
         Value::List(elements) => put_elements(LIST, elements.iter(), out),
         Value::Map(members) => {
             out.push(MAP);
-            put_map(members, out);
+            put_map(members.iter(), out);
         }
     }
 }
