@@ -25,6 +25,8 @@ pub const OPERATIONS: [&str; 4] = [
 ];
 const MAX_LISTED: u32 = 100;
 const MAX_RECORDS: u32 = 1000;
+/// Every shard's `StartingSequenceNumber`. No record has this position.
+const START: Position = 0;
 
 pub async fn list_streams(store: &dyn Store, mut params: Params) -> Result<Json> {
     let table = params
@@ -91,7 +93,7 @@ pub async fn describe_stream(store: &dyn Store, mut params: Params) -> Result<Js
 }
 
 async fn describe_shard(store: &dyn Store, stream: &Stream, shard: Shard) -> Result<Json> {
-    let mut range = json!({ "StartingSequenceNumber": sequence_number(shard, 0) });
+    let mut range = json!({ "StartingSequenceNumber": sequence_number(shard, START) });
     if stream.closed_at_ms(shard).is_some() {
         let last = last_position(store, stream.log(shard)).await?;
         range["EndingSequenceNumber"] = sequence_number(shard, last).into();
@@ -120,12 +122,15 @@ pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result
     let after = match (kind.as_str(), position) {
         ("TRIM_HORIZON", None) => None,
         ("LATEST", None) => Some(last_position(store, log).await?),
+        // The start means the oldest record that is left. Advertising that record's own number would
+        // not do: in a busy stream, it expires before the consumer can ask for it.
+        ("AT_SEQUENCE_NUMBER" | "AFTER_SEQUENCE_NUMBER", Some(START)) => None,
         ("AT_SEQUENCE_NUMBER", Some(position)) => Some(position.saturating_sub(1)),
         ("AFTER_SEQUENCE_NUMBER", Some(position)) => Some(position),
         (_, None) => reject!("The ShardIteratorType {kind} needs a SequenceNumber"),
         (_, Some(_)) => reject!("The ShardIteratorType {kind} takes no SequenceNumber"),
     };
-    if position.is_some() {
+    if position.is_some_and(|it| it != START) {
         // Reports a trimmed position at once.
         read(store, log, after, 1, None).await?;
     }

@@ -176,6 +176,26 @@ async fn iterators_start_at_their_position_until_it_is_trimmed() {
 }
 
 #[tokio::test]
+async fn the_advertised_start_of_a_shard_outlives_its_first_record() {
+    let table = Fixture::new("N").await;
+    let consumer = Consumer::enable(&table, "NEW_IMAGE").await;
+    table.put(0, number(1)).await;
+    let first = consumer.read(0).await.0[0]["dynamodb"]["SequenceNumber"].take();
+    let expiry_ms = now_ms() + RETENTION_MS + 600_000;
+    table.store.lock().unwrap().logs.expire(expiry_ms);
+    table.put(0, number(2)).await;
+
+    let shard = consumer.describe(json!({})).await["Shards"][0].take();
+    let start = &shard["SequenceNumberRange"]["StartingSequenceNumber"];
+    for kind in ["AT_SEQUENCE_NUMBER", "AFTER_SEQUENCE_NUMBER"] {
+        let iterator = consumer.iterator(0, kind, start).await.unwrap();
+        assert_eq!(values(&consumer.drain(iterator).await.0), [number(2)]);
+    }
+    let expired = consumer.iterator(0, "AT_SEQUENCE_NUMBER", &first).await;
+    assert_eq!(expired.unwrap_err().code, "TrimmedDataAccessException");
+}
+
+#[tokio::test]
 async fn a_write_that_a_split_overtakes_goes_to_the_child() {
     let table = Fixture::new("N").await;
     let consumer = Consumer::enable(&table, "NEW_IMAGE").await;
