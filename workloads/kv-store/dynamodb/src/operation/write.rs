@@ -23,6 +23,11 @@ use crate::value::{Item, check_item, item_to_json};
 use crate::write::{self, Change, Images, Outcome, Token, Write};
 
 const MAX_BATCH_WRITES: usize = 25;
+/// A parameter of `BatchWriteItem` that DynamoDB lacks. With it, `quorate kv import` stores an item
+/// that is older than an index whose key it violates. As at the source, the index omits the item.
+const ALLOW_VIOLATIONS: &str = "QuorateAllowIndexKeyViolations";
+/// The member of the response that lists those items.
+const VIOLATIONS: &str = "QuorateIndexKeyViolations";
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
@@ -78,8 +83,29 @@ impl WriteRequest {
     }
 
     pub fn bind(self, table: Arc<Table>) -> Result<Write> {
-        let key = if self.kind == Kind::Put {
+        if self.kind == Kind::Put {
             table.check(&self.attributes, None)?;
+        }
+        self.bind_checked(table)
+    }
+
+    /// Like [`Self::bind`], but adds an invalid index key to `violations` instead of failing.
+    fn bind_leniently(self, table: Arc<Table>, violations: &mut Vec<Json>) -> Result<Write> {
+        if self.kind == Kind::Put {
+            check_item(&self.attributes)?;
+            if let Err(error) = table.check(&self.attributes, None) {
+                let mut key = self.attributes.clone();
+                key.retain(|name, _| table.key.contains(name));
+                violations
+                    .push(json!({ "TableName": table.name, "Key": key, "Message": error.message }));
+            }
+        }
+        self.bind_checked(table)
+    }
+
+    /// The caller has checked the item of a put.
+    fn bind_checked(self, table: Arc<Table>) -> Result<Write> {
+        let key = if self.kind == Kind::Put {
             table.store_key(None, &self.attributes)?
         } else {
             table.exact_key(None, &self.attributes)?
@@ -146,8 +172,10 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
     let mut capacity = Capacity::parse(&mut params)?;
     let mut collections = ItemCollections::parse(&mut params)?;
     let mut tables = params.required("RequestItems", Params::object)?;
+    let allows_violations = params.optional(ALLOW_VIOLATIONS)? == Some(true);
     params.finish()?;
     let (mut writes, mut origins) = (Vec::new(), Vec::new());
+    let mut violations = Vec::new();
     for name in tables.names() {
         for request in tables.objects(&name)? {
             require!(
@@ -166,7 +194,11 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
             params.finish()?;
             let table = request.table(catalog).await?;
             collections.add(&table, &request.attributes);
-            writes.push(request.bind(table)?);
+            writes.push(if allows_violations {
+                request.bind_leniently(table, &mut violations)?
+            } else {
+                request.bind(table)?
+            });
         }
     }
     require!(
@@ -196,7 +228,11 @@ pub async fn batch_write_item(catalog: &Catalog, mut params: Params) -> Result<J
                 }),
         }
     }
-    Ok(collections.report_all(capacity.report_all(json!({ "UnprocessedItems": unprocessed }))))
+    let mut response = json!({ "UnprocessedItems": unprocessed });
+    if allows_violations {
+        response[VIOLATIONS] = violations.into();
+    }
+    Ok(collections.report_all(capacity.report_all(response)))
 }
 
 /// Reads `ClientRequestToken`, which identifies the content of the member `list`.

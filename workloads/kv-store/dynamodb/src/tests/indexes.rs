@@ -54,6 +54,45 @@ async fn a_new_index_is_backfilled_and_follows_writes() {
 }
 
 #[tokio::test]
+async fn only_an_import_stores_an_item_that_violates_an_index_key() {
+    let db = Fixture::new("N").await;
+    db.ok("UpdateTable", new_index()).await;
+    db.finish_jobs().await;
+    db.put(1, number(1)).await;
+    let batch = |items: &[Json], allows: Json| {
+        let puts = items
+            .iter()
+            .map(|it| json!({ "PutRequest": { "Item": it } }));
+        json!({
+            "RequestItems": { "items": Json::from_iter(puts) },
+            "QuorateAllowIndexKeyViolations": allows,
+        })
+    };
+    let items = [item(1, json!({ "NULL": true })), item(2, number(2))];
+    for allows in [Json::Null, json!(false)] {
+        db.fails("BatchWriteItem", batch(&items, allows), "Type mismatch")
+            .await;
+    }
+
+    let response = db.ok("BatchWriteItem", batch(&items, json!(true))).await;
+    let violations = response["QuorateIndexKeyViolations"].as_array().unwrap();
+    assert_eq!((violations.len(), &violations[0]["Key"]), (1, &key(1)));
+    assert_eq!(db.pages("Scan", json!({})).await, items);
+    assert_eq!(entries(&db).await, items[1..]);
+
+    for (invalid, cause) in [
+        (item(3, json!({ "S": "x".repeat(500_000) })), "Item size"),
+        (
+            json!({ "p": number(1), "s": number(1) }),
+            "mismatch for key",
+        ),
+    ] {
+        db.fails("BatchWriteItem", batch(&[invalid], json!(true)), cause)
+            .await;
+    }
+}
+
+#[tokio::test]
 async fn a_write_that_outlasts_the_backfill_is_indexed() {
     let db = Fixture::new("N").await;
     let backfill = async {
