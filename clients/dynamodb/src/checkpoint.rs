@@ -19,6 +19,8 @@ pub struct Checkpoint {
 pub struct TableProgress {
     /// Whether this copy creates the target table.
     pub is_new: bool,
+    /// Whether the target table had items before. Release 0.5 did not record it.
+    pub had_items: Option<bool>,
     /// The target's `CreationDateTime`, which changes if the table is replaced.
     pub created_at: Json,
     pub parts: Vec<Part>,

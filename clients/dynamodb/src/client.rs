@@ -24,6 +24,11 @@ const THROTTLING_CODES: [&str; 4] = [
     "RequestLimitExceeded",
     "LimitExceededException",
 ];
+const ITEM_REFUSAL_CODES: [&str; 3] = [
+    "ValidationException",
+    "SerializationException",
+    "ItemCollectionSizeLimitExceededException",
+];
 
 /// An access key and a region.
 pub struct Credentials {
@@ -88,6 +93,13 @@ pub(crate) fn has_code(error: &anyhow::Error, code: &str) -> bool {
         .is_some_and(|it| it.code == code)
 }
 
+/// The reason, if the endpoint has refused a write because of an item's content.
+pub(crate) fn item_refusal(error: &anyhow::Error) -> Option<&str> {
+    let error = error.downcast_ref::<ApiError>()?;
+    let is_refusal = ITEM_REFUSAL_CODES.contains(&error.code.as_str());
+    is_refusal.then_some(&error.message)
+}
+
 /// Takes the elements of a list that a response may omit.
 pub(crate) fn take_list(list: &mut Json) -> Vec<Json> {
     list.as_array_mut().map_or_else(Vec::new, std::mem::take)
@@ -106,13 +118,14 @@ pub struct Client {
     urls: Vec<Url>,
     credentials: Credentials,
     transport: Transport,
-    warn: fn(&str),
+    pub(crate) warn: fn(&str),
     requests: Cell<usize>,
     has_responded: Cell<bool>,
 }
 
 impl Client {
-    /// `warn` is called when a request has been retried for several seconds.
+    /// `warn` is called when a request has been retried for several seconds, and for each item that
+    /// the endpoint refuses or leaves out of an index.
     pub fn new(
         name: String,
         urls: &[String],

@@ -1,4 +1,4 @@
-//! The phases of a copy: check all tables, create them, copy their parts, follow, finish.
+//! The phases of a copy: check all tables, create them, copy their parts, follow, finish, verify.
 //!
 //! The streams are read from before the scans, but their changes are applied only afterwards.
 //! Otherwise a scan's older value could overwrite a change.
@@ -16,7 +16,8 @@ use serde_json::Value as Json;
 use crate::checkpoint::{Checkpoint, Part, TableProgress};
 use crate::client::Client;
 use crate::follower::{Activity, Follower, POLL_INTERVAL};
-use crate::location::{Location, SourceTable};
+use crate::location::{Existing, Location, SourceTable};
+use crate::verify::{Comparison, Side};
 
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 
@@ -30,18 +31,22 @@ pub struct Options {
     pub follow: Option<Duration>,
     /// Whether a target table may already have items.
     pub overwrite: bool,
-    /// The file from which an interrupted copy resumes. A finished copy deletes it.
+    /// The file from which an interrupted copy resumes. A finished copy deletes it. The
+    /// comparison's temporary files are in the same folder.
     pub checkpoint: PathBuf,
     /// Receives lines of progress.
     pub report: fn(&str),
 }
 
 /// Copies tables, and returns the number of items that each had before any followed change.
+///
+/// It succeeds only if a comparison of all items finds no difference.
 pub async fn copy(
     source: &Location,
     target: &Location,
     mut options: Options,
 ) -> Result<BTreeMap<String, usize>> {
+    let started = Instant::now();
     options.tables.sort();
     options.tables.dedup();
     let following = match (options.follow, source, target) {
@@ -66,6 +71,8 @@ pub async fn copy(
         following,
         checkpoint: RefCell::new(Checkpoint::load(&options.checkpoint, task)?),
         changes: Cell::new(0),
+        compared: Cell::new(0),
+        last_write: Cell::new(started),
         options,
     };
 
@@ -80,13 +87,32 @@ pub async fn copy(
         Err(error) = job.save_and_report() => Err(error),
     };
     let path = &job.options.checkpoint;
-    result.and(job.save()).with_context(|| {
+    let saved = job.save();
+    let verified = result.and_then(|it| saved.map(|()| it)).with_context(|| {
         format!(
             "the copy is unfinished, and the same command resumes it from {}",
             path.display()
         )
     })?;
-    std::fs::remove_file(path)?;
+    // A copy that follows can still catch up, so it keeps its checkpoint after a difference.
+    if verified.different == 0 || following.is_none() {
+        std::fs::remove_file(path)?;
+    }
+    ensure!(
+        verified.different == 0,
+        "the comparison of {source} with {target} found {} different items, whose keys are listed above. {}",
+        verified.different,
+        job.advice()
+    );
+    let mut line = format!(
+        "finished after {} s: verified {} items",
+        started.elapsed().as_secs(),
+        verified.equal
+    );
+    if let Location::Endpoint(_) = target {
+        line += &format!("; clients can now use {target}");
+    }
+    (job.options.report)(&line);
     Ok(tables
         .iter()
         .map(|it| (it.name.clone(), job.progress(&it.name).items()))
@@ -105,6 +131,17 @@ struct Job<'a> {
     checkpoint: RefCell<Checkpoint>,
     /// How many changed items were copied again.
     changes: Cell<usize>,
+    /// How many of the source's items the comparison has read.
+    compared: Cell<usize>,
+    /// When a poll of the streams last found a write.
+    last_write: Cell<Instant>,
+}
+
+/// The numbers of items in all tables.
+#[derive(Default)]
+struct Verified {
+    equal: usize,
+    different: usize,
 }
 
 #[derive(Clone, Copy)]
@@ -124,15 +161,19 @@ impl Job<'_> {
                 (self.options.report)(&format!("{name}: resuming after {} items", saved.items()));
                 saved
             }
-            None => TableProgress {
-                is_new: self.target.check(table, self.options.overwrite).await?,
-                created_at: Json::Null,
-                parts: vec![
-                    Part::default();
-                    table.files.as_ref().map_or(self.options.parallel, Vec::len)
-                ],
-                stream: None,
-            },
+            None => {
+                let existing = self.target.check(table, self.options.overwrite).await?;
+                TableProgress {
+                    is_new: existing == Existing::Nothing,
+                    had_items: Some(existing == Existing::Items),
+                    created_at: Json::Null,
+                    parts: vec![
+                        Part::default();
+                        table.files.as_ref().map_or(self.options.parallel, Vec::len)
+                    ],
+                    stream: None,
+                }
+            }
         };
         let mut follower = None;
         if let Some(Following { source, .. }) = self.following {
@@ -150,8 +191,11 @@ impl Job<'_> {
         Ok(follower)
     }
 
-    async fn run(&self, tables: &[SourceTable], followers: &mut [Follower<'_>]) -> Result<()> {
-        let is_copied = Cell::new(false);
+    async fn run(
+        &self,
+        tables: &[SourceTable],
+        followers: &mut [Follower<'_>],
+    ) -> Result<Verified> {
         let copy_tables = async {
             for table in tables {
                 self.create(table)
@@ -163,19 +207,17 @@ impl Job<'_> {
                     .await
                     .with_context(|| cannot_copy(table))?;
             }
-            is_copied.set(true);
-            anyhow::Ok(())
-        };
-        let collect_changes = async {
-            while !is_copied.get() {
-                self.poll(followers).await?;
-            }
             Ok(())
         };
-        tokio::try_join!(copy_tables, collect_changes)?;
-        if let Some(following) = self.following {
-            self.follow(following, followers).await?;
+        self.while_polling(followers, copy_tables).await?;
+        if let Some(Following { idle, .. }) = self.following {
+            (self.options.report)(&format!(
+                "following {} until it has had no write for {idle:?}",
+                self.source
+            ));
+            self.last_write.set(Instant::now());
         }
+        self.follow(followers).await?;
         for table in tables {
             let progress = self.progress(&table.name).clone();
             if progress.is_new {
@@ -185,7 +227,74 @@ impl Job<'_> {
                     .with_context(|| cannot_copy(table))?;
             }
         }
+        (self.options.report)(&format!("comparing {} with {}", self.source, self.target));
+        let mut verified = Verified::default();
+        for table in tables {
+            self.verify(table, followers, &mut verified)
+                .await
+                .with_context(|| format!("cannot compare the table {}", table.name))?;
+        }
+        // A writer may have returned after the scans had passed its item.
+        self.follow(followers).await?;
+        Ok(verified)
+    }
+
+    async fn verify(
+        &self,
+        table: &SourceTable,
+        followers: &mut [Follower<'_>],
+        verified: &mut Verified,
+    ) -> Result<()> {
+        let Options {
+            parallel,
+            overwrite,
+            report,
+            ..
+        } = self.options;
+        let source = Side {
+            location: self.source,
+            table,
+        };
+        let target = Side {
+            location: self.target,
+            table: &self.target.written(&table.name).await?,
+        };
+        let keeps_items = self.progress(&table.name).had_items.unwrap_or(overwrite);
+        let comparison = Comparison::new(source, target, keeps_items, report)?;
+        // The folder for temporary files can be in memory, but that of the checkpoint is durable.
+        let mut folder = std::path::absolute(&self.options.checkpoint)?;
+        folder.pop();
+        let scan = comparison.scan(parallel, &folder, &self.compared);
+        let (equal, unequal) = self.while_polling(followers, scan).await?;
+        if !unequal.is_empty() {
+            self.follow(followers).await?;
+        }
+        let clients = self.following.map(|it| (it.source, it.target));
+        let tally = comparison.conclude(equal, unequal, clients).await?;
+        report(&format!("{}: {}", table.name, tally.summary()));
+        verified.equal += tally.equal;
+        verified.different += tally.different;
         Ok(())
+    }
+
+    /// What the user can do about differences. Their cause is unknown, unless a warning named it.
+    fn advice(&self) -> String {
+        let Self { source, target, .. } = self;
+        match (self.following, source, target) {
+            (Some(_), ..) => format!(
+                "Write those items again in {source}, stop all writers, and run the same command: it continues from {}",
+                self.options.checkpoint.display()
+            ),
+            (None, Location::Folder(_), _) => format!(
+                "All other items are copied. Correct the skipped ones, and make sure that nothing else writes to {target}"
+            ),
+            (None, _, Location::Folder(_)) => format!(
+                "The export can be imported, but a scan is not a snapshot: if {source} was written meanwhile, stop its writers and export again, or take a backup"
+            ),
+            (None, ..) => format!(
+                "If {source} was written meanwhile, delete the copied tables, and copy again with --follow or without writers"
+            ),
+        }
     }
 
     async fn create(&self, table: &SourceTable) -> Result<()> {
@@ -227,37 +336,67 @@ impl Job<'_> {
             .await
     }
 
-    async fn follow(
+    /// Collects the streams' changes during `work`, without applying them.
+    async fn while_polling<T>(
         &self,
-        Following { target, idle, .. }: Following<'_>,
         followers: &mut [Follower<'_>],
-    ) -> Result<()> {
-        (self.options.report)(&format!(
-            "following {} until it has had no write for {idle:?}",
-            self.source
-        ));
-        let mut last_write = Instant::now();
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
+        let is_done = Cell::new(false);
+        let work = async { work.await.inspect(|_| is_done.set(true)) };
+        let collect_changes = async {
+            while !is_done.get() && !followers.is_empty() {
+                self.poll(followers, false).await?;
+            }
+            Ok(())
+        };
+        Ok(tokio::try_join!(work, collect_changes)?.0)
+    }
+
+    /// Copies changes until the source is idle. Without `--follow`, it does nothing.
+    async fn follow(&self, followers: &mut [Follower<'_>]) -> Result<()> {
+        let Some(Following { target, idle, .. }) = self.following else {
+            return Ok(());
+        };
+        let mut reported_gap = None;
         loop {
-            let is_idle = last_write.elapsed() >= idle;
-            let activity = self.poll(followers).await?;
+            let is_idle = self.last_write.get().elapsed() >= idle;
+            let activity = self.poll(followers, is_idle).await?;
             for follower in &mut *followers {
                 let changes = follower.apply(target, self.options.parallel).await?;
                 self.changes.set(self.changes.get() + changes);
                 self.progress(follower.table).stream = Some(follower.progress.clone());
             }
             match activity {
-                Activity::Writes => last_write = Instant::now(),
+                // The time that applying them took does not count as idle.
+                Activity::Writes => self.last_write.set(Instant::now()),
                 Activity::None if is_idle => return Ok(()),
+                Activity::Background if is_idle => {
+                    let gap = followers.iter().find_map(|it| {
+                        let gap = it.gap()?;
+                        Some(format!(
+                            "{}: waiting until its stream lists {gap}",
+                            it.table
+                        ))
+                    });
+                    if let Some(line) = gap.as_ref().filter(|_| gap != reported_gap) {
+                        (self.options.report)(line);
+                    }
+                    reported_gap = gap;
+                }
                 _ => {}
             }
         }
     }
 
-    async fn poll(&self, followers: &mut [Follower<'_>]) -> Result<Activity> {
+    async fn poll(&self, followers: &mut [Follower<'_>], may_be_last: bool) -> Result<Activity> {
         tokio::time::sleep(POLL_INTERVAL).await;
         let mut activity = Activity::None;
         for follower in followers {
-            activity = activity.max(follower.poll(self.options.parallel).await?);
+            activity = activity.max(follower.poll(self.options.parallel, may_be_last).await?);
+        }
+        if activity == Activity::Writes {
+            self.last_write.set(Instant::now());
         }
         Ok(activity)
     }
@@ -287,6 +426,8 @@ impl Job<'_> {
             self.following
                 .map(|_| format!(", {} changes", self.changes.get())),
         );
+        let compared = self.compared.get();
+        line.extend((compared > 0).then(|| format!("; compared {compared} items")));
         line
     }
 

@@ -51,7 +51,27 @@ impl Definition {
             .filter(|_| self.table["StreamSpecification"]["StreamEnabled"] == true)
     }
 
-    fn ttl_attribute(&self) -> Option<&str> {
+    /// The names of the primary key's attributes.
+    pub fn key_attributes(&self) -> Vec<String> {
+        let schema = self.table["KeySchema"].as_array().into_iter().flatten();
+        schema
+            .filter_map(|it| Some(it["AttributeName"].as_str()?.to_owned()))
+            .collect()
+    }
+
+    /// Whether the primary keys have the same attributes, with the same types.
+    pub fn has_same_key(&self, other: &Self) -> bool {
+        let has_same_type = |name: &String| self.attribute_type(name) == other.attribute_type(name);
+        self.table["KeySchema"] == other.table["KeySchema"]
+            && self.key_attributes().iter().all(has_same_type)
+    }
+
+    fn attribute_type(&self, name: &str) -> Option<&Json> {
+        let mut attributes = self.table["AttributeDefinitions"].as_array()?.iter();
+        Some(&attributes.find(|it| it["AttributeName"] == name)?["AttributeType"])
+    }
+
+    pub fn ttl_attribute(&self) -> Option<&str> {
         let is_enabled = matches!(
             self.ttl["TimeToLiveStatus"].as_str(),
             Some("ENABLED" | "ENABLING")

@@ -2,9 +2,12 @@
 //!
 //! The items are read from the table, not from the records. So every view type works, and the order
 //! of records and shards does not matter.
+//!
+//! No listing of the shards is known to be complete: AWS lists a new shard some time after its
+//! parent has closed. So listings are repeated, and each only adds to what is known.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::{StreamExt, TryStreamExt, stream};
@@ -17,6 +20,7 @@ use crate::items::{self, MAX_BATCH_ITEMS};
 
 /// The rate at which Lambda polls a shard.
 pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
+const LIST_INTERVAL: Duration = Duration::from_secs(5);
 /// An hour less than a stream's retention.
 const MAX_PAUSE_SECONDS: i64 = 23 * 3600;
 
@@ -27,7 +31,11 @@ pub struct Follower<'a> {
     pub progress: StreamProgress,
     /// The unfinished shards. The iterator is null until it is needed.
     iterators: BTreeMap<String, Json>,
+    /// The shards that a listing or their last page has shown to be closed.
     closed_shards: BTreeSet<String>,
+    /// The shards that a listed one names as its parent.
+    parents: BTreeSet<String>,
+    listed_at: Instant,
     /// The keys as JSON text.
     changed: BTreeSet<String>,
 }
@@ -36,7 +44,7 @@ pub struct Follower<'a> {
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Activity {
     None,
-    /// Only TTL deletions or closed shards, which writes may still follow.
+    /// Only TTL deletions or a change of shards, which writes may still follow.
     Background,
     Writes,
 }
@@ -66,11 +74,14 @@ impl<'a> Follower<'a> {
             progress,
             iterators: BTreeMap::new(),
             closed_shards: BTreeSet::new(),
+            parents: BTreeSet::new(),
+            listed_at: Instant::now(),
             changed: BTreeSet::new(),
         };
         follower.discover_shards().await?;
         if is_new {
-            follower.progress.finished_shards = std::mem::take(&mut follower.closed_shards);
+            // Their records are older than the scan.
+            follower.progress.finished_shards = follower.closed_shards.clone();
             for shard in std::mem::take(&mut follower.iterators).into_keys() {
                 if !follower.progress.finished_shards.contains(&shard) {
                     let iterator = follower.iterator(&shard, "LATEST").await?;
@@ -81,8 +92,15 @@ impl<'a> Follower<'a> {
         Ok(follower)
     }
 
-    /// Reads one page of each shard.
-    pub async fn poll(&mut self, parallel: usize) -> Result<Activity> {
+    /// Reads one page of each shard. A poll that may be the last one lists the shards first.
+    pub async fn poll(&mut self, parallel: usize, may_be_last: bool) -> Result<Activity> {
+        if may_be_last || self.gap().is_some() || self.listed_at.elapsed() >= LIST_INTERVAL {
+            self.discover_shards().await?;
+        }
+        let is_changing = self
+            .iterators
+            .iter()
+            .any(|(shard, iterator)| iterator.is_null() || self.closed_shards.contains(shard));
         let reads =
             stream::iter(&self.iterators).map(|(shard, iterator)| self.read(shard, iterator));
         let pages: Vec<_> = reads.buffered(parallel).try_collect().await?;
@@ -105,16 +123,25 @@ impl<'a> Follower<'a> {
                     self.progress.positions.remove(&shard);
                     self.progress.finished_shards.insert(shard.clone());
                     self.closed_shards.insert(shard);
+                    // It may have a child that the last listing lacked.
+                    activity = activity.max(Activity::Background);
                 }
                 next => drop(self.iterators.insert(shard, next)),
             }
         }
         self.progress.read_at = Timestamp::now().as_second();
-        if !self.closed_shards.is_empty() {
+        if is_changing || self.gap().is_some() {
             activity = activity.max(Activity::Background);
-            self.discover_shards().await?;
         }
         Ok(activity)
+    }
+
+    /// Describes a shard that must exist, but has not been listed. Writes may be going to it.
+    pub fn gap(&self) -> Option<String> {
+        match self.closed_shards.difference(&self.parents).next() {
+            Some(shard) => Some(format!("the successor of the closed shard {shard}")),
+            None => self.iterators.is_empty().then(|| "an open shard".into()),
+        }
     }
 
     /// Copies the changed items, and returns their number.
@@ -129,7 +156,7 @@ impl<'a> Follower<'a> {
         Ok(keys.len())
     }
 
-    /// Adds the new shards. A finished one counts as closed until a child of it is listed.
+    /// Adds the shards of a new listing.
     async fn discover_shards(&mut self) -> Result<()> {
         let mut after = Json::Null;
         loop {
@@ -149,23 +176,20 @@ impl<'a> Follower<'a> {
                 ),
             }
             for shard in take_list(&mut stream["Shards"]) {
-                let finished = &self.progress.finished_shards;
-                if let Some(parent) = shard["ParentShardId"]
-                    .as_str()
-                    .filter(|it| finished.contains(*it))
-                {
-                    self.closed_shards.remove(parent);
-                }
                 let id = shard["ShardId"].as_str().context("a shard has no ID")?;
-                if !finished.contains(id) {
+                self.parents
+                    .extend(shard["ParentShardId"].as_str().map(str::to_owned));
+                let is_finished = self.progress.finished_shards.contains(id);
+                if is_finished || shard["SequenceNumberRange"]["EndingSequenceNumber"].is_string() {
+                    self.closed_shards.insert(id.into());
+                }
+                if !is_finished {
                     self.iterators.entry(id.into()).or_default();
-                    if shard["SequenceNumberRange"]["EndingSequenceNumber"].is_string() {
-                        self.closed_shards.insert(id.into());
-                    }
                 }
             }
             after = stream["LastEvaluatedShardId"].take();
             if after.is_null() {
+                self.listed_at = Instant::now();
                 return Ok(());
             }
         }

@@ -3,7 +3,9 @@
 use anyhow::{Result, bail};
 use serde_json::{Value as Json, json};
 
-use crate::client::{Client, back_off, take_list};
+use crate::client::{Client, back_off, item_refusal, take_list};
+use crate::definition::Definition;
+use crate::fingerprint::key_of;
 
 pub const MAX_BATCH_ITEMS: usize = 25;
 /// As JSON, 25 items can exceed the limit on a request.
@@ -51,7 +53,8 @@ pub fn put_request(item: Json) -> Json {
     Json::from_iter([("PutRequest", Json::from_iter([("Item", item)]))])
 }
 
-/// Sends put and delete requests for distinct items.
+/// Sends put and delete requests for distinct items. It warns of each one that the endpoint refuses,
+/// and continues: the final comparison fails the copy.
 pub async fn write(client: &Client, table: &str, requests: Vec<Json>) -> Result<()> {
     let mut requests = requests.into_iter().peekable();
     while requests.peek().is_some() {
@@ -63,15 +66,67 @@ pub async fn write(client: &Client, table: &str, requests: Vec<Json>) -> Result<
             bytes += request.to_string().len();
             batch.push(request);
         }
-        write_batch(client, table, batch).await?;
+        if write_batch(client, table, &batch).await?.is_some() {
+            write_singly(client, table, batch).await?;
+        }
     }
     Ok(())
 }
 
-async fn write_batch(client: &Client, table: &str, mut batch: Vec<Json>) -> Result<()> {
+/// A refusal applies to a whole batch, and names no item.
+async fn write_singly(client: &Client, table: &str, batch: Vec<Json>) -> Result<()> {
+    let key_attributes = Definition::get(client, table).await?.key_attributes();
+    for request in batch {
+        if let Some(reason) = write_batch(client, table, std::slice::from_ref(&request)).await? {
+            let item = request.pointer("/PutRequest/Item");
+            let key = key_of(
+                item.unwrap_or(&request["DeleteRequest"]["Key"]),
+                &key_attributes,
+            );
+            (client.warn)(&format!("{table}: skipped {key}: {reason}"));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the reason if the endpoint refuses the batch because of an item.
+async fn write_batch(client: &Client, table: &str, batch: &[Json]) -> Result<Option<String>> {
+    let mut reason = None;
+    // A table can have items that are older than an index, and violate its key. Only a KvStore
+    // can be asked to store those, so other endpoints see the parameter only after a refusal.
+    for allows_violations in [false, true] {
+        let Err(error) = send_batch(client, table, batch.to_vec(), allows_violations).await else {
+            return Ok(None);
+        };
+        let Some(refusal) = item_refusal(&error) else {
+            return Err(error);
+        };
+        reason.get_or_insert_with(|| refusal.to_owned());
+    }
+    Ok(reason)
+}
+
+async fn send_batch(
+    client: &Client,
+    table: &str,
+    mut batch: Vec<Json>,
+    allows_violations: bool,
+) -> Result<()> {
     for attempt in 0..MAX_BATCH_ATTEMPTS {
-        let request = json!({ "RequestItems": { table: batch } });
+        let request = json!({
+            "RequestItems": { table: batch },
+            "QuorateAllowIndexKeyViolations": allows_violations.then_some(true),
+        });
         let mut response = client.call("BatchWriteItem", request).await?;
+        for violation in take_list(&mut response["QuorateIndexKeyViolations"]) {
+            (client.warn)(&format!(
+                "{table}: {} is copied, but left out of an index: {}",
+                violation["Key"],
+                violation["Message"]
+                    .as_str()
+                    .unwrap_or("its key is invalid")
+            ));
+        }
         batch = take_list(&mut response["UnprocessedItems"][table]);
         if batch.is_empty() {
             return Ok(());
@@ -106,7 +161,8 @@ pub async fn synchronize(
     write(target, table, items.into_iter().map(put_request).collect()).await
 }
 
-async fn get_batch(client: &Client, table: &str, mut keys: Vec<Json>) -> Result<Vec<Json>> {
+/// The items with these keys that exist, in any order.
+pub async fn get_batch(client: &Client, table: &str, mut keys: Vec<Json>) -> Result<Vec<Json>> {
     let mut items = Vec::new();
     for attempt in 0..MAX_BATCH_ATTEMPTS {
         let request =

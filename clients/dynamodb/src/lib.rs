@@ -8,10 +8,15 @@ mod client;
 mod copy;
 mod definition;
 mod export_files;
+mod fingerprint;
 mod follower;
 mod items;
+mod join;
 mod location;
+#[cfg(test)]
+mod tests;
 mod transport;
+mod verify;
 
 pub use client::{Client, Credentials};
 pub use copy::{Options, copy};

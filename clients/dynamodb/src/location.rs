@@ -147,10 +147,18 @@ impl Location {
     }
 }
 
+/// What a target has of a table before the copy.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Existing {
+    Nothing,
+    EmptyTable,
+    Items,
+}
+
 /// A location as the target.
 impl Location {
-    /// Checks that a copy of the table may begin, and returns whether it must create the table.
-    pub(crate) async fn check(&self, table: &SourceTable, overwrite: bool) -> Result<bool> {
+    /// Checks that a copy of the table may begin, and returns what the target has.
+    pub(crate) async fn check(&self, table: &SourceTable, overwrite: bool) -> Result<Existing> {
         let client = match self {
             Self::Endpoint(client) => client,
             Self::Folder(folder) => {
@@ -160,25 +168,28 @@ impl Location {
                     "{} already exists: delete it, or use another folder",
                     path.display()
                 );
-                return Ok(true);
+                return Ok(Existing::Nothing);
             }
         };
         let Some(existing) = Definition::find(client, &table.name).await? else {
-            return table.definition().map(|_| true);
+            return table.definition().map(|_| Existing::Nothing);
         };
         // With another key, different items could silently replace each other.
         ensure!(
             table
                 .definition
                 .as_ref()
-                .is_none_or(|it| it.table["KeySchema"] == existing.table["KeySchema"]),
+                .is_none_or(|it| it.has_same_key(&existing)),
             "it has another key schema at {self}"
         );
+        if items::is_empty(client, &table.name).await? {
+            return Ok(Existing::EmptyTable);
+        }
         ensure!(
-            overwrite || items::is_empty(client, &table.name).await?,
+            overwrite,
             "it already has items at {self}: pass --overwrite to replace those with the same keys"
         );
-        Ok(false)
+        Ok(Existing::Items)
     }
 
     /// Creates the table unless it exists, and returns its creation time.
@@ -222,6 +233,17 @@ impl Location {
             }
         }
         Ok(())
+    }
+
+    /// A finished table, to be read back as an import would read it.
+    pub(crate) async fn written(&self, name: &str) -> Result<SourceTable> {
+        let names = [name.to_owned()];
+        let mut tables = match self {
+            Self::Endpoint(_) => self.tables(&names).await?,
+            // The folder may hold other exports, which are no concern of this copy.
+            Self::Folder(folder) => Self::Folder(folder.join(name)).tables(&[]).await?,
+        };
+        Ok(tables.pop().expect("an empty list is an error"))
     }
 
     /// Completes a table that the copy has created.

@@ -1,5 +1,6 @@
 """Scenarios with streams on the KvStore `demo`: a consumer, and `quorate kv import` and `export`."""
 
+import gzip
 import json
 import os
 import random
@@ -15,8 +16,10 @@ from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from botocore.exceptions import ClientError
 
 STREAM = {"StreamEnabled": True, "StreamViewType": "NEW_AND_OLD_IMAGES"}
+KV = ["quorate", "kv", "--of", "demo"]
 
 
 def resource(name):
@@ -80,6 +83,12 @@ def running(command, **options):
             yield process
         finally:
             process.kill()
+
+
+def run(*arguments, fails_with=None):
+    ended = subprocess.run([*KV, *arguments], capture_output=True, text=True)
+    assert (ended.returncode != 0 and fails_with in ended.stderr) if fails_with else ended.returncode == 0, ended
+    return ended.stderr
 
 
 def consume(libraries, *members):
@@ -163,11 +172,6 @@ def consume(libraries, *members):
 def copy(other_url):
     """Imports under writes and a kill, and then takes the table through a folder and back out."""
     other, demo = connect(other_url), connect(endpoints("demo")["dynamodb"][0])
-    kv = ["quorate", "kv", "--of", "demo"]
-
-    def run(*arguments, fails_with=None):
-        ended = subprocess.run([*kv, *arguments], capture_output=True, text=True)
-        assert (ended.returncode != 0 and fails_with in ended.stderr) if fails_with else ended.returncode == 0, ended
 
     def item(key):
         nested = {"L": [{"NULL": True}, {"M": {"é\n": {"SS": ["a"]}}}]}
@@ -191,7 +195,7 @@ def copy(other_url):
     with repeating(write, 1):
         # The first run dies as soon as it has saved some items, and the second while it follows.
         for sign in ("copied ", "following "):
-            with running([*kv, *follow, "--idle", "600"], stderr=subprocess.PIPE) as process:
+            with running([*KV, *follow, "--idle", "600"], stderr=subprocess.PIPE) as process:
                 assert any(line.startswith(sign) and not line.startswith("copied 0") for line in process.stderr)
     write()
     run("import", "--from", other_url, fails_with="belongs to the unfinished copy")
@@ -208,6 +212,41 @@ def copy(other_url):
         run(*arguments)
         check(client)
     assert not list(Path().glob("*.checkpoint"))
+
+
+def violations():
+    """An item that violates an index key stays in its table and out of the index, through an export and back."""
+    demo = connect(endpoints("demo")["dynamodb"][0])
+    items = {key: numbers(id=key) | {"email": {"NULL": True} if key == 7 else {"S": f"{key}@example"}} for key in range(200)}
+    oversized = numbers(id=200) | {"filler": {"S": "x" * 500_000}}
+    expired = numbers(id=201, expires=int(time.time()) - 1)
+
+    # AWS exports no definition, so the table exists first.
+    lines = [json.dumps({"Item": item}) for item in [oversized, expired, *items.values()]]
+    Path("aws/data").mkdir(parents=True)
+    Path("aws/data/all.json.gz").write_bytes(gzip.compress("\n".join(lines).encode()))
+    Path("aws/manifest-files.json").write_text(json.dumps({"dataFileS3Key": "all.json.gz", "itemCount": len(lines)}))
+    summary = {"tableArn": "arn:aws:dynamodb:::table/orders", "itemCount": len(lines), "outputFormat": "DYNAMODB_JSON"}
+    Path("aws/manifest-summary.json").write_text(json.dumps(summary))
+    index = {"IndexName": "by-email", "KeySchema": [{"AttributeName": "email", "KeyType": "HASH"}], "Projection": {"ProjectionType": "ALL"}}
+    create(demo, GlobalSecondaryIndexes=[index], AttributeDefinitions=[{"AttributeName": "email", "AttributeType": "S"}])
+
+    printed = run("import", "--from", "aws", fails_with="found 1 different items")
+    assert 'skipped {"id":{"N":"200"}}: Item size' in printed, printed
+    wait("the item expires", lambda: scan(demo) == items)
+    assert len(scan(demo, IndexName="by-email")) == 199
+    try:
+        demo.put_item(TableName="orders", Item=items[7])
+        raise AssertionError("an ordinary write was accepted")
+    except ClientError as error:
+        assert "Type mismatch for Index Key email" in str(error)
+
+    assert "verified 200 items" in run("export", "--to", "tables")
+    demo.delete_table(TableName="orders")
+    printed = run("import", "--from", "tables")
+    assert '{"id":{"N":"7"}} is copied, but left out of an index' in printed and "verified 200 items" in printed, printed
+    assert scan(demo) == items
+    assert len(scan(demo, IndexName="by-email")) == 199
 
 
 globals()[sys.argv[1]](*sys.argv[2:])

@@ -26,6 +26,13 @@ fn scenario(host: &LocalHost, clients: &Clients, arguments: &str) -> Result<()> 
 }
 
 #[test]
+fn an_export_with_an_invalid_index_key_is_imported_and_a_skipped_item_fails() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let (host, clients) = start_with_auth(json!({ "replicas": 1, "replicationFactor": 1 }))?;
+    scenario(&host, &clients, "violations")
+}
+
+#[test]
 #[ignore = "installs the library, and needs root: make soak PART=clients/dynamodb"]
 fn the_kinesis_client_library_follows_splits_a_killed_leader_and_merges() -> Result<()> {
     let adapter = "dynamodb-streams-kinesis-adapter";
