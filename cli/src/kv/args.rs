@@ -86,7 +86,8 @@ pub(super) enum KvCommand {
     /// A KvStore reads any DynamoDB endpoint, or a folder in DynamoDB's JSON export format. Requests
     /// are signed with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_SESSION_TOKEN and AWS_REGION.
     ///
-    /// An interrupted import can be run again.
+    /// The import ends by comparing all keys, and fails if any differ. An interrupted import can be
+    /// run again.
     #[command(
         after_help = "Examples:\n  quorate kv import --from http://127.0.0.1:2379\n  quorate kv import --from http://127.0.0.1:8000 --table orders --follow"
     )]
@@ -94,7 +95,8 @@ pub(super) enum KvCommand {
     /// Copies a KvStore's DynamoDB tables to another DynamoDB endpoint, or to a folder.
     ///
     /// A folder gets DynamoDB's JSON export format. Requests to an endpoint are signed as for
-    /// `import`. An interrupted export resumes when it is run again.
+    /// `import`. The export ends by comparing all items, and fails if any differ. An interrupted
+    /// export resumes when it is run again.
     #[command(after_help = "Example:\n  quorate kv export --to ./tables")]
     Export(ExportArgs),
 }

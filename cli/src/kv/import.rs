@@ -1,23 +1,25 @@
-//! `quorate kv import`: copies etcd's keys at one revision, replays the later revisions, and copies
-//! the leases once the revision stops changing.
+//! `quorate kv import`: copies etcd's keys at one revision, replays the later revisions, and
+//! compares all keys and copies the leases once the revision stops changing.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use bytes::Bytes;
+use futures::{Stream, stream};
 use prost::Message;
 use quorate_etcd_proto::watch_request::RequestUnion;
 use quorate_etcd_proto::{
-    Empty, Event, ImportRequest, ImportedLease, LeaseLeasesResponse, LeaseTimeToLiveRequest,
-    LeaseTimeToLiveResponse, RangeRequest, RangeResponse, WatchCreateRequest, WatchRequest,
-    WatchResponse,
+    Empty, Event, ImportRequest, ImportedLease, KeyValue, LeaseLeasesResponse,
+    LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse,
+    WatchCreateRequest, WatchRequest, WatchResponse,
 };
 use quorate_net_client::http::{Endpoints, request};
 
 use super::args::ImportArgs;
 use super::etcd_source::{EtcdSource, Refused, Responses};
 use super::output::{emit, progress};
+use super::verify;
 
 /// As both ends of a range, it selects all keys.
 const ALL_KEYS: Bytes = Bytes::from_static(b"\0");
@@ -27,11 +29,14 @@ const MIN_PAGE_KEYS: usize = 16;
 const MAX_PAGE_KEYS: usize = 10_000;
 const MAX_STEP_BYTES: usize = 1 << 20;
 const MAX_STEP_LEASES: usize = 10_000;
+/// If more keys change after a comparison, all keys are compared again.
+const MAX_UNVERIFIED_KEYS: usize = 1000;
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// The time that a lease's holder gets to reconnect, unless the lease's TTL is shorter.
 const RECONNECT_SECONDS: i64 = 60;
 
 pub(super) async fn import(target: &Endpoints, args: &ImportArgs) -> Result<()> {
+    let started = Instant::now();
     let mut source = EtcdSource::new(args)?;
     let mut import = Import {
         revision: current_revision(&mut source).await?,
@@ -40,9 +45,10 @@ pub(super) async fn import(target: &Endpoints, args: &ImportArgs) -> Result<()> 
         id: fastrand::u64(1..),
         sequence: 0,
         lease_ids: HashSet::new(),
+        unverified: Unverified::All,
     };
     import.send(ImportRequest::default()).await?;
-    import
+    let (keys, leases) = import
         .run(Duration::from_secs(args.copy.idle))
         .await
         .context(
@@ -60,6 +66,10 @@ pub(super) async fn import(target: &Endpoints, args: &ImportArgs) -> Result<()> 
     if args.from_user.is_some() {
         crate::warn("users and roles are not copied: create them again with etcdctl");
     }
+    progress(&format!(
+        "finished after {} s: verified {keys} keys, with {leases} leases; clients can now use the new cluster",
+        started.elapsed().as_secs()
+    ));
     emit(format!("{revision}\n"))
 }
 
@@ -72,16 +82,35 @@ struct Import<'a> {
     revision: i64,
     /// The leases that the target has.
     lease_ids: HashSet<i64>,
+    unverified: Unverified,
+}
+
+/// The keys that have been sent, but not compared since.
+enum Unverified {
+    All,
+    Keys(BTreeSet<Bytes>),
+}
+
+impl Unverified {
+    fn add(&mut self, key: &[u8]) {
+        match self {
+            Self::Keys(keys) if keys.len() < MAX_UNVERIFIED_KEYS => {
+                keys.insert(Bytes::copy_from_slice(key));
+            }
+            _ => *self = Self::All,
+        }
+    }
 }
 
 impl Import<'_> {
-    async fn run(&mut self, idle: Duration) -> Result<()> {
+    /// Returns the numbers of keys and of leases.
+    async fn run(&mut self, idle: Duration) -> Result<(usize, usize)> {
         let keys = self.copy_keys().await?;
         progress(&format!(
             "copied {keys} keys at revision {}; following etcd until it has had no write for {idle:?}",
             self.revision
         ));
-        let leases = self.follow(idle).await?;
+        let (keys, leases) = self.follow(idle).await?;
         for leases in leases.chunks(MAX_STEP_LEASES) {
             self.send(ImportRequest {
                 leases: leases.to_vec(),
@@ -94,50 +123,39 @@ impl Import<'_> {
             ..ImportRequest::default()
         })
         .await?;
-        progress(&format!(
-            "finished with {} leases; clients can now use the new cluster",
-            leases.len()
-        ));
-        Ok(())
+        Ok((keys, leases.len()))
     }
 
     /// Returns the number of keys.
     async fn copy_keys(&mut self) -> Result<usize> {
-        let (mut key, mut limit, mut copied) = (ALL_KEYS, MIN_PAGE_KEYS, 0);
-        loop {
-            let request = RangeRequest {
-                key,
-                range_end: ALL_KEYS,
-                limit: limit.try_into()?,
-                revision: self.revision,
-                ..RangeRequest::default()
-            };
-            let page: RangeResponse = self.source.call("KV/Range", &request).await?;
-            let Some(last) = page.kvs.last() else {
-                return Ok(copied);
-            };
-            key = [&last.key[..], b"\0"].concat().into();
-            limit = (limit * PAGE_BYTES / page.encoded_len())
-                .clamp(MIN_PAGE_KEYS, MAX_PAGE_KEYS.min(2 * limit));
-            copied += page.kvs.len();
-            let puts = page.kvs.into_iter().map(|kv| Event {
+        let mut cursor = Cursor::new(self.revision);
+        let mut copied = 0;
+        while let Some(page) = cursor.next_page(&mut self.source).await? {
+            copied += page.len();
+            let puts = page.into_iter().map(|kv| Event {
                 kv: Some(kv),
                 ..Event::default()
             });
             self.send_events(puts.collect()).await?;
         }
+        Ok(copied)
     }
 
-    /// Replays changes until there is none for `idle`, and returns the leases at that time.
-    async fn follow(&mut self, idle: Duration) -> Result<Vec<ImportedLease>> {
+    /// Replays changes until there is none for `idle`, and all keys have been compared. Returns
+    /// the number of keys in the last full comparison, and the leases.
+    ///
+    /// The comparison precedes the last step, because until then the target has no writers and no
+    /// lease expires in it.
+    async fn follow(&mut self, idle: Duration) -> Result<(usize, Vec<ImportedLease>)> {
         let mut changed = Instant::now();
+        let mut verified = 0;
         loop {
-            // Read before the revision, which then proves that no key has a newer lease.
-            let leases = if changed.elapsed() >= idle {
-                Some(self.read_leases().await?)
-            } else {
-                None
-            };
+            let mut leases = None;
+            if changed.elapsed() >= idle {
+                verified = self.verify().await?.unwrap_or(verified);
+                // Read before the revision, which then proves that no key has a newer lease.
+                leases = Some(self.read_leases().await?);
+            }
             let latest = current_revision(&mut self.source).await?;
             ensure!(
                 latest >= self.revision,
@@ -148,10 +166,47 @@ impl Import<'_> {
                 self.replay_to(latest).await?;
                 changed = Instant::now();
             } else if let Some(leases) = leases {
-                return Ok(leases);
+                return Ok((verified, leases));
             }
             tokio::time::sleep(POLL_INTERVAL).await;
         }
+    }
+
+    /// Compares the unverified keys, and returns their number if those were all keys.
+    async fn verify(&mut self) -> Result<Option<usize>> {
+        let revision = self.revision;
+        let mut verified = None;
+        let mut different = 0;
+        match std::mem::replace(&mut self.unverified, Unverified::Keys(BTreeSet::new())) {
+            Unverified::All => {
+                progress(&format!("comparing all keys at revision {revision}"));
+                let source = Cursor::new(revision).entries(&mut self.source);
+                let tally =
+                    verify::compare(source, verify::all_keys(self.target), progress).await?;
+                verified = Some(tally.equal);
+                different = tally.different;
+            }
+            // Leases keep expiring in etcd, so repeating a long comparison might never end.
+            Unverified::Keys(keys) => {
+                for key in keys {
+                    let copy = verify::get(self.target, &key).await?;
+                    let request = RangeRequest {
+                        key,
+                        revision,
+                        ..RangeRequest::default()
+                    };
+                    let original: RangeResponse = self.source.call("KV/Range", &request).await?;
+                    let source = stream::iter(original.kvs.into_iter().map(Ok));
+                    let target = stream::iter(copy.map(Ok));
+                    different += verify::compare(source, target, progress).await?.different;
+                }
+            }
+        }
+        ensure!(
+            different == 0,
+            "the comparison at revision {revision} found {different} different keys, which are listed above"
+        );
+        Ok(verified)
     }
 
     async fn replay_to(&mut self, latest: i64) -> Result<()> {
@@ -167,6 +222,7 @@ impl Import<'_> {
                             "etcd's watch skipped revision {next}"
                         );
                         self.revision = kv.mod_revision;
+                        self.unverified.add(&kv.key);
                     }
                     self.send_events(events).await?;
                 }
@@ -268,6 +324,49 @@ impl Import<'_> {
         self.target.send(request, true, None).await?;
         self.sequence += 1;
         Ok(())
+    }
+}
+
+/// Reads all of etcd's keys at one revision, in order.
+struct Cursor {
+    revision: i64,
+    key: Bytes,
+    limit: usize,
+}
+
+impl Cursor {
+    fn new(revision: i64) -> Self {
+        Self {
+            revision,
+            key: ALL_KEYS,
+            limit: MIN_PAGE_KEYS,
+        }
+    }
+
+    async fn next_page(&mut self, source: &mut EtcdSource) -> Result<Option<Vec<KeyValue>>> {
+        let request = RangeRequest {
+            key: self.key.clone(),
+            range_end: ALL_KEYS,
+            limit: self.limit.try_into()?,
+            revision: self.revision,
+            ..RangeRequest::default()
+        };
+        let page: RangeResponse = source.call("KV/Range", &request).await?;
+        let Some(last) = page.kvs.last() else {
+            return Ok(None);
+        };
+        self.key = [&last.key[..], b"\0"].concat().into();
+        self.limit = (self.limit * PAGE_BYTES / page.encoded_len())
+            .clamp(MIN_PAGE_KEYS, MAX_PAGE_KEYS.min(2 * self.limit));
+        Ok(Some(page.kvs))
+    }
+
+    fn entries(self, source: &mut EtcdSource) -> impl Stream<Item = Result<KeyValue>> {
+        let pages = stream::try_unfold((self, source), |(mut cursor, source)| async move {
+            let page = cursor.next_page(source).await?;
+            Ok(page.map(|page| (page, (cursor, source))))
+        });
+        verify::entries(pages)
     }
 }
 

@@ -9,6 +9,7 @@ mod output;
 mod password;
 mod raft_cluster;
 mod read;
+mod verify;
 
 use anyhow::Result;
 use quorate_kind_clients::discovery;

@@ -76,7 +76,9 @@ fn keys_and_ttls_are_imported_through_connect() -> Result<()> {
     let import = format!(
         "quorate connect raftcluster/source -- sh -c 'quorate kv --at {url} import --idle 0 --from $ETCDCTL_ENDPOINTS'"
     );
-    ensure!(host.sh(&import)? == revision);
+    let log = host.folder.path().join("import.log");
+    ensure!(host.sh(&format!("{import} 2>'{}'", log.display()))? == revision);
+    ensure!(std::fs::read_to_string(log)?.contains("verified 2 keys"));
     ensure!(
         host.sh(&format!("quorate kv --at {url} list"))?
             == host.sh("quorate kv --of source list")?
