@@ -204,7 +204,8 @@ impl Import<'_> {
         }
         ensure!(
             different == 0,
-            "the comparison at revision {revision} found {different} different keys, which are listed above"
+            "at revision {revision}, the target differs from the source in {different} {}, named above",
+            if different == 1 { "key" } else { "keys" }
         );
         Ok(verified)
     }

@@ -100,8 +100,13 @@ pub async fn copy(
     }
     ensure!(
         verified.different == 0,
-        "the comparison of {source} with {target} found {} different items, whose keys are listed above. {}",
+        "the target differs from the source in {} {}, named above. {}",
         verified.different,
+        if verified.different == 1 {
+            "item"
+        } else {
+            "items"
+        },
         job.advice()
     );
     let mut line = format!(
@@ -261,7 +266,7 @@ impl Job<'_> {
         };
         let keeps_items = self.progress(&table.name).had_items.unwrap_or(overwrite);
         let comparison = Comparison::new(source, target, keeps_items, report)?;
-        // The folder for temporary files can be in memory, but that of the checkpoint is durable.
+        // Not in `TMPDIR`, which is often in memory.
         let mut folder = std::path::absolute(&self.options.checkpoint)?;
         folder.pop();
         let scan = comparison.scan(parallel, &folder, &self.compared);
@@ -292,7 +297,7 @@ impl Job<'_> {
                 "The export can be imported, but a scan is not a snapshot: if {source} was written meanwhile, stop its writers and export again, or take a backup"
             ),
             (None, ..) => format!(
-                "If {source} was written meanwhile, delete the copied tables, and copy again with --follow or without writers"
+                "A warning gives the reason for each skipped item. If {source} was written meanwhile, delete the copied tables, and copy again with --follow or without writers"
             ),
         }
     }

@@ -213,12 +213,8 @@ impl<'a> Comparison<'a> {
 
 impl Tally {
     pub fn summary(&self) -> String {
-        let mut line = format!("verified {} items", self.equal);
-        for (count, what) in [
-            (self.expired, "expired"),
-            (self.kept, "kept"),
-            (self.different, "different"),
-        ] {
+        let mut line = format!("{} items are equal, {} differ", self.equal, self.different);
+        for (count, what) in [(self.expired, "have expired"), (self.kept, "are kept")] {
             line.extend((count > 0).then(|| format!(", {count} {what}")));
         }
         line

@@ -43,7 +43,7 @@ fn assert_printed(part: &str) {
 #[track_caller]
 fn assert_differs(result: Result<()>, expected: &[(u64, &str)]) {
     let error = format!("{:#}", result.unwrap_err());
-    let count = format!("found {} different items", expected.len());
+    let count = format!("differs from the source in {} item", expected.len());
     assert!(error.contains(&count), "{error}");
     for (id, finding) in expected {
         assert_printed(&format!("orders: {} {finding}", key(*id)));
@@ -195,12 +195,12 @@ async fn writes_during_the_comparison_are_followed() {
         [3, 4, 20].into_iter().for_each(|id| table.update(id, 0));
         table.items.remove(&4);
     });
-    when("orders: verified", &fixture.source, |table| {
+    when("orders: 20 items are equal", &fixture.source, |table| {
         table.update(5, 0)
     });
     fixture.copy().await.unwrap();
     fixture.assert_equal();
-    assert_printed("orders: verified 20 items");
+    assert_printed("orders: 20 items are equal, 0 differ");
 }
 
 #[tokio::test]
@@ -270,7 +270,7 @@ async fn only_a_ttl_that_has_passed_explains_a_missing_item() {
         let result = fixture.copy().await;
         if has_ttl {
             assert_differs(result, &findings[2..]);
-            assert_printed("verified 16 items, 2 expired, 2 different");
+            assert_printed("16 items are equal, 2 differ, 2 have expired");
         } else {
             assert_differs(result, &findings);
         }
@@ -288,7 +288,7 @@ async fn overwriting_keeps_only_the_items_of_a_table_that_had_some() {
     assert_differs(fixture.copy().await, &[(30, "is in target")]);
     fixture.copy().await.unwrap();
     assert_printed(&format!("{} is only in target, and is kept", key(30)));
-    assert_printed("verified 20 items, 1 kept");
+    assert_printed("20 items are equal, 0 differ, 1 are kept");
 }
 
 #[tokio::test]
@@ -310,7 +310,7 @@ async fn an_item_that_violates_an_index_key_is_stored_or_else_named() {
         } else {
             assert_differs(result, &[(6, "is missing in target"), (8, "differs")]);
             assert_printed(&format!("skipped {}: Type mismatch", key(6)));
-            assert_printed("verified 18 items, 2 different");
+            assert_printed("18 items are equal, 2 differ");
         }
         LINES.take();
     }

@@ -231,7 +231,7 @@ def violations():
     index = {"IndexName": "by-email", "KeySchema": [{"AttributeName": "email", "KeyType": "HASH"}], "Projection": {"ProjectionType": "ALL"}}
     create(demo, GlobalSecondaryIndexes=[index], AttributeDefinitions=[{"AttributeName": "email", "AttributeType": "S"}])
 
-    printed = run("import", "--from", "aws", fails_with="found 1 different items")
+    printed = run("import", "--from", "aws", fails_with="differs from the source in 1 item,")
     assert 'skipped {"id":{"N":"200"}}: Item size' in printed, printed
     wait("the item expires", lambda: scan(demo) == items)
     assert len(scan(demo, IndexName="by-email")) == 199
