@@ -576,7 +576,7 @@ impl Keyspace {
         self.expiring[usize::from(database)]
     }
 
-    /// Whether any key has an expiry.
+    /// Whether any key awaits active expiry.
     pub fn expires_any(&self) -> bool {
         !self.wheel.is_empty()
     }

@@ -87,9 +87,7 @@ impl Keyspace {
             let entry = pages.entry(to);
             let key = index.hashing.key(entry.database(), entry.key());
             index.moved(&key, from, to);
-            if entry.expires().is_some() {
-                wheel.moved(pages, to);
-            }
+            wheel.moved(pages, to);
             match pages.entry(to).kind() {
                 Kind::Demoted => self.tier.entries.moved(pages, to),
                 _ => policy.moved(pages, from, to),

@@ -1,4 +1,6 @@
 //! A hierarchical timing wheel for the Cache's active key expiry. It finds the due entries without visiting the others.
+//!
+//! It ignores an entry whose expiry is thousands of years away, because that time takes the bits of the bucket number.
 
 use crate::Millis;
 use crate::memory::{EntryAddr, List, ListKind, Pages};
@@ -49,6 +51,9 @@ impl TimingWheel {
     }
 
     pub fn insert(&mut self, pages: &mut Pages, addr: EntryAddr, at: Millis, now: Millis) {
+        if !pages.entry(addr).has_bucket() {
+            return;
+        }
         if self.is_empty() {
             self.tick = self.tick.max(now >> TICK);
         }
@@ -59,6 +64,9 @@ impl TimingWheel {
     }
 
     pub fn remove(&mut self, pages: &mut Pages, addr: EntryAddr) {
+        if !pages.entry(addr).has_bucket() {
+            return;
+        }
         let bucket = usize::from(pages.bucket(addr));
         self.buckets[bucket].remove(pages, addr);
         self.lengths[bucket / BUCKETS] -= 1;
@@ -66,8 +74,10 @@ impl TimingWheel {
 
     /// Relinks an entry that was moved together with its links and bucket number.
     pub fn moved(&mut self, pages: &mut Pages, to: EntryAddr) {
-        let bucket = pages.bucket(to);
-        self.buckets[usize::from(bucket)].moved(pages, to);
+        if pages.entry(to).has_bucket() {
+            let bucket = pages.bucket(to);
+            self.buckets[usize::from(bucket)].moved(pages, to);
+        }
     }
 
     /// Removes an entry that has expired by `now`. Each visit uses one of `steps`. When they run out, more may be due.
@@ -158,6 +168,23 @@ mod tests {
             assert!(steps <= 1);
         }
         assert!(expired == [addr]);
+    }
+
+    #[test]
+    fn a_distant_expiry_is_exact_and_disturbs_no_bucket() {
+        let mut pages = Pages::new();
+        let mut wheel = TimingWheel::new();
+        let near = entry(&mut pages, 10_000);
+        wheel.insert(&mut pages, near, 10_000, 0);
+        for at in (40..=63).flat_map(|bits| [(1 << bits) - 1, 1 << (bits - 1)]) {
+            let addr = entry(&mut pages, at);
+            wheel.insert(&mut pages, addr, at, 0);
+            wheel.moved(&mut pages, addr);
+            assert_eq!(pages.entry(addr).expires(), Some(at));
+            wheel.remove(&mut pages, addr);
+        }
+        assert!(wheel.pop(&mut pages, 20_000, &mut 1000) == Some(near));
+        assert!(wheel.is_empty());
     }
 
     #[test]

@@ -10,11 +10,17 @@ const EVICTION_META: usize = 9;
 const KEY_LENGTH: usize = 10;
 const VALUE_LENGTH: usize = 12;
 const HEADER: usize = 16;
-/// 48 bits of expiry time and 16 bits of timing wheel bucket.
+/// A clear [`DISTANT`] bit, 47 bits of expiry time and 16 bits of timing wheel bucket.
 const EXPIRY: usize = 16;
 const WHEEL_NEXT: usize = 24;
 const WHEEL_PREVIOUS: usize = 28;
 const HEADER_WITH_EXPIRY: usize = 32;
+
+/// With this bit, the other 63 bits of the expiry field are the time. Such an entry is not in the timing wheel, so it needs no
+/// bucket.
+const DISTANT: u64 = 1 << 63;
+/// The first expiry time that leaves no room for a bucket, in the year 6429.
+const FIRST_DISTANT_EXPIRY: Millis = 1 << 47;
 
 /// With this bit, the value length field also holds the last access time. Values in shared pages are short enough for that.
 /// An entry with a dedicated page keeps the time in the page.
@@ -131,8 +137,6 @@ pub(crate) struct EntryLayout {
 impl EntryLayout {
     /// The maximum key length.
     pub const MAX_KEY_LEN: usize = u16::MAX as usize;
-    /// The latest representable expiry. Later ones are clamped to it.
-    const MAX_EXPIRY: Millis = (1 << 48) - 1;
 
     /// A collection's entry always has room for an expiry, so that setting one does not replace the entry.
     fn may_expire(&self) -> bool {
@@ -159,8 +163,7 @@ impl EntryLayout {
         chunk[KEY_LENGTH..][..2].copy_from_slice(&(self.key as u16).to_le_bytes());
         chunk[VALUE_LENGTH..][..4].copy_from_slice(&(self.value as u32).to_le_bytes());
         if self.may_expire() {
-            let word = self.expires.unwrap_or(0).min(Self::MAX_EXPIRY) << 16;
-            chunk[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
+            write_expiry(chunk, self.expires);
         }
         let (key_to, rest) = chunk[self.header()..].split_at_mut(self.key);
         key_to.copy_from_slice(key);
@@ -217,10 +220,18 @@ impl<'a> Entry<'a> {
 
     #[inline]
     pub fn expires(self) -> Option<Millis> {
-        match self.may_expire() {
-            true => Some(read_u64(self.0, EXPIRY) >> 16).filter(|at| *at != 0),
-            false => None,
+        if !self.may_expire() {
+            return None;
         }
+        match read_u64(self.0, EXPIRY) {
+            word @ DISTANT.. => Some(word - DISTANT),
+            word => Some(word >> 16).filter(|at| *at != 0),
+        }
+    }
+
+    /// Whether the entry has an expiry that is near enough for the timing wheel.
+    pub fn has_bucket(self) -> bool {
+        self.expires().is_some_and(|at| at < FIRST_DISTANT_EXPIRY)
     }
 
     /// Whether the entry's expiry has passed.
@@ -243,6 +254,15 @@ impl<'a> Entry<'a> {
             expires: self.expires(),
         }
     }
+}
+
+fn write_expiry(chunk: &mut [u8], at: Option<Millis>) {
+    let word = match at.unwrap_or(0) {
+        at @ ..FIRST_DISTANT_EXPIRY => at << 16,
+        // Redis's times end at `i64::MAX` too. Only the TTL of a `RESTORE` can add up to more.
+        at => DISTANT | at.min(DISTANT - 1),
+    };
+    chunk[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
 }
 
 fn read_u32(chunk: &[u8], at: usize) -> u32 {
@@ -351,8 +371,7 @@ impl Pages {
     pub fn set_expires(&mut self, addr: EntryAddr, at: Option<Millis>) -> bool {
         let has_room = self.entry(addr).may_expire();
         if has_room {
-            let word = at.map_or(0, |at| at.min(EntryLayout::MAX_EXPIRY) << 16);
-            self.chunk_mut(addr)[EXPIRY..][..8].copy_from_slice(&word.to_le_bytes());
+            write_expiry(self.chunk_mut(addr), at);
         }
         has_room || at.is_none()
     }
