@@ -9,6 +9,9 @@ pub enum RdbError {
     Truncated,
     #[error("invalid {0}")]
     Invalid(&'static str),
+    /// Its RDB part lacks the writes since the last rewrite.
+    #[error("it belongs to an append-only file (AOF)")]
+    AppendOnly,
     #[error("the checksum is wrong")]
     Checksum,
     #[error("a value needs too much memory")]

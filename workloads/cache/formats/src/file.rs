@@ -1,4 +1,7 @@
 //! RDB files: a header, records that each start with an opcode or a type byte, and a CRC-64.
+//!
+//! An append-only file (AOF) starts with an RDB, which lacks all later writes. Those follow it, or
+//! are in other files, so the reader refuses every part of an AOF that it can recognize.
 
 use std::io::{self, Read};
 
@@ -124,6 +127,10 @@ impl<R: Read> RdbReader<R> {
             checksum: Checksum::default(),
         };
         let header: [u8; HEADER.len()] = Input::new(&mut reader, 0).array()?;
+        // A command, a timestamp annotation, or a line of the manifest.
+        if matches!(header[0], b'*' | b'#') || header.starts_with(b"file ") {
+            return Err(RdbError::AppendOnly);
+        }
         let digits = header
             .strip_prefix(b"REDIS")
             .or(header.strip_prefix(b"VALKEY"));
@@ -153,7 +160,15 @@ impl<R: Read> RdbReader<R> {
                 IDLE => input.skip_lengths(1)?,
                 RESIZE_DB => input.skip_lengths(2)?,
                 SLOT_INFO => input.skip_lengths(3)?,
-                AUX => return Ok(Some(Record::Aux(input.string()?, input.string()?))),
+                AUX => {
+                    let name = input.string()?;
+                    let value = input.string()?;
+                    // Every RDB has one of these fields. Redis 7 renamed it.
+                    if matches!(&name[..], b"aof-base" | b"aof-preamble") && value != b"0" {
+                        return Err(RdbError::AppendOnly);
+                    }
+                    return Ok(Some(Record::Aux(name, value)));
+                }
                 FUNCTION => return Ok(Some(Record::Function(input.string()?))),
                 MODULE_AUX => return Ok(Some(Record::ModuleAux(decode::skip_module_data(input)?))),
                 opcode @ 0x80.. => return Err(RdbError::UnknownType(opcode)),
@@ -192,11 +207,9 @@ impl<R: Read> RdbReader<R> {
         {
             return Err(RdbError::Checksum);
         }
-        // An append-only file starts with an RDB. Its later writes must not be dropped silently.
+        // A server can start its AOF with an ordinary RDB, whose fields do not tell.
         if matches!(input.byte(), Ok(b'*' | b'#')) {
-            return Err(RdbError::Invalid(
-                "RDB file: commands follow it, as in an AOF",
-            ));
+            return Err(RdbError::AppendOnly);
         }
         Ok(())
     }

@@ -98,7 +98,30 @@ fn a_truncated_or_damaged_file_is_refused() {
         damaged[at] ^= 1;
         assert!(read(&damaged).is_err(), "{at}");
     }
-    assert!(read(&[file, b"*1\r\n"].concat()).is_err());
+}
+
+#[test]
+fn no_part_of_an_append_only_file_is_taken_for_a_snapshot() {
+    let flagged = |file: &[u8], field: &[u8]| {
+        let at = file.windows(field.len()).position(|it| it == field);
+        let mut file = file.to_vec();
+        file[at.unwrap() + field.len()] = 1;
+        let end = file.len() - 8;
+        file[end..].fill(0);
+        file
+    };
+    let command = b"*2\r\n$3\r\nDEL\r\n$1\r\nk\r\n";
+    for file in [
+        flagged(FILES[0], b"aof-preamble\xc0"),
+        flagged(FILES[1], b"aof-base\xc0"),
+        flagged(FILES[2], b"aof-base\xc0"),
+        [FILES[0], command].concat(),
+        [FILES[2], b"#TS:1700000000\r\n"].concat(),
+        command.to_vec(),
+        b"file appendonly.aof.1.base.rdb seq 1 type b\n".to_vec(),
+    ] {
+        assert!(matches!(read(&file), Err(RdbError::AppendOnly)));
+    }
 }
 
 #[test]
