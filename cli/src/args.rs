@@ -136,9 +136,9 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate jobs submit -- sh -c 'echo hi'\n  quorate jobs submit -f workflow.yaml\n  quorate jobs explain 7\n  quorate jobs top"
     )]
     Jobs(JobsArgs),
-    /// Imports the keys of a Redis or Valkey into a Cache or a GeoStore.
+    /// Imports the keys of a Redis or Valkey into a Cache or a GeoStore, or compares them.
     #[command(
-        after_help = "Examples:\n  quorate cache import demo --from redis://10.0.0.7:6379\n  quorate cache import demo -f dump.rdb"
+        after_help = "Examples:\n  quorate cache import demo --from redis://10.0.0.7:6379\n  quorate cache import demo -f dump.rdb\n  quorate cache compare demo -f dump.rdb"
     )]
     Cache(RedisArgs),
     /// Reads and writes the keys of a RaftCluster or a KvStore.

@@ -14,10 +14,13 @@ pub(crate) struct RedisArgs {
 pub(super) enum CacheCommand {
     /// Copies RDB files, or copies a running Redis or Valkey and follows it until Ctrl-C.
     Import(ImportArgs),
+    /// Compares all keys with RDB files or a running Redis or Valkey, as after an export.
+    Compare(CommonArgs),
 }
 
+// The source and the target.
 #[derive(Debug, Args)]
-pub(super) struct ImportArgs {
+pub(super) struct CommonArgs {
     /// The name of a Cache, or geostore/NAME.
     pub target: String,
     /// An RDB file. Repeat it for the shards of a cluster.
@@ -45,18 +48,27 @@ pub(super) struct ImportArgs {
     /// The key of that certificate.
     #[arg(long, value_name = "FILE", requires = "from_cert")]
     pub from_key: Option<PathBuf>,
-    /// Finishes without Ctrl-C, once the source has had no write for this long.
-    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>, conflicts_with = "file")]
-    pub idle: Option<u64>,
     /// The ACL user at the Cache.
     #[arg(long, value_name = "NAME")]
     pub user: Option<String>,
-    /// Deletes all keys of the target first. Without it, the target must be empty.
-    #[arg(long)]
-    pub flush: bool,
     /// Leaves out what the target cannot hold, instead of failing.
     #[arg(long)]
     pub skip_unsupported: bool,
+}
+
+#[derive(Debug, Args)]
+pub(super) struct ImportArgs {
+    #[command(flatten)]
+    pub common: CommonArgs,
+    /// Finishes without Ctrl-C, once the source has had no write for this long.
+    #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>, conflicts_with = "file")]
+    pub idle: Option<u64>,
+    /// Follows a primary with min-replicas-to-write, although it counts the import as a replica.
+    #[arg(long, conflicts_with = "file")]
+    pub count_as_replica: bool,
+    /// Deletes all keys of the target first. Without it, the target must be empty.
+    #[arg(long)]
+    pub flush: bool,
     /// Only names what the target cannot hold.
     #[arg(long)]
     pub dry_run: bool,

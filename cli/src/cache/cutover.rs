@@ -4,16 +4,17 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, bail};
+use anyhow::Result;
+use futures::future::try_join_all;
 use tokio::signal::unix::{SignalKind, signal};
 
+use super::comparison::{Comparison, Outcome};
 use super::follower::Follower;
 use super::progress::{Progress, say};
 use super::retry::transient;
 use super::source::Source;
 use super::support::Unsupported;
 use super::target::Target;
-use super::verify::{SAMPLE_KEYS, Sample};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 /// How often stale keys are copied and the lag is measured.
@@ -55,8 +56,12 @@ pub(super) struct Cutover<'a> {
 }
 
 impl Cutover<'_> {
-    /// Returns the number of verified keys.
-    pub async fn run(&mut self, mut idle: Option<Duration>, interrupt: &Interrupt) -> Result<u64> {
+    /// Returns the outcome of a comparison during which the source had no writes.
+    pub async fn run(
+        &mut self,
+        mut idle: Option<Duration>,
+        interrupt: &Interrupt,
+    ) -> Result<Outcome> {
         say("following the source; stop its writers, and then press Ctrl-C to finish");
         let mut progress = Progress::new();
         let mut last_write = Instant::now();
@@ -80,9 +85,9 @@ impl Cutover<'_> {
             }
             if self.writes() == writes
                 && idle.is_some_and(|idle| last_write.elapsed() >= idle)
-                && let Some(verified) = self.verify().await?
+                && let Some(outcome) = self.verify().await?
             {
-                return Ok(verified);
+                return Ok(outcome);
             }
             if self.writes() != writes {
                 last_write = Instant::now();
@@ -135,21 +140,49 @@ impl Cutover<'_> {
         self.repair().await
     }
 
-    /// Returns `None` if the source had writes meanwhile, which voids the comparison.
-    async fn verify(&mut self) -> Result<Option<u64>> {
+    /// Returns `None` if the comparison is void, as after a write to the source.
+    async fn verify(&mut self) -> Result<Option<Outcome>> {
         let writes = self.writes();
         self.catch_up().await?;
-        let mut sample = Sample::default();
-        let count = SAMPLE_KEYS.div_ceil(self.followers.len() as u64);
-        for follower in &mut self.followers {
-            follower.sample(count, self.target, &mut sample).await?;
+        if self.writes() != writes {
+            return Ok(None);
         }
-        let difference = sample.compare(self.target).await?;
+        let offsets = Vec::from_iter(self.followers.iter().map(Follower::offset));
+        let comparison = Comparison::start(self.target.limits, self.unsupported.may_skip)?;
+        self.set_comparison(Some(&comparison));
+        let shards = self.followers.iter_mut().map(|it| it.read_all(&comparison));
+        let (were_read, ()) =
+            tokio::try_join!(try_join_all(shards), self.target.read_all(&comparison))?;
+        self.await_primaries(&offsets).await?;
         self.catch_up().await?;
-        match difference {
-            _ if self.writes() != writes => Ok(None),
-            Some(difference) => bail!("the target differs from the source in {difference}"),
-            None => Ok(Some(sample.keys)),
+        self.set_comparison(None);
+        if self.writes() != writes {
+            say("the source had writes during the comparison, which will be repeated");
+        } else if were_read.contains(&false) {
+            say("the comparison was interrupted, and will be repeated");
+        } else {
+            return Ok(Some(comparison.finish(self.target.time().await?)?));
         }
+        Ok(None)
+    }
+
+    fn set_comparison(&mut self, comparison: Option<&Comparison>) {
+        for follower in &mut self.followers {
+            follower.comparison = comparison.cloned();
+        }
+    }
+
+    /// A replica that is cut off from its primary has no writes either. So each replica must pass on
+    /// something after these offsets, such as the ping that a primary sends every 10 s.
+    async fn await_primaries(&mut self, offsets: &[u64]) -> Result<()> {
+        for (shard, offset) in offsets.iter().enumerate() {
+            let mut progress = Progress::new();
+            while self.followers[shard].is_replica && self.followers[shard].offset() == *offset {
+                progress
+                    .update(|| "the source is a replica: waiting for a ping of its primary".into());
+                self.step().await?;
+            }
+        }
+        Ok(())
     }
 }

@@ -1,25 +1,26 @@
 //! Keeps the target up to date with one shard of the source.
 
-use std::fs::File;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use quorate_resp::Request;
 
 use super::command_keys::{CommandKeys, parse_database};
+use super::comparison::Comparison;
 use super::connection::Connection;
-use super::progress::{key_name, say};
+use super::progress::say;
 use super::replay::{Write, replay};
 use super::replication::ReplicationStream;
 use super::retry::{Transient, transient};
 use super::rewrite::{command, rewrite};
 use super::slots::Address;
+use super::snapshot::RdbFile;
 use super::source::Source;
 use super::source_reads::{self, DUMP_KEYS};
+use super::source_safety::{self, is_primary};
 use super::stale_keys::StaleKeys;
 use super::support::Unsupported;
 use super::target::{KeyRequest, Target};
-use super::verify::Sample;
 
 /// Longer than a failover of Redis Cluster or Sentinel takes with the default timeouts.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -28,7 +29,10 @@ const RECONNECT_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) struct Follower<'a> {
     source: &'a Source,
     shard: usize,
+    may_count_as_replica: bool,
     pub primary: Address,
+    /// Whether that server is itself a replica, as of the last [`Self::source_offset`].
+    pub is_replica: bool,
     stream: ReplicationStream,
     /// A client connection to the same server.
     client: Connection,
@@ -38,32 +42,42 @@ pub(super) struct Follower<'a> {
     stale: StaleKeys,
     /// The number of writes so far, without deletions: expiry causes those on an idle source too.
     pub writes: u64,
+    /// The running comparison, which must learn of deletions.
+    pub comparison: Option<Comparison>,
 }
 
 impl<'a> Follower<'a> {
     /// Also returns the shard's snapshot.
-    pub async fn start(source: &'a Source, shard: usize) -> Result<(Self, File)> {
+    pub async fn start(
+        source: &'a Source,
+        shard: usize,
+        may_count_as_replica: bool,
+    ) -> Result<(Self, RdbFile)> {
         let primary = source.primaries().await?.remove(shard);
         let mut client = source.dial(&primary).await?;
         let command_keys = CommandKeys::read(&mut client).await?;
         // A missing permission must show now, and not while the applications are stopped.
-        let keys = source_reads::random_keys(&mut client, 1).await?;
-        source_reads::dump(&mut client, &keys).await?;
+        source_reads::check_permissions(&mut client).await?;
+        let name = format!("{}:{}", primary.0, primary.1);
+        source_safety::check_before_sync(&mut client, &name, may_count_as_replica).await?;
         let (file, stream) = ReplicationStream::full_sync(source.dial(&primary).await?).await?;
         let stale = StaleKeys::default();
         Ok((
             Self {
                 source,
                 shard,
+                may_count_as_replica,
                 primary,
+                is_replica: false,
                 stream,
                 client,
                 command_keys,
                 database: 0,
                 stale,
                 writes: 0,
+                comparison: None,
             },
-            file,
+            RdbFile { name, file },
         ))
     }
 
@@ -94,6 +108,14 @@ impl<'a> Follower<'a> {
             writes.extend(self.interpret(request, offset, unsupported).await?);
         }
         self.writes += writes.iter().filter(|it| !it.is_deletion()).count() as u64;
+        if let Some(comparison) = &self.comparison {
+            for write in writes.iter().filter(|it| it.is_deletion()) {
+                write
+                    .keys
+                    .iter()
+                    .try_for_each(|key| comparison.add_deleted(key))?;
+            }
+        }
         replay(writes, &mut self.stale, target).await?;
         Ok(has_advanced)
     }
@@ -132,7 +154,7 @@ impl<'a> Follower<'a> {
                         offset,
                     }));
                 }
-                unsupported.add("commands without keys".into(), name.to_uppercase());
+                unsupported.add_feature("commands without keys", name.to_uppercase())?;
             }
         }
         Ok(None)
@@ -153,7 +175,7 @@ impl<'a> Follower<'a> {
             let mut requests = Vec::new();
             for ((database, key), mut entry) in keys.into_iter().zip(entries) {
                 if let Some(reason) = entry.as_ref().and_then(|it| target.limits.objection(it)) {
-                    unsupported.add(reason, key_name(database, &key));
+                    unsupported.add_key(&reason, database, &key)?;
                     entry = None;
                 }
                 if target.limits.admits_key(database, &key) {
@@ -168,26 +190,23 @@ impl<'a> Follower<'a> {
         unsupported.check()
     }
 
+    /// Also notices a promotion of the server, and a change of its settings.
     pub async fn source_offset(&mut self) -> Result<u64> {
-        self.read(async |it| source_reads::offset(it).await).await
+        let info = self
+            .read(async |it| it.call("INFO replication").await)
+            .await?;
+        source_safety::check(&info, self.may_count_as_replica)?;
+        self.is_replica = !is_primary(&info);
+        source_reads::offset_in(&info)
     }
 
-    /// Adds about `count` random keys of the source.
-    pub async fn sample(&mut self, count: u64, target: &Target, sample: &mut Sample) -> Result<()> {
-        let keys = self
-            .read(async |it| source_reads::random_keys(it, count).await)
-            .await?;
-        for keys in keys.chunks(DUMP_KEYS) {
-            let (entries, _) = self
-                .read(async |it| source_reads::dump(it, keys).await)
-                .await?;
-            let held = entries
-                .iter()
-                .flatten()
-                .filter(|it| target.limits.objection(it).is_none());
-            held.for_each(|it| sample.add(it));
+    /// Adds all keys of the shard. Returns false if a lost connection has interrupted that: a cursor
+    /// is valid only on the server that returned it.
+    pub async fn read_all(&mut self, comparison: &Comparison) -> Result<bool> {
+        match source_reads::read_all(&mut self.client, |it| comparison.add_source(it)).await {
+            Ok(()) => Ok(true),
+            Err(error) => self.recover_client(error).await.map(|()| false),
         }
-        Ok(())
     }
 
     /// Repeats a read once after a reconnection.
@@ -241,6 +260,8 @@ impl<'a> Follower<'a> {
     async fn resume(&mut self) -> Result<Option<ReplicationStream>> {
         self.primary = self.source.primaries().await?.remove(self.shard);
         self.client = self.source.dial(&self.primary).await?;
+        let info = self.client.call("INFO replication").await?;
+        source_safety::check(&info, self.may_count_as_replica)?;
         let connection = self.source.dial(&self.primary).await?;
         ReplicationStream::resume(connection, self.stream.position.clone()).await
     }

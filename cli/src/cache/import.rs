@@ -1,24 +1,22 @@
 //! The phases of an import: check, load, follow and verify. A transient failure starts them again.
 
-use std::fs::File;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
-use quorate_cache_formats::file::KeyValue;
-use quorate_kind_clients::credentials::Credentials;
-use quorate_resource_client::{Access, ResourceClient};
+use quorate_resource_client::ResourceClient;
 
 use super::args::ImportArgs;
+use super::compare::compare_files;
+use super::comparison::Outcome;
 use super::cutover::{Cutover, Interrupt};
 use super::follower::Follower;
 use super::progress::say;
 use super::retry::Transient;
-use super::snapshot::Snapshot;
+use super::snapshot::{RdbFile, Snapshot};
 use super::source::Source;
-use super::support::{TargetKind, TargetLimits, Unsupported};
-use super::target::Target;
-use super::verify::{SAMPLE_KEYS, Sample};
+use super::support::{TargetKind, Unsupported};
+use super::target::{Target, TargetResource};
 
 const RESTART_DELAY: Duration = Duration::from_secs(3);
 /// Each restart makes the source fork, so they are limited.
@@ -35,11 +33,8 @@ enum Phase {
 }
 
 pub(super) async fn import(client: &ResourceClient, args: &ImportArgs) -> Result<()> {
-    let mut source = args
-        .from
-        .as_ref()
-        .map(|url| Source::new(url, args))
-        .transpose()?;
+    let url = args.common.from.as_ref();
+    let mut source = url.map(|url| Source::new(url, &args.common)).transpose()?;
     let mut import = Import::new(client, args).await?;
     let mut restarts = 0;
     while let Err(error) = import.attempt(source.as_mut()).await {
@@ -58,9 +53,7 @@ pub(super) async fn import(client: &ResourceClient, args: &ImportArgs) -> Result
 
 struct Import<'a> {
     args: &'a ImportArgs,
-    access: Access,
-    limits: TargetLimits,
-    login: Option<Credentials>,
+    resource: TargetResource,
     phase: Phase,
     unsupported: Unsupported,
     /// Until the import first follows the source, a signal ends the process as usual.
@@ -69,53 +62,45 @@ struct Import<'a> {
 
 impl<'a> Import<'a> {
     async fn new(client: &ResourceClient, args: &'a ImportArgs) -> Result<Self> {
-        let (kind, name) = args
-            .target
-            .split_once('/')
-            .unwrap_or(("cache", &args.target));
-        let (resource_type, name) = crate::selection::named_target(kind, Some(name))?;
-        let resource = client
-            .get(resource_type, Some(client.namespace()), Some(name))
-            .await?;
-        let limits = match &*resource_type.kind {
-            "Cache" => TargetLimits::of_cache(&resource["spec"])?,
-            "GeoStore" => TargetLimits::GEO_STORE,
-            other => bail!("the target must be a Cache or a GeoStore, not a {other}"),
-        };
-        let access = Access::new(client, resource_type, resource);
-        let login = quorate_kind_clients::cache::credentials(&access, args.user.as_deref()).await?;
+        let resource = TargetResource::find(client, &args.common).await?;
+        let origins = resource.access.resource()["spec"]["origins"].as_array();
         ensure!(
-            args.user.is_none() || login.is_some(),
-            "the target has no users: omit --user"
+            origins
+                .into_iter()
+                .flatten()
+                .all(|it| it["writeThrough"] != true),
+            "the import would write to an origin: turn on writeThrough afterwards"
         );
-        let unsupported = Unsupported::new(args.skip_unsupported);
         Ok(Self {
             args,
-            access,
-            limits,
-            login,
+            resource,
             phase: Phase::Connecting,
-            unsupported,
+            unsupported: Unsupported::new(args.common.skip_unsupported),
             interrupt: None,
         })
     }
 
     async fn attempt(&mut self, source: Option<&mut Source>) -> Result<()> {
         let started = Instant::now();
-        self.unsupported = Unsupported::new(self.args.skip_unsupported);
+        self.unsupported = Unsupported::new(self.unsupported.may_skip);
         // Before the source forks for nothing.
         self.connect().await?;
-        let verified = match source {
+        let compared = match source {
             Some(source) => self.import_server(source).await?,
             None => self.import_files().await?,
         };
-        if let Some(verified) = verified {
-            self.unsupported.print();
+        if let Some((mut outcome, mut target)) = compared {
+            self.unsupported.add_features_to(&mut outcome.skipped)?;
+            outcome.print()?;
+            // First, because it is the cause of missing keys.
+            target.check_evictions().await?;
+            outcome.check()?;
             say(&format!(
-                "finished after {} s: verified {verified} keys, skipped {}; clients can now use {}",
+                "finished after {} s: verified {} keys, skipped {}; clients can now use {}",
                 started.elapsed().as_secs(),
-                self.unsupported.count(),
-                self.args.target
+                outcome.equal,
+                outcome.skipped.count(),
+                self.args.common.target
             ));
         }
         Ok(())
@@ -126,8 +111,7 @@ impl<'a> Import<'a> {
     }
 
     async fn connect(&self) -> Result<Target> {
-        let target = Target::connect(&self.access, self.limits, self.login.as_ref()).await;
-        let mut target = target.context("cannot connect to the target")?;
+        let mut target = self.resource.connect().await?;
         ensure!(
             self.may_flush() || self.args.dry_run || target.is_empty().await?,
             "the target has keys: pass --flush to delete them"
@@ -145,8 +129,8 @@ impl<'a> Import<'a> {
         ));
         self.unsupported.check()?;
         let mut target = self.connect().await?;
-        if self.limits.kind != TargetKind::GeoStore
-            && self.access.resource()["spec"]["tier"].is_null()
+        if target.limits.kind != TargetKind::GeoStore
+            && self.resource.access.resource()["spec"]["tier"].is_null()
         {
             let memory = target.total("maxmemory").await?;
             ensure!(
@@ -161,55 +145,45 @@ impl<'a> Import<'a> {
         if self.may_flush() {
             target.broadcast("FLUSHALL").await?;
         }
+        // A missing permission must show now, and not while the applications are stopped.
+        target.check_permissions().await?;
         self.phase = Phase::Writing;
         Ok(Some(target))
     }
 
-    /// Returns the number of verified keys, or `None` for a dry run.
-    async fn import_files(&mut self) -> Result<Option<u64>> {
+    /// Returns `None` for a dry run.
+    async fn import_files(&mut self) -> Result<Option<(Outcome, Target)>> {
         let mut snapshots = Vec::new();
-        for path in &self.args.file {
-            let name = path.display().to_string();
-            let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
+        for path in &self.args.common.file {
+            let rdb = RdbFile::open(path)?;
             snapshots.push(Snapshot::check(
-                name,
-                file,
-                &self.limits,
+                rdb,
+                &self.resource.limits,
                 &mut self.unsupported,
             )?);
         }
         let Some(mut target) = self.prepare(&snapshots).await? else {
             return Ok(None);
         };
-        let keys: u64 = snapshots.iter().map(|it| it.keys).sum();
-        let mut sample = Sample::default();
         for snapshot in &snapshots {
-            let on_key = |entry: &KeyValue| {
-                if fastrand::u64(..=keys) <= SAMPLE_KEYS {
-                    sample.add(entry);
-                }
-            };
-            snapshot.load(&mut target, on_key).await?;
+            snapshot.load(&mut target).await?;
         }
-        let difference = sample.compare(&mut target).await?;
-        target.check_evictions().await?;
-        if let Some(difference) = difference {
-            bail!("the target differs from the file in {difference}");
-        }
-        Ok(Some(sample.keys))
+        let files = snapshots.into_iter().map(|it| it.rdb).collect();
+        let outcome = compare_files(files, &mut target, self.unsupported.may_skip).await?;
+        Ok(Some((outcome, target)))
     }
 
-    /// Returns the number of verified keys, or `None` for a dry run.
-    async fn import_server(&mut self, source: &mut Source) -> Result<Option<u64>> {
+    /// Returns `None` for a dry run.
+    async fn import_server(&mut self, source: &mut Source) -> Result<Option<(Outcome, Target)>> {
         let shards = source.discover().await.context("the source failed")?;
         self.phase = self.phase.max(Phase::Checking);
         say("waiting for the source's snapshot");
-        let started = try_join_all((0..shards).map(|shard| Follower::start(source, shard))).await;
+        let start = |shard| Follower::start(source, shard, self.args.count_as_replica);
+        let started = try_join_all((0..shards).map(start)).await;
         let mut snapshots = Vec::new();
         let mut followers = Vec::new();
-        for (mut follower, file) in started.context("the source failed")? {
-            let name = format!("{}:{}", follower.primary.0, follower.primary.1);
-            let snapshot = Snapshot::check(name, file, &self.limits, &mut self.unsupported)?;
+        for (mut follower, rdb) in started.context("cannot follow the source")? {
+            let snapshot = Snapshot::check(rdb, &self.resource.limits, &mut self.unsupported)?;
             follower.database = snapshot.stream_database;
             snapshots.push(snapshot);
             followers.push(follower);
@@ -225,7 +199,7 @@ impl<'a> Import<'a> {
             return Ok(None);
         };
         for snapshot in snapshots {
-            snapshot.load(&mut target, |_| {}).await?;
+            snapshot.load(&mut target).await?;
         }
         let interrupt = self.interrupt.take().map_or_else(Interrupt::listen, Ok)?;
         let mut cutover = Cutover {
@@ -235,9 +209,7 @@ impl<'a> Import<'a> {
             unsupported: &mut self.unsupported,
         };
         let idle = self.args.idle.map(Duration::from_secs);
-        cutover
-            .run(idle, self.interrupt.insert(interrupt))
-            .await
-            .map(Some)
+        let outcome = cutover.run(idle, self.interrupt.insert(interrupt)).await?;
+        Ok(Some((outcome, target)))
     }
 }

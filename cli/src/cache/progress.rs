@@ -36,6 +36,9 @@ impl Progress {
 }
 
 pub(super) fn key_name(database: u64, key: &[u8]) -> String {
-    let name = key[..key.len().min(100)].escape_ascii();
-    format!("\"{name}\" in database {database}")
+    full_key_name(database, &key[..key.len().min(100)])
+}
+
+pub(super) fn full_key_name(database: u64, key: &[u8]) -> String {
+    format!("\"{}\" in database {database}", key.escape_ascii())
 }

@@ -41,7 +41,7 @@ impl Handshake {
     async fn psync(mut connection: Connection, id: &str, offset: &str) -> Result<(Self, String)> {
         connection.call("REPLCONF capa eof capa psync2").await?;
         let mut stream = connection.into_stream();
-        send(&mut stream, ["PSYNC", id, offset]).await?;
+        send(&mut stream, &["PSYNC", id, offset]).await?;
         let mut handshake = Self {
             stream,
             input: BytesMut::new(),
@@ -107,7 +107,15 @@ impl Handshake {
     }
 }
 
-async fn send(stream: &mut (impl AsyncWrite + Unpin), words: [&str; 3]) -> Result<()> {
+/// Receives a Cache's keys as an RDB file, as `redis-cli --rdb` does.
+pub(super) async fn export(connection: Connection) -> Result<File> {
+    let mut stream = connection.into_stream();
+    send(&mut stream, &["SYNC"]).await?;
+    let input = BytesMut::new();
+    Handshake { stream, input }.download().await
+}
+
+async fn send(stream: &mut (impl AsyncWrite + Unpin), words: &[&str]) -> Result<()> {
     let mut bytes = Vec::new();
     encode(&Request::of(words), &mut bytes);
     stream.write_all(&bytes).await.map_err(transient)?;
@@ -217,8 +225,9 @@ async fn read_ahead(stream: Box<dyn Stream>, to: &mpsc::UnboundedSender<Received
     };
     let acknowledge = async {
         loop {
-            // Offset 0 keeps the link alive, and never counts for a client's `WAIT`.
-            send(&mut writer, ["REPLCONF", "ACK", "0"]).await?;
+            // Offset 0 keeps the link alive, and never counts for a client's `WAIT`. It does count
+            // for `min-replicas-to-write`: see `source_safety`.
+            send(&mut writer, &["REPLCONF", "ACK", "0"]).await?;
             tokio::time::sleep(ACK_INTERVAL).await;
         }
     };

@@ -1,12 +1,15 @@
-//! Reads RDB files twice: to check them before anything is written, and to load them.
+//! Reads RDB files: to check them before anything is written, to load them, and to compare them.
 
 use std::fs::File;
 use std::io::Seek;
+use std::path::Path;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
+use quorate_cache_formats::RdbError;
 use quorate_cache_formats::file::{KeyValue, RdbReader, Record};
 
-use super::progress::{Progress, key_name, say};
+use super::command_keys::parse_database;
+use super::progress::{Progress, say};
 use super::rewrite::rewrite;
 use super::support::{TargetLimits, Unsupported};
 use super::target::{KeyRequest, Target};
@@ -15,10 +18,60 @@ use super::target::{KeyRequest, Target};
 pub(super) const MAX_VALUE_MEMORY: usize = 16 << 30;
 const BATCH_BYTES: usize = 1 << 20;
 
+/// An RDB file with its name for messages.
+pub(super) struct RdbFile {
+    pub name: String,
+    pub file: File,
+}
+
+impl RdbFile {
+    pub fn open(path: &Path) -> Result<Self> {
+        let name = path.display().to_string();
+        let file = File::open(path).with_context(|| format!("cannot read {name}"))?;
+        let rdb = Self { name, file };
+        // A Valkey replica reuses its primary's snapshot as the base of its AOF. Only the name
+        // tells that file from a complete one.
+        if rdb.name.ends_with(".base.rdb") || has_manifest(path) {
+            return Err(rdb.explain(RdbError::AppendOnly));
+        }
+        Ok(rdb)
+    }
+
+    /// Reads the file from its start.
+    pub fn records(&self) -> Result<impl Iterator<Item = Result<Record>> + '_> {
+        let mut file = &self.file;
+        file.rewind()
+            .with_context(|| format!("cannot read {}: it cannot be a pipe", self.name))?;
+        let mut reader = RdbReader::new(file, MAX_VALUE_MEMORY).map_err(|it| self.explain(it))?;
+        let next = move || {
+            reader
+                .next_record()
+                .map_err(|it| self.explain(it))
+                .transpose()
+        };
+        Ok(std::iter::from_fn(next))
+    }
+
+    fn explain(&self, error: RdbError) -> anyhow::Error {
+        match error {
+            RdbError::AppendOnly => anyhow!(
+                "cannot read {}: {error}, whose snapshot lacks the later writes. Use --from, or save a complete file with `redis-cli --rdb dump.rdb`. If the server is gone, first start one with `--appendonly yes` on a copy of its folder",
+                self.name
+            ),
+            _ => anyhow!(error).context(format!("cannot read {}", self.name)),
+        }
+    }
+}
+
+/// Whether it is the folder of an AOF.
+fn has_manifest(path: &Path) -> bool {
+    let mut entries = path.read_dir().into_iter().flatten().flatten();
+    entries.any(|it| it.path().extension().is_some_and(|it| it == "manifest"))
+}
+
 /// An RDB file whose checksum and records are valid.
 pub(super) struct Snapshot {
-    name: String,
-    file: File,
+    pub rdb: RdbFile,
     /// The number of keys that the target can hold.
     pub keys: u64,
     /// Their names and contents, which is a lower bound of their memory.
@@ -27,52 +80,29 @@ pub(super) struct Snapshot {
     pub stream_database: u64,
 }
 
-fn open(mut file: &File) -> Result<RdbReader<&File>> {
-    file.rewind()
-        .context("it is read twice, so it cannot be a pipe")?;
-    Ok(RdbReader::new(file, MAX_VALUE_MEMORY)?)
-}
-
 impl Snapshot {
     pub fn check(
-        name: String,
-        file: File,
+        rdb: RdbFile,
         limits: &TargetLimits,
         unsupported: &mut Unsupported,
     ) -> Result<Self> {
-        let mut snapshot = Self {
-            name,
-            file,
-            keys: 0,
-            bytes: 0,
-            stream_database: 0,
-        };
-        snapshot
-            .scan(limits, unsupported)
-            .with_context(|| format!("cannot read {}", snapshot.name))?;
-        Ok(snapshot)
-    }
-
-    fn scan(&mut self, limits: &TargetLimits, unsupported: &mut Unsupported) -> Result<()> {
-        let mut reader = open(&self.file)?;
+        let mut keys = 0;
+        let mut bytes = 0;
+        let mut stream_database = 0;
         let mut progress = Progress::new();
-        while let Some(record) = reader.next_record()? {
-            match record {
+        for record in rdb.records()? {
+            match record? {
                 Record::Key(entry) if let Some(reason) = limits.objection(&entry) => {
-                    unsupported.add(reason, key_name(entry.database, &entry.key));
+                    unsupported.add_key(&reason, entry.database, &entry.key)?;
                 }
-                Record::Key(KeyValue { key, value, .. }) => {
-                    self.keys += 1;
-                    self.bytes += value
-                        .strings()
-                        .chain([&key])
-                        .map(|it| it.len() as u64)
-                        .sum::<u64>();
-                    progress.update(|| format!("{}: checked {} keys", self.name, self.keys));
+                Record::Key(entry) => {
+                    keys += 1;
+                    bytes += data_bytes(&entry) as u64;
+                    progress.update(|| format!("{}: checked {keys} keys", rdb.name));
                 }
                 Record::Function(code) => {
                     let shebang = String::from_utf8_lossy(&code).lines().take(1).collect();
-                    unsupported.add("function libraries".into(), shebang);
+                    unsupported.add_feature("function libraries", shebang)?;
                 }
                 // The modules that come with Redis 8 save this even if they were never used.
                 Record::ModuleAux(name) => {
@@ -81,26 +111,29 @@ impl Snapshot {
                     ));
                 }
                 Record::Aux(name, value) if name == b"repl-stream-db" => {
-                    self.stream_database = str::from_utf8(&value)?.parse()?;
+                    stream_database = parse_database(&value)?;
                 }
                 Record::Aux(..) => {}
             }
         }
-        Ok(())
+        Ok(Self {
+            rdb,
+            keys,
+            bytes,
+            stream_database,
+        })
     }
 
-    pub async fn load(&self, target: &mut Target, mut on_key: impl FnMut(&KeyValue)) -> Result<()> {
-        let mut reader = open(&self.file)?;
+    pub async fn load(&self, target: &mut Target) -> Result<()> {
         let mut progress = Progress::new();
         let mut batch = Vec::new();
         let mut batch_bytes = 0;
         let mut copied = 0_u64;
-        let line = |copied| format!("{}: copied {copied} of {} keys", self.name, self.keys);
-        while let Some(record) = reader.next_record()? {
-            if let Record::Key(entry) = record
+        let line = |copied| format!("{}: copied {copied} of {} keys", self.rdb.name, self.keys);
+        for record in self.rdb.records()? {
+            if let Record::Key(entry) = record?
                 && target.limits.objection(&entry).is_none()
             {
-                on_key(&entry);
                 copied += 1;
                 for request in rewrite(&entry) {
                     batch_bytes += request.size();
@@ -117,4 +150,9 @@ impl Snapshot {
         say(&line(copied));
         Ok(())
     }
+}
+
+/// The size of a key's name and contents.
+pub(super) fn data_bytes(entry: &KeyValue) -> usize {
+    entry.key.len() + entry.value.strings().map(Vec::len).sum::<usize>()
 }

@@ -9,7 +9,7 @@ use quorate_net_client::dialer::Stream;
 use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
-use super::args::ImportArgs;
+use super::args::CommonArgs;
 use super::connection::Connection;
 use super::retry::transient;
 use super::slots::{Address, SlotMap};
@@ -28,7 +28,7 @@ pub(super) struct Source {
 }
 
 impl Source {
-    pub fn new(url: &str, args: &ImportArgs) -> Result<Self> {
+    pub fn new(url: &str, args: &CommonArgs) -> Result<Self> {
         ensure!(
             !url.contains('@'),
             "--from takes no credentials: use --from-user and {PASSWORD_VARIABLE}"

@@ -1,7 +1,5 @@
 //! Reads the current state of one shard of the source, as an ordinary client.
 
-use std::collections::BTreeSet;
-
 use anyhow::{Context, Result, bail};
 use quorate_cache_formats::file::KeyValue;
 use quorate_cache_formats::{RdbError, Value, payload};
@@ -10,19 +8,27 @@ use quorate_resp::Request;
 use super::connection::{Connection, Reply};
 use super::progress::key_name;
 use super::rewrite::command;
-use super::snapshot::MAX_VALUE_MEMORY;
+use super::snapshot::{MAX_VALUE_MEMORY, data_bytes};
 use super::stale_keys::{Key, ReadWindow};
 
 /// How many keys one [`dump`] should read.
 pub(super) const DUMP_KEYS: usize = 64;
+/// The `COUNT` of a `SCAN`.
+const SCAN_KEYS: usize = 1000;
+/// How much data [`read_all`] aims to request at once.
+const BATCH_BYTES: usize = 4 << 20;
 
-fn offset_in(info: &Reply) -> Result<u64> {
+pub(super) fn offset_in(info: &Reply) -> Result<u64> {
     info.field("master_repl_offset")
         .context("the source reports no replication offset")
 }
 
-pub(super) async fn offset(source: &mut Connection) -> Result<u64> {
-    offset_in(&source.call("INFO replication").await?)
+/// The reply to `TIME` in Unix milliseconds.
+pub(super) fn time_in(time: &Reply) -> Result<u64> {
+    let [seconds, micros] = time.items() else {
+        bail!("invalid reply to TIME");
+    };
+    Ok(u64::from(seconds.number::<u32>()?) * 1000 + u64::from(micros.number::<u32>()?) / 1000)
 }
 
 /// Reads keys. A missing one is `None`.
@@ -59,10 +65,8 @@ fn decode((database, key): &Key, [dump, time, ttl]: &[Reply; 3]) -> Result<Optio
     if *dump == Reply::Null || ttl == -2 {
         return Ok(None);
     }
-    let [seconds, micros] = time.items() else {
-        bail!("invalid reply to TIME");
-    };
-    let now = u64::from(seconds.number::<u32>()?) * 1000 + micros.number::<u64>()? / 1000;
+    // A clock that steps back between the two commands must not push the latest expiry out of range.
+    let expires_at_ms = ttl.saturating_add_unsigned(time_in(time)?).unsigned_abs();
     let value = match payload::decode(dump.bytes(), MAX_VALUE_MEMORY) {
         Err(error @ RdbError::UnknownType(_)) => Value::Unsupported(error.to_string()),
         value => value?,
@@ -70,26 +74,79 @@ fn decode((database, key): &Key, [dump, time, ttl]: &[Reply; 3]) -> Result<Optio
     Ok(Some(KeyValue {
         database: *database,
         key: key.clone(),
-        expires_at_ms: u64::try_from(ttl).ok().map(|ttl| now + ttl),
+        expires_at_ms: (ttl >= 0).then_some(expires_at_ms),
         value,
     }))
 }
 
-/// Up to about `count` distinct keys, from all databases.
-pub(super) async fn random_keys(source: &mut Connection, count: u64) -> Result<Vec<Key>> {
+/// The databases that have keys.
+async fn databases(source: &mut Connection) -> Result<Vec<u64>> {
     let info = source.call("INFO keyspace").await?;
     let number = |line: &str| line.strip_prefix("db")?.split_once(':')?.0.parse().ok();
-    let databases: Vec<u64> = info.text().lines().filter_map(number).collect();
-    let mut keys = BTreeSet::new();
-    for &database in &databases {
-        for _ in 0..count.div_ceil(databases.len() as u64) {
-            source.push(database, &Request::of(["RANDOMKEY"]));
+    Ok(info.text().lines().filter_map(number).collect())
+}
+
+/// Lists the keys of a database. A key may occur more than once.
+pub(super) struct Scan {
+    database: u64,
+    /// `None` after the last page.
+    cursor: Option<u64>,
+}
+
+impl Scan {
+    pub fn new(database: u64) -> Self {
+        Self {
+            database,
+            cursor: Some(0),
         }
-        for reply in source.flush().await? {
-            if let Reply::Scalar(key) = reply.checked()? {
-                keys.insert((database, key));
+    }
+
+    pub async fn next_page(&mut self, server: &mut Connection) -> Result<Option<Vec<Key>>> {
+        let Some(cursor) = self.cursor else {
+            return Ok(None);
+        };
+        let words = format!("SCAN {cursor} COUNT {SCAN_KEYS}");
+        server.push(self.database, &Request::of(words.split(' ')));
+        let reply = server.flush().await?.remove(0);
+        let reply = reply.checked().context("SCAN failed")?;
+        let [cursor, Reply::Array(keys)] = reply.items() else {
+            bail!("invalid reply to SCAN");
+        };
+        self.cursor = Some(cursor.number()?).filter(|it| *it != 0);
+        let keys = keys.iter().map(|it| (self.database, it.bytes().to_vec()));
+        Ok(Some(keys.collect()))
+    }
+}
+
+/// Runs each command that [`read_all`] needs.
+pub(super) async fn check_permissions(source: &mut Connection) -> Result<()> {
+    let database = databases(source).await?.pop().unwrap_or(0);
+    let page = Scan::new(database).next_page(source).await?;
+    let key = page.and_then(|mut keys| keys.pop());
+    dump(source, key.as_slice()).await.map(drop)
+}
+
+/// Reads every key that exists from the start to the end of the call.
+pub(super) async fn read_all(
+    source: &mut Connection,
+    mut on_key: impl FnMut(&KeyValue) -> Result<()>,
+) -> Result<()> {
+    let mut batch_keys = DUMP_KEYS;
+    for database in databases(source).await? {
+        let mut scan = Scan::new(database);
+        while let Some(mut page) = scan.next_page(source).await? {
+            while !page.is_empty() {
+                let keys = page.split_off(page.len().saturating_sub(batch_keys));
+                let mut bytes = 1;
+                for entry in dump(source, &keys).await?.0.iter().flatten() {
+                    bytes += data_bytes(entry);
+                    on_key(entry)?;
+                }
+                // Small keys take few round trips, and large ones little memory.
+                batch_keys =
+                    (BATCH_BYTES * keys.len() / bytes).clamp(1, 2 * batch_keys.min(SCAN_KEYS));
             }
         }
     }
-    Ok(keys.into_iter().collect())
+    Ok(())
 }

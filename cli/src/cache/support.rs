@@ -1,6 +1,6 @@
 //! What the target can hold, and the list of what it cannot.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
 use quorate_cache_formats::Value;
@@ -9,10 +9,8 @@ use quorate_resp::Request;
 use quorate_wire::Limit;
 use quorate_wire::cache::{MAX_KEY_BYTES, MAX_REQUEST_BYTES, MAX_VALUE_BYTES};
 
-use super::progress::say;
+use super::key_list::KeyList;
 use super::rewrite::{self, ARGUMENT_OVERHEAD, groups_payload, wire_bytes};
-
-const MAX_LISTED_NAMES: usize = 10;
 
 #[derive(Clone, Copy, PartialEq)]
 pub(super) enum TargetKind {
@@ -47,11 +45,6 @@ impl TargetLimits {
         ensure!(
             is_cluster || spec["shards"].as_u64() <= Some(1),
             "the members of this Cache are independent: use mode Cluster, or one shard"
-        );
-        let mut origins = spec["origins"].as_array().into_iter().flatten();
-        ensure!(
-            origins.all(|it| it["writeThrough"] != true),
-            "the import would write to an origin: turn on writeThrough afterwards"
         );
         let field = |name: &str| spec["limits"][name.trim_start_matches("limits.")].as_i64();
         let limit = |limit: Limit| field(limit.field).unwrap_or(limit.default) as usize;
@@ -147,47 +140,53 @@ impl TargetLimits {
     }
 }
 
-/// The names of what the target cannot hold, by reason.
+/// What the target cannot hold.
 pub(super) struct Unsupported {
-    may_skip: bool,
-    names: BTreeMap<String, BTreeSet<String>>,
+    pub may_skip: bool,
+    list: KeyList,
+    /// The reasons and names of what is not a key, such as a function library.
+    features: BTreeSet<(&'static str, String)>,
     reported_reasons: usize,
 }
 
 impl Unsupported {
+    pub const HEADING: &str = "not supported";
+
     pub fn new(may_skip: bool) -> Self {
         Self {
             may_skip,
-            names: BTreeMap::new(),
+            list: KeyList::new(Self::HEADING),
+            features: BTreeSet::new(),
             reported_reasons: 0,
         }
     }
 
-    pub fn add(&mut self, reason: String, name: String) {
-        self.names.entry(reason).or_default().insert(name);
+    pub fn add_key(&mut self, reason: &str, database: u64, key: &[u8]) -> Result<()> {
+        self.list.add_key(reason, database, key)
     }
 
-    pub fn count(&self) -> usize {
-        self.names.values().map(BTreeSet::len).sum()
-    }
-
-    pub fn print(&self) {
-        for (reason, names) in &self.names {
-            say(&format!("not supported: {reason} ({})", names.len()));
-            names
-                .iter()
-                .take(MAX_LISTED_NAMES)
-                .for_each(|it| say(&format!("  {it}")));
+    pub fn add_feature(&mut self, reason: &'static str, name: String) -> Result<()> {
+        if self.features.insert((reason, name.clone())) {
+            self.list.add(reason, name)?;
         }
+        Ok(())
+    }
+
+    /// Completes the list of keys that the comparison has found skipped. Those that were found
+    /// earlier may have been deleted or overwritten since.
+    pub fn add_features_to(&self, skipped: &mut KeyList) -> Result<()> {
+        let mut features = self.features.iter();
+        features.try_for_each(|(reason, name)| skipped.add(reason, name.clone()))
     }
 
     /// Prints the list if it has a new reason. Fails unless it is empty or may be skipped.
     pub fn check(&mut self) -> Result<()> {
-        if std::mem::replace(&mut self.reported_reasons, self.names.len()) < self.names.len() {
-            self.print();
+        let reasons = self.list.reasons();
+        if std::mem::replace(&mut self.reported_reasons, reasons) < reasons {
+            self.list.print()?;
         }
         ensure!(
-            self.may_skip || self.names.is_empty(),
+            self.may_skip || reasons == 0,
             "the target cannot hold everything: remove it from the source, raise spec.limits, or pass --skip-unsupported"
         );
         Ok(())

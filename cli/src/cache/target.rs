@@ -1,21 +1,30 @@
 //! The Cache or GeoStore that is filled: sends pipelines to the primaries of its shards.
 
-use anyhow::{Context, Result, ensure};
+use std::rc::Rc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
 use quorate_kind_clients::credentials::Credentials;
-use quorate_resource_client::Access;
+use quorate_resource_client::{Access, ResourceClient};
 use quorate_resp::Request;
 
+use super::args::CommonArgs;
+use super::comparison::Comparison;
 use super::connection::{Connection, Reply};
-use super::progress::key_name;
+use super::progress::{Progress, key_name};
 use super::retry::transient;
 use super::rewrite::wire_bytes;
 use super::slots::{SlotMap, slot};
+use super::snapshot::RdbFile;
+use super::source_reads::time_in;
 use super::support::{TargetKind, TargetLimits};
+use super::{geo_store_reads, replication};
 use crate::connect::Members;
 
 /// What is in flight at once. It bounds the memory that the import takes in the target.
 const MAX_PIPELINE_BYTES: usize = 256 << 10;
+const EXPORT_RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A request with the key that routes it.
 pub(super) struct KeyRequest {
@@ -35,8 +44,64 @@ impl KeyRequest {
     }
 }
 
+/// The resource that the arguments name.
+pub(super) struct TargetResource {
+    pub access: Access,
+    pub limits: TargetLimits,
+    login: Option<Rc<Credentials>>,
+}
+
+impl TargetResource {
+    pub async fn find(client: &ResourceClient, args: &CommonArgs) -> Result<Self> {
+        let (kind, name) = args
+            .target
+            .split_once('/')
+            .unwrap_or(("cache", &args.target));
+        let (resource_type, name) = crate::selection::named_target(kind, Some(name))?;
+        let resource = client
+            .get(resource_type, Some(client.namespace()), Some(name))
+            .await?;
+        let limits = match &*resource_type.kind {
+            "Cache" => TargetLimits::of_cache(&resource["spec"])?,
+            "GeoStore" => TargetLimits::GEO_STORE,
+            other => bail!("the target must be a Cache or a GeoStore, not a {other}"),
+        };
+        let access = Access::new(client, resource_type, resource);
+        let login = quorate_kind_clients::cache::credentials(&access, args.user.as_deref()).await?;
+        ensure!(
+            args.user.is_none() || login.is_some(),
+            "the target has no users: omit --user"
+        );
+        Ok(Self {
+            access,
+            limits,
+            login: login.map(Rc::new),
+        })
+    }
+
+    pub async fn connect(&self) -> Result<Target> {
+        let target = Target::connect(self).await;
+        target.context("cannot connect to the target")
+    }
+}
+
+/// Opens authenticated connections to the members.
+struct Dialer {
+    members: Members,
+    port: &'static str,
+    login: Option<Rc<Credentials>>,
+}
+
+impl Dialer {
+    async fn open(&self, host: Option<&str>) -> Result<Connection> {
+        let stream = self.members.open(host, self.port).await;
+        Connection::open(stream.map_err(transient)?, self.login.as_deref()).await
+    }
+}
+
 pub(super) struct Target {
     pub limits: TargetLimits,
+    dialer: Dialer,
     /// By shard.
     connections: Vec<Connection>,
     cluster: Option<SlotMap>,
@@ -44,30 +109,28 @@ pub(super) struct Target {
 }
 
 impl Target {
-    pub async fn connect(
-        access: &Access,
-        limits: TargetLimits,
-        login: Option<&Credentials>,
-    ) -> Result<Self> {
-        let members = Members::find(access).await.map_err(transient)?;
-        let port = if limits.kind == TargetKind::GeoStore {
-            "redis"
-        } else {
-            "client"
+    async fn connect(resource: &TargetResource) -> Result<Self> {
+        let limits = resource.limits;
+        let dialer = Dialer {
+            members: Members::find(&resource.access).await.map_err(transient)?,
+            port: if limits.kind == TargetKind::GeoStore {
+                "redis"
+            } else {
+                "client"
+            },
+            login: resource.login.clone(),
         };
-        let open = async |host: Option<&str>| {
-            Connection::open(members.open(host, port).await.map_err(transient)?, login).await
-        };
-        let mut connections = vec![open(None).await?];
+        let mut connections = vec![dialer.open(None).await?];
         let mut cluster = None;
         if limits.kind == TargetKind::CacheCluster {
             let map = SlotMap::read(&mut connections.remove(0), "").await?;
             for (host, _) in &cluster.insert(map).primaries {
-                connections.push(open(Some(host)).await?);
+                connections.push(dialer.open(Some(host)).await?);
             }
         }
         let mut target = Self {
             limits,
+            dialer,
             connections,
             cluster,
             evictions_at_start: 0,
@@ -139,6 +202,65 @@ impl Target {
     pub async fn total(&mut self, field: &str) -> Result<u64> {
         let infos = self.broadcast("INFO").await?;
         Ok(infos.iter().filter_map(|it| it.field(field)).sum())
+    }
+
+    /// The latest clock of the shards, in Unix milliseconds.
+    pub async fn time(&mut self) -> Result<u64> {
+        let times = self.broadcast("TIME").await?;
+        times
+            .iter()
+            .try_fold(0, |latest, it| Ok(time_in(it)?.max(latest)))
+    }
+
+    /// Runs the commands of a comparison that a load does not need. The target should be empty.
+    pub async fn check_permissions(&mut self) -> Result<()> {
+        if self.limits.kind != TargetKind::GeoStore {
+            self.export(0).await?;
+        }
+        self.time().await.map(drop)
+    }
+
+    /// Adds all keys to a comparison. A Cache is exported, because reading each key would move all
+    /// values through its tier, and could evict some.
+    pub async fn read_all(&mut self, comparison: &Comparison) -> Result<()> {
+        if self.limits.kind == TargetKind::GeoStore {
+            let on_key = |entry: &_| comparison.add_target(entry);
+            let databases = self.limits.databases();
+            let read = geo_store_reads::read_all(&mut self.connections[0], databases, on_key);
+            return read.await.context("the target failed");
+        }
+        try_join_all((0..self.connections.len()).map(async |shard| {
+            let rdb = self.export(shard).await?;
+            comparison.add_file(rdb, Comparison::add_target).await
+        }))
+        .await?;
+        // A slot that moved meanwhile may be in no export.
+        if let Some(initial) = &self.cluster
+            && SlotMap::read(&mut self.connections[0], "").await?.shards != initial.shards
+        {
+            return Err(transient("slots of the target have moved"));
+        }
+        Ok(())
+    }
+
+    async fn export(&self, shard: usize) -> Result<RdbFile> {
+        let host = self.cluster.as_ref().map(|map| &*map.primaries[shard].0);
+        let mut progress = Progress::new();
+        loop {
+            match replication::export(self.dialer.open(host).await?).await {
+                Err(error) if error.to_string().contains("Another client is exporting") => {
+                    progress.update(|| "waiting for another client's export of the target".into());
+                    tokio::time::sleep(EXPORT_RETRY_INTERVAL).await;
+                }
+                file => {
+                    return Ok(RdbFile {
+                        name: "the target's export".into(),
+                        file: file
+                            .context("the comparison needs SYNC on the target, which failed")?,
+                    });
+                }
+            }
+        }
     }
 
     pub async fn is_empty(&mut self) -> Result<bool> {

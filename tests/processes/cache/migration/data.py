@@ -51,6 +51,9 @@ def fill(client, sizes, streams=True):
         batch.rpush("boundaries", b"x" * length)
         if streams:
             batch.xadd("stream-boundaries", {"f": b"x" * length})
+    batch.set("forever", "x", px=2**53 - 1)
+    batch.sadd("latest-expiry", "x")
+    batch.pexpireat("latest-expiry", 2**63 - 1001)
     if streams:
         batch.xgroup_create("empty-stream", "g", "0", mkstream=True)
     batch.execute()
@@ -69,22 +72,13 @@ def fill_stream(batch, key, items, rng):
 
 
 @contextlib.contextmanager
-def writing(client, templates):
-    """Sends random writes meanwhile, and 500 more at the end."""
-    rng = random.Random(2)
+def repeating(action):
+    """Runs an action again and again on another thread."""
     done = threading.Event()
-
-    def write():
-        words = rng.choice(templates).upper().split()
-        words = [it.replace("#", str(rng.randrange(4))) for it in words]
-        with contextlib.suppress(redis.ResponseError):
-            client.execute_command(*(rng.randrange(99) if it == "N" else it for it in words))
 
     def loop():
         while not done.wait(0.002):
-            write()
-        for _ in range(500):
-            write()
+            action()
 
     with ThreadPoolExecutor() as pool:
         result = pool.submit(loop)
@@ -93,6 +87,23 @@ def writing(client, templates):
         finally:
             done.set()
     result.result()
+
+
+@contextlib.contextmanager
+def writing(client, templates):
+    """Sends random writes meanwhile, and 500 more at the end."""
+    rng = random.Random(2)
+
+    def write():
+        words = rng.choice(templates).upper().split()
+        words = [it.replace("#", str(rng.randrange(4))) for it in words]
+        with contextlib.suppress(redis.ResponseError):
+            client.execute_command(*(rng.randrange(99) if it == "N" else it for it in words))
+
+    with repeating(write):
+        yield
+    for _ in range(500):
+        write()
 
 
 def pairs(items):

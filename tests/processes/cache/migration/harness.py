@@ -90,11 +90,11 @@ def export(resource, version):
 
 
 class Import:
-    def __init__(self, *arguments, password=""):
+    def __init__(self, *arguments, password="", verb="import"):
         self.log = folder() / "log"
         environment = os.environ | {"REDISCLI_AUTH": password}
         with self.log.open("w") as log:
-            command = [*QUORATE, "cache", "import", *arguments]
+            command = [*QUORATE, "cache", verb, *arguments]
             self.process = spawn(*command, stderr=log, env=environment)
 
     def wait_for(self, text, times=1):
@@ -117,3 +117,7 @@ class Import:
     def output(self, code=0):
         assert self.process.wait(180) == code, self.log.read_text()
         return self.log.read_text()
+
+
+def compare(*arguments, code=0):
+    return Import(*arguments, verb="compare").output(code)

@@ -5,8 +5,8 @@ from pathlib import Path
 
 import redis
 from data import CACHE_WRITES, STANDALONE_WRITES, WRITES
-from data import assert_equal, connect, contents, fill, writing
-from harness import CLEANUP, Import, Server, create, eventually, export, folder, get, run
+from data import assert_equal, connect, contents, fill, repeating, writing
+from harness import CLEANUP, Import, Server, compare, create, eventually, export, folder, get, run
 
 ALL_WRITES = WRITES + CACHE_WRITES + STANDALONE_WRITES
 
@@ -37,6 +37,7 @@ def round_trip(version=None, sizes=(1, 130)):
     # Redis 6 cannot load the streams of later versions.
     back = export("cache/demo", "valkey" if version == "redis6" else version)
     assert_equal(contents(back.url), expected)
+    assert f" {len(expected)} keys are equal" in compare("demo", "--from", back.url)
     for origin, destination in [(source.url, url_of()), (url_of(), back.url)]:
         connect(destination).flushdb()
         reader, writer = connect(origin), connect(destination)
@@ -48,6 +49,94 @@ def round_trip(version=None, sizes=(1, 130)):
 def versions():
     for version in ["valkey", "redis8", "redis6"]:
         round_trip(version, (1, 5, 130, 1500))
+        append_only_files(version)
+        guarded_source(version)
+
+
+def differences(version=None, target="cache/demo", url=None):
+    """Each change is to one of many keys or elements, so a sample would miss it."""
+    source = Server(version)
+    source.client.eval("for i = 1, 5000 do redis.call('set', i, i) end", 0)
+    source.client.hset("hash", mapping={it: it for it in range(2500)})
+    job = follow(source, target)
+    client = connect(url or url_of())
+    client.delete(17)
+    client.expire(18, 9000)
+    client.hset("hash", 1234, "changed")
+    connect(url or url_of(), 5).set("extra", 1)
+    job.process.terminate()
+    source.client.save()
+    file = source.directory / "dump.rdb"
+    for output in [job.output(1), compare(target, "-f", file, code=1)]:
+        for text in [
+            'missing in the target (1)\n  "17" in database 0',
+            'expiry (1)\n  "18" in database 0',
+            'value (1)\n  "hash" in database 0',
+            'only in the target (1)\n  "extra" in database 5',
+            "4998 keys are equal, 4 differ",
+        ]:
+            assert text in output and "finished" not in output, output
+    # Keys expire and are deleted throughout the comparison.
+    source.client.eval("for i = 1, 2000 do redis.call('pexpire', i, 3 * i) end", 0)
+    numbers = iter(range(2001, 10**9))
+    with repeating(lambda: source.client.delete(next(numbers))):
+        assert "finished" in Import(target, "--flush", "--from", source.url, "--idle=0").output()
+
+
+def append_only_files(version=None):
+    source = Server(version, "--appendonly", "yes")
+    source.client.set("early", 1)
+    source.client.bgrewriteaof()
+    aof = source.directory / ("" if version == "redis6" else "appendonlydir")
+    base = aof / ("appendonly.aof" if version == "redis6" else "appendonly.aof.2.base.rdb")
+    eventually(lambda: base.exists() and b"early" in base.read_bytes())
+    eventually(lambda: not source.client.info()["aof_rewrite_in_progress"])
+    source.client.set("late", 1)
+    renamed = folder() / "dump.rdb"
+    renamed.write_bytes(base.read_bytes())
+    files = [base, renamed, *aof.glob("*.2.incr.aof"), *aof.glob("*.manifest")]
+    # A Valkey replica's base file is an ordinary snapshot.
+    run("redis-cli", "-h", source.host, "--rdb", renamed.with_name("complete.rdb"))
+    files.append(renamed.with_name("appendonly.aof.3.base.rdb"))
+    files[-1].write_bytes(renamed.with_name("complete.rdb").read_bytes())
+    for file in files + list(source.directory.glob("appendonlydir")):
+        output = Import("demo", "--flush", "-f", file).output(1)
+        assert "append-only file" in output and "redis-cli --rdb" in output, output
+    output = Import("demo", "--flush", "-f", renamed.with_name("complete.rdb")).output()
+    assert "verified 2 keys" in output, output
+
+
+def guarded_source(version=None):
+    source = Server(version, "--repl-ping-replica-period", "1")
+    source.client.set("kept", 1)
+    source.client.config_set("min-replicas-to-write", 1)
+    arguments = ["demo", "--flush", "--from", source.url]
+    for more in [[], ["--dry-run"]]:
+        assert "--count-as-replica" in Import(*arguments, *more).output(1)
+    assert source.client.info()["sync_full"] == 0
+    sentinel = source.client.pubsub()
+    sentinel.subscribe("__sentinel__:hello")
+    sentinel.get_message(timeout=60)
+    output = Import(*arguments, "--count-as-replica", "--idle=0").output()
+    assert "counts the import" in output and "SENTINEL RESET" in output, output
+
+    replica = Server(version, "--replicaof", source.host, "6379", "--min-replicas-to-write", "1")
+    eventually(lambda: replica.client.info()["master_link_status"] == "up")
+    job = follow(replica)
+    eventually(lambda: source.client.info()["min_slaves_good_slaves"] == 1)
+    # The replica is silent because it is cut off, and lacks a write.
+    source.client.config_set("min-replicas-to-write", 0)
+    replica.client.config_set("masterauth", "wrong")
+    source.client.config_set("requirepass", "sesame")
+    source.client.client_kill_filter(_type="slave")
+    source.client.set("late", 1)
+    job.process.terminate()
+    job.wait_for("waiting for a ping")
+    replica.client.config_set("masterauth", "sesame")
+    assert "verified 2 keys" in job.output()
+    job = follow(replica)
+    replica.client.replicaof("no", "one")
+    assert "--count-as-replica" in job.output(1)
 
 
 def lag_and_restarts():
@@ -103,7 +192,7 @@ def refusals():
     job = follow(source)
     target.set("kept", 2)
     job.process.terminate()
-    assert 'differs from the source in GET of "kept"' in job.output(1)
+    assert 'value (1)\n  "kept"' in job.output(1)
     source.client.replicaof(*url_of().removeprefix("redis://").split(":"))
     eventually(lambda: "aborted replication" in (source.directory / "log").read_text())
 
@@ -117,7 +206,7 @@ def tls_and_password():
     for command in [
         "config set tls-cert-file cert tls-key-file key tls-ca-cert-file cert tls-port 6380",
         "acl setuser mover on >sesame ~* +psync +replconf +info +command +cluster|slots +select"
-        " +dump +pttl +time +randomkey",
+        " +dump +pttl +time +scan",
     ]:
         source.client.execute_command(*command.split())
     arguments = ["demo", "--flush", "--from", f"rediss://{source.host}:6380", "--from-user=mover"]
@@ -173,12 +262,18 @@ def geo_store():
     target = create("GeoStore", "geo", {"regions": [{"name": "eu", "replicationFactor": 1}]})
     source = Server("valkey")
     fill(source.client, [1, 130], streams=False)
+    # No single reply can hold either of these.
+    source.client.rpush("large-list", *(bytes([it]) * 500_000 for it in range(20)))
+    source.client.hset("large-hash", mapping={it: b"x" * 500_000 for it in range(20)})
     with writing(connect(source.url), WRITES + STANDALONE_WRITES):
         job = follow(source, target)
         job.wait_for("lag")
     job.finish()
-    host = url_of(target).split(":")[1]
-    assert_equal(contents(f"redis:{host}:6379"), contents(source.url))
+    url = f"redis:{url_of(target).split(':')[1]}:6379"
+    for client in [source.client, connect(url)]:
+        assert client.delete("large-list", "large-hash") == 2
+    assert_equal(contents(url), contents(source.url))
+    differences("valkey", target, url)
 
 
 def tier_and_eviction():
@@ -207,6 +302,9 @@ def memory():
 
 for scenario in [
     round_trip,
+    differences,
+    append_only_files,
+    guarded_source,
     versions,
     lag_and_restarts,
     refusals,

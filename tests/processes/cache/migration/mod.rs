@@ -34,6 +34,15 @@ fn a_redis_is_followed_and_loads_the_export() -> Result<()> {
 }
 
 #[test]
+fn an_import_finishes_only_if_all_keys_are_equal_and_keeps_its_source_safe() -> Result<()> {
+    quorate_requirements::require!(REDIS_TOOLS);
+    run_script(
+        &format!("PYTHONPATH='{}'", redis_py_path()?),
+        "imports.py differences append_only_files guarded_source",
+    )
+}
+
+#[test]
 #[ignore = "the servers must be fetched: make soak PART=clients/redis-migration"]
 fn every_source_and_target_survives_faults() -> Result<()> {
     run_with_fetched_servers("imports.py")

@@ -1,0 +1,472 @@
+//! Compares all keys of the source and the target, in both directions and in bounded memory.
+//!
+//! Each side is read once, in its own order. A key's name, expiry and digest go to one of several
+//! temporary files, chosen by the name's hash. The files are then matched one at a time.
+
+use std::collections::HashMap;
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, BufWriter, Read, Seek, Write};
+use std::sync::{Arc, Mutex, MutexGuard};
+use std::time::Instant;
+
+use anyhow::{Context, Result, ensure};
+use quorate_cache_formats::file::{KeyValue, Record};
+
+use super::digest::{digest, hash};
+use super::key_list::KeyList;
+use super::progress::{Progress, say};
+use super::snapshot::RdbFile;
+use super::stale_keys::Key;
+use super::support::{TargetLimits, Unsupported};
+
+const PARTITIONS: u64 = 128;
+/// A larger partition is matched in several passes.
+const MAX_PASS_BYTES: u64 = if cfg!(test) { 1 << 10 } else { 32 << 20 };
+/// Allows for clock skew, and for the time between the source's `TIME` and `PTTL`.
+const EXPIRY_TOLERANCE_MS: u64 = 2000;
+/// The expiry of a key without one. Redis's times end at `i64::MAX`.
+const NEVER: u64 = u64::MAX;
+/// A Cache before release 0.6 stores this time instead of any later one.
+const OLD_MAX_EXPIRY: u64 = (1 << 48) - 1;
+const FAILURE: &str = "cannot store the comparison in TMPDIR";
+
+const SOURCE: u64 = 0;
+const TARGET: u64 = 1;
+const DELETED: u64 = 2;
+
+#[derive(Clone, Copy, Default)]
+struct Fingerprint {
+    digest: u64,
+    expires_at_ms: u64,
+}
+
+/// What one side has said about a key.
+struct Observation {
+    side: u64,
+    key: Key,
+    fingerprint: Fingerprint,
+    /// Why the key may be missing in the target, or empty.
+    objection: String,
+}
+
+impl Observation {
+    fn of(side: u64, entry: &KeyValue) -> Self {
+        Self {
+            side,
+            key: (entry.database, entry.key.clone()),
+            fingerprint: Fingerprint {
+                digest: digest(&entry.value),
+                expires_at_ms: entry.expires_at_ms.unwrap_or(NEVER),
+            },
+            objection: String::new(),
+        }
+    }
+
+    fn write(&self, out: &mut impl Write) -> io::Result<()> {
+        let header = [
+            self.side,
+            self.key.0,
+            self.fingerprint.digest,
+            self.fingerprint.expires_at_ms,
+            self.key.1.len() as u64,
+            self.objection.len() as u64,
+        ];
+        out.write_all(header.map(u64::to_le_bytes).as_flattened())?;
+        out.write_all(&self.key.1)?;
+        out.write_all(self.objection.as_bytes())
+    }
+
+    fn read(input: &mut impl Read) -> io::Result<Self> {
+        let mut header = [[0; 8]; 6];
+        input.read_exact(header.as_flattened_mut())?;
+        let [
+            side,
+            database,
+            digest,
+            expires_at_ms,
+            name_bytes,
+            objection_bytes,
+        ] = header.map(u64::from_le_bytes);
+        let mut read = |length| {
+            let mut bytes = vec![0; length as usize];
+            input.read_exact(&mut bytes).map(|()| bytes)
+        };
+        Ok(Self {
+            side,
+            key: (database, read(name_bytes)?),
+            fingerprint: Fingerprint {
+                digest,
+                expires_at_ms,
+            },
+            objection: String::from_utf8(read(objection_bytes)?).map_err(io::Error::other)?,
+        })
+    }
+}
+
+/// All observations of one key.
+#[derive(Default)]
+struct Pair {
+    source: Option<Fingerprint>,
+    target: Option<Fingerprint>,
+    objection: String,
+    /// Two files or shards of the source disagree, so the target has lost one of their values.
+    is_ambiguous: bool,
+    was_deleted: bool,
+}
+
+enum Verdict<'a> {
+    Equal,
+    /// Equal, except that the target is an old Cache that cannot store the expiry.
+    Shortened,
+    /// The key has expired or was deleted, possibly between the reads of the two sides.
+    Gone,
+    Skipped(&'a str),
+    Different(&'static str),
+}
+
+impl Pair {
+    fn add(&mut self, side: u64, fingerprint: Fingerprint, objection: String) {
+        match side {
+            SOURCE => {
+                // `SCAN` may repeat a key, which is no ambiguity.
+                let earlier = self.source.replace(fingerprint);
+                self.is_ambiguous |= earlier.is_some_and(|it| it.digest != fingerprint.digest);
+                self.objection = objection;
+            }
+            TARGET => self.target = Some(fingerprint),
+            _ => self.was_deleted = true,
+        }
+    }
+
+    fn verdict(&self, now_ms: u64) -> Verdict<'_> {
+        let verdict = match (self.source, self.target) {
+            _ if self.was_deleted => return Verdict::Gone,
+            _ if self.is_ambiguous => Verdict::Different("several values in the source"),
+            (None, _) => Verdict::Different("only in the target"),
+            (_, None) if self.objection.is_empty() => Verdict::Different("missing in the target"),
+            (_, None) => Verdict::Skipped(&self.objection),
+            (Some(source), Some(target)) if source.digest != target.digest => {
+                Verdict::Different("value")
+            }
+            (Some(source), Some(target)) => match (source.expires_at_ms, target.expires_at_ms) {
+                (source, target) if source.abs_diff(target) <= EXPIRY_TOLERANCE_MS => {
+                    return Verdict::Equal;
+                }
+                (source @ OLD_MAX_EXPIRY.., OLD_MAX_EXPIRY) if source != NEVER => {
+                    Verdict::Shortened
+                }
+                _ => Verdict::Different("expiry"),
+            },
+        };
+        let mut copies = self.source.iter().chain(&self.target);
+        if copies.all(|it| it.expires_at_ms <= now_ms + EXPIRY_TOLERANCE_MS) {
+            Verdict::Gone
+        } else {
+            verdict
+        }
+    }
+}
+
+struct Partitions {
+    files: Vec<BufWriter<File>>,
+    /// The number of observations, by side.
+    counts: [u64; 3],
+    progress: Progress,
+}
+
+/// A running comparison. Its clones add to the same one.
+#[derive(Clone)]
+pub(super) struct Comparison {
+    partitions: Arc<Mutex<Partitions>>,
+    /// `None` if no key may be skipped.
+    skip_limits: Option<TargetLimits>,
+    started: Instant,
+}
+
+impl Comparison {
+    pub fn start(limits: TargetLimits, may_skip: bool) -> Result<Self> {
+        say("comparing all keys");
+        let files = (0..PARTITIONS).map(|_| tempfile::tempfile().map(BufWriter::new));
+        let partitions = Partitions {
+            files: files.collect::<io::Result<_>>().context(FAILURE)?,
+            counts: [0; 3],
+            progress: Progress::new(),
+        };
+        Ok(Self {
+            partitions: Arc::new(Mutex::new(partitions)),
+            skip_limits: may_skip.then_some(limits),
+            started: Instant::now(),
+        })
+    }
+
+    pub fn add_source(&self, entry: &KeyValue) -> Result<()> {
+        let mut observation = Observation::of(SOURCE, entry);
+        observation
+            .objection
+            .extend(self.skip_limits.and_then(|it| it.objection(entry)));
+        self.add(&observation)
+    }
+
+    pub fn add_target(&self, entry: &KeyValue) -> Result<()> {
+        self.add(&Observation::of(TARGET, entry))
+    }
+
+    /// Excuses a key that the source has deleted since the start, as by eviction. The caller
+    /// deletes it in the target.
+    pub fn add_deleted(&self, key: &Key) -> Result<()> {
+        self.add(&Observation {
+            side: DELETED,
+            key: key.clone(),
+            fingerprint: Fingerprint::default(),
+            objection: String::new(),
+        })
+    }
+
+    /// Adds a file's keys on another thread, so that the other side is read meanwhile.
+    pub async fn add_file(
+        &self,
+        rdb: RdbFile,
+        add: fn(&Self, &KeyValue) -> Result<()>,
+    ) -> Result<()> {
+        let comparison = self.clone();
+        let read = move || {
+            rdb.records()?.try_for_each(|record| match record? {
+                Record::Key(entry) => add(&comparison, &entry),
+                _ => Ok(()),
+            })
+        };
+        tokio::task::spawn_blocking(read).await?
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Partitions> {
+        self.partitions.lock().expect("no reader has panicked")
+    }
+
+    fn add(&self, observation: &Observation) -> Result<()> {
+        let partition = (hash(&observation.key) % PARTITIONS) as usize;
+        let Partitions {
+            files,
+            counts,
+            progress,
+        } = &mut *self.lock();
+        counts[observation.side as usize] += 1;
+        let [source, target, _] = counts;
+        progress.update(|| format!("read {source} keys of the source and {target} of the target"));
+        observation.write(&mut files[partition]).context(FAILURE)
+    }
+
+    /// Matches the two sides, which must have been read completely. The target's clock decides which
+    /// keys it has expired, and the local clock stands in for the source's.
+    pub fn finish(self, target_time_ms: u64) -> Result<Outcome> {
+        let local_time_ms = jiff::Timestamp::now().as_millisecond().unsigned_abs();
+        let now_ms = target_time_ms.max(local_time_ms);
+        let mut outcome = Outcome {
+            equal: 0,
+            gone: 0,
+            shortened: KeyList::new("shortened"),
+            skipped: KeyList::new(Unsupported::HEADING),
+            different: KeyList::new("different"),
+        };
+        for file in std::mem::take(&mut self.lock().files) {
+            let mut file = file.into_inner().context(FAILURE)?;
+            let passes = file.stream_position()?.div_ceil(MAX_PASS_BYTES);
+            for pass in 0..passes {
+                let is_included =
+                    |key: &Key| passes == 1 || hash(key) / PARTITIONS % passes == pass;
+                for (key, pair) in read_pairs(&file, is_included).context(FAILURE)? {
+                    outcome.add(&key, pair.verdict(now_ms))?;
+                }
+            }
+        }
+        say(&format!(
+            "compared in {:.1} s: {} keys are equal, {} differ, {} have expired or were deleted",
+            self.started.elapsed().as_secs_f64(),
+            outcome.equal,
+            outcome.different.count(),
+            outcome.gone
+        ));
+        Ok(outcome)
+    }
+}
+
+fn read_pairs(
+    mut file: &File,
+    is_included: impl Fn(&Key) -> bool,
+) -> io::Result<HashMap<Key, Pair>> {
+    file.rewind()?;
+    let mut input = BufReader::new(file);
+    let mut pairs = HashMap::<Key, Pair>::new();
+    while !input.fill_buf()?.is_empty() {
+        let it = Observation::read(&mut input)?;
+        if is_included(&it.key) {
+            pairs
+                .entry(it.key)
+                .or_default()
+                .add(it.side, it.fingerprint, it.objection);
+        }
+    }
+    Ok(pairs)
+}
+
+/// The result of a comparison.
+pub(super) struct Outcome {
+    pub equal: u64,
+    gone: u64,
+    shortened: KeyList,
+    pub skipped: KeyList,
+    different: KeyList,
+}
+
+impl Outcome {
+    fn add(&mut self, (database, key): &Key, verdict: Verdict<'_>) -> Result<()> {
+        match verdict {
+            Verdict::Equal => self.equal += 1,
+            Verdict::Gone => self.gone += 1,
+            Verdict::Shortened => {
+                self.equal += 1;
+                let reason = "expiry after the year 10889, which a Cache stores since release 0.6";
+                self.shortened.add_key(reason, *database, key)?;
+            }
+            Verdict::Skipped(reason) => self.skipped.add_key(reason, *database, key)?,
+            Verdict::Different(reason) => self.different.add_key(reason, *database, key)?,
+        }
+        Ok(())
+    }
+
+    /// Names the keys that are not simply equal.
+    pub fn print(&mut self) -> Result<()> {
+        self.shortened.print()?;
+        self.skipped.print()?;
+        self.different.print()
+    }
+
+    /// Fails if a key differs.
+    pub fn check(&self) -> Result<()> {
+        let count = self.different.count();
+        let noun = if count == 1 { "key" } else { "keys" };
+        ensure!(
+            count == 0,
+            "the target differs from the source in {count} {noun}"
+        );
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use quorate_cache_formats::Value;
+
+    use super::*;
+
+    /// Ahead of the local clock.
+    const NOW: u64 = 1 << 44;
+    const LATER: u64 = NOW + 60_000;
+
+    fn entry(key: &str, (value, expires_at_ms): (&str, u64)) -> KeyValue {
+        KeyValue {
+            database: 3,
+            key: key.into(),
+            expires_at_ms: Some(expires_at_ms).filter(|at| *at != NEVER),
+            value: match value {
+                "module" => Value::Unsupported("modules".into()),
+                _ => Value::String(value.into()),
+            },
+        }
+    }
+
+    fn start(may_skip: bool) -> Comparison {
+        Comparison::start(TargetLimits::GEO_STORE, may_skip).unwrap()
+    }
+
+    fn lines(outcome: &mut Outcome) -> String {
+        let lists = [
+            &mut outcome.shortened,
+            &mut outcome.skipped,
+            &mut outcome.different,
+        ];
+        lists.map(|it| it.lines().unwrap()).concat().join("\n")
+    }
+
+    #[test]
+    fn expiry_excuses_only_a_key_that_is_gone_on_both_sides() {
+        let plain = ("a", NEVER);
+        for (source, target, expected) in [
+            (&[plain][..], Some(plain), "equal"),
+            (&[plain, plain], Some(plain), "equal"),
+            (&[("a", LATER)], Some(("a", LATER + 2000)), "equal"),
+            (&[("a", NOW + 1999)], Some(("a", NOW + 2001)), "equal"),
+            (&[("a", NOW)], None, "gone"),
+            (&[], Some(("a", NOW)), "gone"),
+            (&[plain], None, "different: missing in the target"),
+            (&[("a", LATER)], None, "different: missing in the target"),
+            (&[], Some(plain), "different: only in the target"),
+            (&[plain], Some(("b", NEVER)), "different: value"),
+            (
+                &[("b", NEVER), plain],
+                Some(plain),
+                "different: several values",
+            ),
+            (&[("a", NOW)], Some(plain), "different: expiry"),
+            (&[plain], Some(("a", NOW)), "different: expiry"),
+            (
+                &[("a", LATER)],
+                Some(("a", LATER + 2001)),
+                "different: expiry",
+            ),
+            (&[plain], Some(("a", OLD_MAX_EXPIRY)), "different: expiry"),
+            (&[("a", 1 << 53)], Some(("a", 1 << 52)), "different: expiry"),
+            (&[("a", 1 << 53)], Some(("a", OLD_MAX_EXPIRY)), "shortened"),
+            (&[("module", NEVER)], None, "not supported: modules"),
+            (&[("module", NEVER)], Some(plain), "different: value"),
+        ] {
+            let comparison = start(true);
+            for it in source {
+                comparison.add_source(&entry("k", *it)).unwrap();
+            }
+            if let Some(it) = target {
+                comparison.add_target(&entry("k", it)).unwrap();
+            }
+            let mut outcome = comparison.finish(NOW).unwrap();
+            let text = lines(&mut outcome);
+            match expected {
+                "equal" => assert_eq!((outcome.equal, &*text), (1, ""), "{source:?}"),
+                "gone" => assert_eq!((outcome.gone, &*text), (1, ""), "{source:?}"),
+                _ => assert!(
+                    text.starts_with(expected) && text.ends_with("\"k\" in database 3"),
+                    "{source:?} and {target:?}: {text}"
+                ),
+            }
+            assert_eq!(outcome.check().is_err(), expected.starts_with("different"));
+        }
+    }
+
+    #[test]
+    fn every_key_is_matched_once_in_any_order() {
+        let comparison = start(false);
+        let numbered = |number: u32| entry(&number.to_string(), ("a", NEVER));
+        for number in 0..5000 {
+            comparison.add_source(&numbered(number)).unwrap();
+            comparison.add_target(&numbered(5001 - number)).unwrap();
+        }
+        for evicted in ["1", "5001"] {
+            comparison.add_deleted(&(3, evicted.into())).unwrap();
+        }
+        comparison.add_deleted(&(4, "0".into())).unwrap();
+        let mut outcome = comparison.finish(NOW).unwrap();
+        assert_eq!((outcome.equal, outcome.gone), (4998, 3));
+        assert_eq!(
+            lines(&mut outcome),
+            "different: missing in the target (1)\n  \"0\" in database 3\n\
+             different: only in the target (1)\n  \"5000\" in database 3"
+        );
+    }
+
+    #[test]
+    fn an_unsupported_key_is_missing_unless_it_may_be_skipped() {
+        let comparison = start(false);
+        comparison
+            .add_source(&entry("k", ("module", NEVER)))
+            .unwrap();
+        assert!(comparison.finish(NOW).unwrap().check().is_err());
+    }
+}
