@@ -101,7 +101,12 @@ pub(super) async fn replay(
         for ttl in replies.by_ref().take(write.inputs().len()) {
             is_exact &= matches!(ttl.number(), Ok(-1 | MIN_TTL_MS..));
         }
-        is_exact &= !matches!(replies.next(), Some(Reply::Error(_)));
+        is_exact &= match replies.next() {
+            Some(Reply::Error(_)) => false,
+            // The claimed entry is deleted. Redis 6 keeps it pending, and the target does not.
+            Some(Reply::Array(claimed)) if write.name == "xclaim" => !claimed.is_empty(),
+            _ => true,
+        };
         // It may also have read a key that an earlier write of this pipeline has made stale.
         if !is_exact || write.keys.iter().any(|key| stale.keys().contains(key)) {
             stale.mark(&write.keys);

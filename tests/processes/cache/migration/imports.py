@@ -31,6 +31,8 @@ def round_trip(version=None, sizes=(1, 130)):
         job = follow(source)
         source.client.client_kill_filter(_type="slave")
         job.wait_for("resumed")
+        # The first pending entry is deleted, and only Redis 6 keeps it pending after a claim.
+        connect(source.url).execute_command(*"xautoclaim streamshort:130 a e 0 0 count 1".split())
     assert "starting again" not in job.finish()
     expected = contents(source.url)
     assert_equal(contents(url_of()), expected)
