@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use futures::future::try_join_all;
+use quorate_cache_formats::file::KeyValue;
 use quorate_kind_clients::credentials::Credentials;
 use quorate_resource_client::{Access, ResourceClient};
 use quorate_resp::Request;
@@ -19,7 +20,7 @@ use super::slots::{SlotMap, slot};
 use super::snapshot::RdbFile;
 use super::source_reads::time_in;
 use super::support::{TargetKind, TargetLimits};
-use super::{geo_store_reads, replication};
+use super::{geo_store_reads, replication, source_reads};
 use crate::connect::Members;
 
 /// What is in flight at once. It bounds the memory that the import takes in the target.
@@ -214,8 +215,8 @@ impl Target {
 
     /// Runs the commands of a comparison that a load does not need. The target should be empty.
     pub async fn check_permissions(&mut self) -> Result<()> {
-        if self.limits.kind != TargetKind::GeoStore {
-            self.export(0).await?;
+        if self.limits.kind != TargetKind::GeoStore && self.export(0).await?.is_none() {
+            self.scan(0, |_| Ok(())).await?;
         }
         self.time().await.map(drop)
     }
@@ -229,10 +230,12 @@ impl Target {
             let read = geo_store_reads::read_all(&mut self.connections[0], databases, on_key);
             return read.await.context("the target failed");
         }
-        try_join_all((0..self.connections.len()).map(async |shard| {
-            let rdb = self.export(shard).await?;
-            comparison.add_file(rdb, Comparison::add_target).await
-        }))
+        try_join_all((0..self.connections.len()).map(
+            async |shard| match self.export(shard).await? {
+                Some(rdb) => comparison.add_file(rdb, Comparison::add_target).await,
+                None => self.scan(shard, |it| comparison.add_target(it)).await,
+            },
+        ))
         .await?;
         // A slot that moved meanwhile may be in no export.
         if let Some(initial) = &self.cluster
@@ -243,24 +246,34 @@ impl Target {
         Ok(())
     }
 
-    async fn export(&self, shard: usize) -> Result<RdbFile> {
+    async fn open(&self, shard: usize) -> Result<Connection> {
         let host = self.cluster.as_ref().map(|map| &*map.primaries[shard].0);
+        self.dialer.open(host).await
+    }
+
+    /// Returns `None` if the user may not run `SYNC`, which is in `@admin`.
+    async fn export(&self, shard: usize) -> Result<Option<RdbFile>> {
         let mut progress = Progress::new();
         loop {
-            match replication::export(self.dialer.open(host).await?).await {
+            match replication::export(self.open(shard).await?).await {
                 Err(error) if error.to_string().contains("Another client is exporting") => {
                     progress.update(|| "waiting for another client's export of the target".into());
                     tokio::time::sleep(EXPORT_RETRY_INTERVAL).await;
                 }
+                Err(error) if error.to_string().contains("NOPERM") => return Ok(None),
                 file => {
-                    return Ok(RdbFile {
+                    return Ok(Some(RdbFile {
                         name: "the target's export".into(),
-                        file: file
-                            .context("the comparison needs SYNC on the target, which failed")?,
-                    });
+                        file: file.context("the export of the target failed")?,
+                    }));
                 }
             }
         }
+    }
+
+    async fn scan(&self, shard: usize, on_key: impl FnMut(&KeyValue) -> Result<()>) -> Result<()> {
+        let read = source_reads::read_all(&mut self.open(shard).await?, on_key).await;
+        read.context("cannot read the target for the comparison")
     }
 
     pub async fn is_empty(&mut self) -> Result<bool> {

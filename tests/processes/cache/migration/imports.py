@@ -1,12 +1,13 @@
 """Scenarios of `quorate cache import` and `redis-cli --rdb`. Arguments select some by name."""
 
+import json
 import sys
 from pathlib import Path
 
 import redis
 from data import CACHE_WRITES, STANDALONE_WRITES, WRITES
 from data import assert_equal, connect, contents, fill, repeating, writing
-from harness import CLEANUP, Import, Server, compare, create, eventually, export, folder, get, run
+from harness import CLEANUP, QUORATE, Import, Server, compare, create, eventually, export, folder, get, run
 
 ALL_WRITES = WRITES + CACHE_WRITES + STANDALONE_WRITES
 
@@ -106,6 +107,18 @@ def append_only_files(version=None):
         assert "append-only file" in output and "redis-cli --rdb" in output, output
     output = Import("demo", "--flush", "-f", renamed.with_name("complete.rdb")).output()
     assert "verified 2 keys" in output, output
+
+
+def user_without_sync():
+    secret = {"apiVersion": "v1", "kind": "Secret", "metadata": {"name": "users"}}
+    secret["stringData"] = {"users.acl": "user default off\nuser app on >sesame ~* &* +@all -@admin"}
+    run(*QUORATE, "apply", "-f", "-", input=json.dumps(secret))
+    target = create("Cache", "restricted", {"acl": {"secretName": "users"}})
+    source = Server(None)
+    source.client.mset({"a": 1, "b": 2})
+    assert "verified 2 keys" in Import(target, "--from", source.url, "--idle=0").output()
+    source.client.set("b", "changed")
+    Import(target, "--from", source.url, verb="compare").output(1)
 
 
 def guarded_source(version=None):
@@ -306,6 +319,7 @@ for scenario in [
     round_trip,
     differences,
     append_only_files,
+    user_without_sync,
     guarded_source,
     versions,
     lag_and_restarts,

@@ -38,7 +38,7 @@ fn an_import_finishes_only_if_all_keys_are_equal_and_keeps_its_source_safe() -> 
     quorate_requirements::require!(REDIS_TOOLS);
     run_script(
         &format!("PYTHONPATH='{}'", redis_py_path()?),
-        "imports.py differences append_only_files guarded_source",
+        "imports.py differences append_only_files user_without_sync guarded_source",
     )
 }
 
