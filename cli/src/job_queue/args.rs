@@ -64,8 +64,15 @@ pub(super) enum JobsCommand {
     Wait(Id),
     /// Says what blocks a job, its position, and its expected start.
     Explain(Id),
-    /// Cancels jobs or workflows.
-    Cancel(Ids),
+    /// Cancels jobs or workflows together, so that none of them starts because another has ended.
+    Cancel {
+        /// The IDs that `submit` printed.
+        #[arg(required_unless_present = "backfill", value_name = "ID")]
+        ids: Vec<u64>,
+        /// Cancel the unfinished runs of this cron job's backfills. Its scheduled runs continue.
+        #[arg(long, value_name = "NAME", conflicts_with = "ids")]
+        backfill: Option<String>,
+    },
     /// Stops jobs, workflows or queued Kubernetes Jobs until they are resumed.
     Suspend(Ids),
     /// Resumes suspended jobs or workflows.

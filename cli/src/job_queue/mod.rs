@@ -3,6 +3,7 @@
 mod args;
 mod array;
 mod backfill;
+mod cancel;
 mod download;
 mod failures;
 mod follow;
@@ -117,11 +118,14 @@ impl Command {
                 let path = format!("jobs/{}/explain", self.job(id).await?);
                 self.print(&client.get(&path).await?, show::explanation)
             }
-            JobsCommand::Cancel(ids) => self.change_all(ids, "cancel", None).await,
+            JobsCommand::Cancel { ids, backfill } => self.cancel(ids, backfill).await,
             JobsCommand::Suspend(ids) => self.change_all(ids, "suspend", None).await,
             JobsCommand::Resume(ids) => self.change_all(ids, "resume", None).await,
             JobsCommand::Rerun { ids, from } => self.change_all(ids, "rerun", from).await,
-            JobsCommand::Crons { delete: None } => self.list("crons", show::CRONS).await,
+            JobsCommand::Crons { delete: None } => self
+                .print(&client.get("crons").await?, |page| {
+                    show::crons(&page["items"])
+                }),
             JobsCommand::Crons { delete: Some(name) } => {
                 let path = format!("crons/{}", escape(&name));
                 let cron = client
@@ -226,6 +230,27 @@ impl Command {
         self.print(&page, |page| table(columns, &page["items"]))?;
         if page["more"] == true {
             eprintln!("Older ones are not shown; raise --limit.");
+        }
+        Ok(())
+    }
+
+    async fn cancel(&self, ids: Vec<u64>, backfill: Option<String>) -> Result<()> {
+        let result = match (&backfill, &ids[..]) {
+            (Some(name), _) => cancel::backfill(&self.client, name).await?,
+            (None, [id]) => return self.change(*id, "cancel", None).await,
+            (None, _) => cancel::all(&self.client, &ids).await?,
+        };
+        for document in &result.items {
+            self.print(document, show::status)?;
+        }
+        for cancel::Failure { id, message } in &result.errors {
+            eprintln!("{id}: {}", printable(message));
+        }
+        let failures = result.errors.len();
+        let total = failures + result.items.len();
+        ensure!(failures == 0, "cannot cancel {failures} of {total}");
+        if let Some(name) = backfill.filter(|_| total == 0) {
+            eprintln!("Cron job {name} has no unfinished backfill.");
         }
         Ok(())
     }

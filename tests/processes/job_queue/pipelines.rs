@@ -1,7 +1,7 @@
 //! Chains of items, `--after`, fail-fast and backfills through the CLI, and a lost result.
 
-use anyhow::{Result, ensure};
-use serde_json::json;
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
 
 use super::queue::{DEADLINE, Queue};
 use crate::shell::run_shell;
@@ -37,6 +37,24 @@ const BACKFILL: &str = r#"echo '{name: n, schedule: 30 2 * * *, paused: true, ti
   job: {command: [sh, -c, "test $QUORATE_PARAM_DATE != 2024-02-29"]}}' | q submit -f - >&2
 q backfill n --from 2024-02-28 --to 2024-03-01 >runs || awk 'NR > 1 {print $2, $3}' runs"#;
 
+/// Two backfills of a job that never ends are cancelled, by their IDs and by name. Only the first
+/// run of each may have started.
+const CANCEL: &str = r#"echo '{name: slow, schedule: "@daily", paused: true,
+  timeParameters: {date: "%F"}, job: {command: [sleep, "600"]}}' | q submit -f - >&2
+for by in ids name; do
+  ids=$(q backfill slow --from 2024-01-01 --to 2024-01-30 --detach)
+  if [ $by = ids ]; then q cancel $ids; else q cancel --backfill slow; fi | wc -l
+done
+q get --name slow --limit 60 -o json"#;
+
+/// A pause skips the times of a schedule of every second.
+const SKIPPED: &str = r#"echo '{name: tick, schedule: "* * * * * *", paused: true,
+  job: {command: ["true"]}}' | q submit -f - >&2
+q submit -- sleep 1 >&2
+q resume-cron tick >&2
+q crons
+q crons --delete tick >&2"#;
+
 #[test]
 fn a_pipeline_runs_from_the_cli_and_a_lost_file_shows_in_the_status() -> Result<()> {
     let _lock = lock_machine();
@@ -57,6 +75,21 @@ fn a_pipeline_runs_from_the_cli_and_a_lost_file_shows_in_the_status() -> Result<
         shell(BACKFILL)?,
         "date=2024-02-28 Succeeded\ndate=2024-02-29 Failed\ndate=2024-03-01 Succeeded\n"
     );
+
+    let printed = shell(CANCEL)?;
+    let jobs = printed.strip_prefix("30\n30\n").context(printed.clone())?;
+    let jobs: Value = serde_json::from_str(jobs)?;
+    let jobs = jobs["items"].as_array().context("no jobs")?;
+    assert_eq!(jobs.len(), 60);
+    // The list has the newest job first.
+    for waiting in jobs.chunks(30).flat_map(|runs| &runs[..29]) {
+        ensure!(
+            waiting["state"] == "Cancelled" && waiting["attempt"] == 0,
+            "{waiting}"
+        );
+    }
+    let crons = shell(SKIPPED)?;
+    ensure!(crons.contains("the cron job was paused"), "{crons}");
 
     shell("rm $(grep -l x.txt state/volumes/default/data-demo-job-0/blobs/*.default.* | sed 1q)")?;
     queue.up.run(&["backup", "create", "jobqueue/demo"])?;

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::path::Path;
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use http::{Method, Request, header};
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
@@ -208,17 +208,22 @@ impl Client {
 
     /// The job or workflow with this ID.
     pub async fn find(&self, id: u64) -> Result<Value> {
+        self.try_find(id).await?.with_context(|| {
+            format!("this tenant has no job or workflow {id}; finished ones are deleted beyond limits.maxFinishedJobs")
+        })
+    }
+
+    /// Like [`Client::find`], but `None` if the tenant has no such ID.
+    pub async fn try_find(&self, id: u64) -> Result<Option<Value>> {
         for collection in ["jobs", "workflows"] {
             match self.get(&format!("{collection}/{id}")).await {
                 Err(error) if status_of(&error) == Some(404) => {}
                 // A task's token may read its workflow, but no job.
                 Err(error) if status_of(&error) == Some(403) && collection == "jobs" => {}
-                found => return found,
+                found => return found.map(Some),
             }
         }
-        bail!(
-            "this tenant has no job or workflow {id}; finished ones are deleted beyond limits.maxFinishedJobs"
-        )
+        Ok(None)
     }
 }
 
@@ -240,12 +245,16 @@ fn endpoints_at(urls: &[String]) -> Result<Endpoints> {
     })
 }
 
+/// Whether the scheduler does not know the request's route, as one of an older release would not.
+pub fn is_missing_route(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(Refusal(problem)) if problem.kind.ends_with("no-such-path"))
+}
+
 fn explain_missing_route(error: anyhow::Error) -> anyhow::Error {
-    match error.downcast_ref() {
-        Some(Refusal(problem)) if problem.kind.ends_with("no-such-path") => {
-            error.context("the JobQueue may run a release without this feature")
-        }
-        _ => error,
+    if is_missing_route(&error) {
+        error.context("the JobQueue may run a release without this feature")
+    } else {
+        error
     }
 }
 

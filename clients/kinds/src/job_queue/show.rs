@@ -50,8 +50,19 @@ pub const CRONS: Columns = &[
     ("TIME ZONE", "spec/timeZone"),
     ("NEXT", "nextAt"),
     ("LAST RUN", "lastJob"),
+    ("SKIPPED", "skipped"),
     ("MESSAGE", "message"),
 ];
+const GAPS: Columns = &[
+    ("NAME", "name"),
+    ("TENANT", "tenant"),
+    ("FIRST SKIPPED", "gap/first"),
+    ("LAST SKIPPED", "gap/last"),
+    ("TIMES", "gap"),
+    ("REASON", "gap/reason"),
+];
+/// How many of a cron job's gaps the text output lists.
+const MAX_LISTED_GAPS: usize = 5;
 /// The columns for tenants.
 pub const TENANTS: Columns = &[
     ("TENANT", "name"),
@@ -211,6 +222,7 @@ fn field(document: &Value, &(heading, path): &(&str, &str)) -> String {
         "TIME ZONE" if value.is_null() => "UTC".into(),
         "NEXT" if document["spec"]["paused"] == true => "paused".into(),
         "LAST RUN" if value.is_null() => cell(&document["lastWorkflow"]),
+        "SKIPPED" | "TIMES" => skipped_count(value),
         "Output" if cell(value).chars().count() > MAX_OUTPUT_CHARS => {
             String::from_iter(cell(value).chars().take(MAX_OUTPUT_CHARS))
                 + "... (-o json has the rest)"
@@ -230,6 +242,36 @@ pub fn table(columns: Columns, items: &Value) -> String {
         .iter()
         .map(|item| columns.iter().map(|column| field(item, column)).collect());
     lines(&std::iter::once(headings).chain(rows).collect::<Vec<_>>())
+}
+
+/// The number of a cron job's skipped times, or of those in one gap. A `+` marks a lower bound.
+pub fn skipped_count(skipped: &Value) -> String {
+    let suffix = if skipped["isLowerBound"] == true {
+        "+"
+    } else {
+        ""
+    };
+    cell(&skipped["count"]) + suffix
+}
+
+/// The table of cron jobs, and below it the times that they have skipped most recently.
+pub fn crons(items: &Value) -> String {
+    let mut text = table(CRONS, items);
+    let mut rows = Vec::new();
+    let mut has_more = false;
+    for cron in list(items) {
+        let gaps = list(&cron["skipped"]["gaps"]);
+        has_more |= gaps.len() > MAX_LISTED_GAPS;
+        let row = |gap| json!({ "name": cron["name"], "tenant": cron["tenant"], "gap": gap });
+        rows.extend(gaps.iter().take(MAX_LISTED_GAPS).map(row));
+    }
+    if !rows.is_empty() {
+        text += &format!("\n{}", table(GAPS, &rows.into()));
+    }
+    if has_more {
+        text += "-o json lists earlier skipped times.\n";
+    }
+    text
 }
 
 fn fields(fields: Columns, document: &Value) -> String {

@@ -6,6 +6,7 @@ use anyhow::Result;
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use maud::{Markup, html};
+use quorate_kind_clients::job_queue::show::skipped_count;
 use quorate_operations::status::fields::{items, text};
 use serde_json::Value;
 
@@ -39,6 +40,7 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
                 (last_run(page, &api, cron).await)
                 div.muted { (redactor.text(text(&cron["message"]))) }
             }
+            td { (skipped(&cron["skipped"], |reason| redactor.text(reason))) }
             td.num { (buttons(page, cron)) }
         }
     });
@@ -49,10 +51,21 @@ pub(super) async fn render(page: &Page) -> Result<Markup> {
         .column("Schedule")
         .column("Next run")
         .column("Last run")
+        .column("Skipped times")
         .number("Actions")
         .if_empty("There are no schedules. `quorate jobs submit --cron` creates one.");
     let content = html! { (table.rows(rows)) (paging.links("Schedules")) };
     Ok(html! { (api.scope_notice()) (card("Schedules", content)) })
+}
+
+/// The number of skipped times, and the latest of them with its reason.
+fn skipped(skipped: &Value, redact: impl Fn(&str) -> String) -> Markup {
+    html! {
+        @if let Some(gap) = items(&skipped["gaps"]).first() {
+            (skipped_count(skipped))
+            div.muted { (time(&gap["last"])) ": " (redact(text(&gap["reason"]))) }
+        }
+    }
 }
 
 fn next_run(cron: &Value) -> Markup {

@@ -111,8 +111,11 @@ impl World {
         let active = self
             .cron_runs()
             .filter(|job| matches!(job.state, JobState::Pending | JobState::Running));
+        let has_backfill = self.scheduled_runs().count() < self.cron_runs().count();
         let order = |old: &&Job, new: &&Job| {
-            old.state.is_finished() && scheduled_time(old) < scheduled_time(new)
+            // Only a backfill makes runs queue.
+            let is_queued = has_backfill && new.state == JobState::Waiting;
+            (old.state.is_finished() || is_queued) && scheduled_time(old) < scheduled_time(new)
         };
         assert!(
             active.count() <= 1 && self.scheduled_runs().is_sorted_by(order),

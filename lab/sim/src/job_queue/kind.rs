@@ -156,7 +156,7 @@ impl Kind for JobQueue {
             Load::BlockedGang(longest) => (ms(6000), if longest > ms(1000) { 2 } else { 5 }),
             _ => (ms(rng.u64(5000..8000)), 16),
         };
-        let level: u32 = [1, 2, 2, 3, 3, 3, 3, 3][rng.usize(..8)];
+        let level: u32 = [1, 2, 2, 3, 3, 4, 4, 4][rng.usize(..8)];
         let upgrade_at = if level > 1 && rng.u8(..3) == 0 {
             rng.u64(..duration)
         } else {

@@ -40,23 +40,31 @@ const FIELDS: &[(&str, &str, &str)] = &[
     ),
 ];
 
-/// The fields that level 3 adds to jobs, workflows and cron jobs.
-const LEVEL_3_FIELDS: [&str; 6] = [
-    "/spec/after",
-    "/task/follows",
-    "/task/failFast",
-    "/after",
-    "/spec/timeOffset",
-    "/lastBackfill",
+/// The fields that levels 3 and 4 add to jobs, workflows and cron jobs.
+const LATER_FIELDS: &[(u32, &str)] = &[
+    (3, "/spec/after"),
+    (3, "/task/follows"),
+    (3, "/task/failFast"),
+    (3, "/after"),
+    (3, "/spec/timeOffset"),
+    (3, "/lastBackfill"),
+    (4, "/deadlineFrom"),
+    (4, "/backfillOf"),
+    (4, "/lastDelayed"),
+    (4, "/pausedFrom"),
+    (4, "/skipped"),
 ];
 
-/// Panics if a member at level 2 would refuse the row.
-pub(super) fn check_level_2(key: &str, row: &Value) {
-    for pointer in LEVEL_3_FIELDS {
+/// Panics if a member at this level, which is at least 2, would refuse the row.
+pub(super) fn check_later_fields(key: &str, row: &Value, level: u32) {
+    for (_, pointer) in LATER_FIELDS.iter().filter(|(needed, _)| *needed > level) {
         let field = pointer[1..]
             .split('/')
             .try_fold(row, |object, name| object.get(name));
-        assert!(field.is_none(), "upgrade: {key} has {pointer} at level 2");
+        assert!(
+            field.is_none(),
+            "upgrade: {key} has {pointer} at level {level}"
+        );
     }
 }
 

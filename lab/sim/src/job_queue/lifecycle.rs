@@ -50,7 +50,8 @@ pub(super) fn check(change: &JobChange<'_>, jobs: &Jobs, policy: &Policy) {
 fn deadline(change: &JobChange<'_>) -> u64 {
     let seconds = change.new.spec.deadline_seconds;
     seconds.map_or(u64::MAX, |seconds| {
-        number(change.row, "submittedAt") + seconds * 1000
+        let start = change.row["deadlineFrom"].as_u64();
+        start.unwrap_or(number(change.row, "submittedAt")) + seconds * 1000
     })
 }
 

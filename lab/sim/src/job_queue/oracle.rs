@@ -172,7 +172,7 @@ impl Oracle {
                 levels::check_level_1(key, row);
                 counters.add("rows checked at level 1");
             }
-            (Some(row), 2) => levels::check_level_2(key, row),
+            (Some(row), 2 | 3) => levels::check_later_fields(key, row, level),
             _ => {}
         }
         self.limits.on_row(key, row.as_ref(), policy, counters);

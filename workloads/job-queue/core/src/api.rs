@@ -7,6 +7,9 @@ use crate::job::JobState;
 use crate::spec::{Backfill, CronSpec, JobSpec, Trigger, WorkflowSpec};
 use crate::storage::Journal;
 
+/// The most IDs in a [`Request::Cancel`].
+pub const MAX_CANCELLED_IDS: usize = 50_000;
+
 /// Who makes a request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Caller {
@@ -93,6 +96,8 @@ impl Filter {
 pub enum Request {
     SubmitJob(Box<JobSpec>, Option<String>),
     ChangeJob(u64, Verb),
+    /// Cancels these jobs and workflows in one commit.
+    Cancel(Vec<u64>),
     GetJob(u64),
     ExplainJob(u64),
     ListJobs(Filter),
@@ -107,6 +112,8 @@ pub enum Request {
     PauseCron(String, bool),
     TriggerCron(String, Trigger, Option<String>),
     BackfillCron(String, Backfill, Option<String>),
+    /// Cancels the unfinished runs of a cron job's backfills in one commit.
+    CancelBackfill(String),
     ListCrons,
     ListTenants,
     ListQueues,
@@ -134,7 +141,9 @@ impl Request {
             | Self::BackfillCron(..)
             | Self::TriggerCron(..) => true,
             Self::ChangeJob(_, verb) | Self::ChangeWorkflow(_, verb) => *verb == Verb::Rerun,
-            Self::GetJob(_)
+            Self::Cancel(_)
+            | Self::CancelBackfill(_)
+            | Self::GetJob(_)
             | Self::ExplainJob(_)
             | Self::ListJobs(_)
             | Self::GetWorkflow(_)

@@ -227,7 +227,7 @@ pub struct Job {
     pub(crate) output: String,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) checkpoint: Option<String>,
-    // The remaining fields need feature level 2.
+    // The next three fields need feature level 2.
     /// The rank whose failure stops the running attempt.
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) failed_rank: u32,
@@ -235,6 +235,13 @@ pub struct Job {
     pub(crate) files: Vec<AttemptFiles>,
     #[serde(skip_serializing_if = "is_default")]
     pub(crate) pod_state: Option<Box<PodState>>,
+    // The remaining fields need feature level 4.
+    /// When its wait for `after` ended. The deadline counts from there, and not from the submission.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) deadline_from: Option<Millis>,
+    /// The cron job whose backfill has submitted it. For a task, its workflow has the name.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(crate) backfill_of: Option<String>,
 }
 
 impl Job {
@@ -302,7 +309,7 @@ impl Job {
         self.spec
             .deadline_seconds
             .filter(|_| !is_ending && !has_dependencies)
-            .map(|seconds| self.submitted_at + seconds * 1000)
+            .map(|seconds| self.deadline_from.unwrap_or(self.submitted_at) + seconds * 1000)
     }
 
     /// When the running attempt times out.

@@ -15,7 +15,7 @@ use crate::proto::write::Operation;
 use crate::proto::{Batch, Command, Part, Version};
 
 /// The version of the stored rows, which is also the feature level of this build.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 /// The level of all commands. The leader decides by the group's level which rows they carry.
 pub(crate) const COMMAND_LEVEL: u32 = 1;
 const VERSION_KEY: &[u8] = b"version";

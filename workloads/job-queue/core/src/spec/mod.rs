@@ -16,6 +16,7 @@ pub use dependency::{Condition, Predecessor};
 pub use job::{JobSpec, MAX_OUTPUT_BYTES, MAX_REPLICAS, POD_COUNT, SecretKeyRef};
 pub(crate) use job::{check_name, is_default};
 pub(crate) use job_access::mount_names;
+pub(crate) use schedule::Schedule;
 pub use task::TaskSpec;
 pub(crate) use task::{input_variable, overlay};
 pub use webhook::{WebhookCondition, WebhookSpec};

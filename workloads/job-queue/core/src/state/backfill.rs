@@ -8,8 +8,8 @@ use super::crons::Run;
 use super::describe::timestamp;
 use super::graph::Size;
 use super::jobs::Submission;
-use super::workflow_rows::Cron;
-use crate::error::{Result, require};
+use super::workflow_rows::Workflow;
+use crate::error::{Error, Result, require};
 use crate::scheduler::Millis;
 use crate::spec::{Backfill, ConcurrencyPolicy, CronSpec};
 
@@ -52,12 +52,13 @@ impl State {
             let id = match submission {
                 Submission::Repeated(id) => id,
                 Submission::New(idempotency) => {
-                    let mut earlier = exclusive_runs(&cron);
+                    let mut earlier = cron.exclusive_runs();
                     earlier.extend(ids.len().checked_sub(parallelism).map(|at| ids[at]));
                     earlier.dedup();
                     run.after_mut()
                         .extend(earlier.into_iter().filter_map(|id| self.queue_behind(id)));
                     let id = self.submit_run(&cron, run, idempotency)?;
+                    self.mark_backfill_run(id, name);
                     cron.last_backfill = Some(id);
                     id
                 }
@@ -73,6 +74,61 @@ impl State {
         Ok(json!({ "items": items }))
     }
 
+    fn mark_backfill_run(&mut self, id: u64, cron: &str) {
+        if !self.is_level_4() {
+            return;
+        }
+        let backfill_of = Some(cron.to_owned());
+        match self.rows.workflows.get(&id).cloned() {
+            Some(workflow) => self.set_workflow(
+                id,
+                Some(Workflow {
+                    backfill_of,
+                    ..workflow
+                }),
+            ),
+            None => self.update(id, |job| job.backfill_of = backfill_of),
+        }
+    }
+
+    /// The unfinished runs of a cron job's backfills, oldest first. They outlast the cron job.
+    pub(super) fn unfinished_backfill_runs(&self, tenant: &str, name: &str) -> Result<Vec<u64>> {
+        self.require_level(4, "backfill")?;
+        let is_run =
+            |owner: &str, cron: &Option<String>| owner == tenant && cron.as_deref() == Some(name);
+        let jobs =
+            self.rows.jobs.iter().filter(|(_, job)| {
+                job.finished_at.is_none() && is_run(&job.tenant, &job.backfill_of)
+            });
+        let workflows = self.rows.workflows.iter().filter(|(_, workflow)| {
+            workflow.finished_at.is_none() && is_run(&workflow.tenant, &workflow.backfill_of)
+        });
+        let mut ids = Vec::from_iter(jobs.map(|(id, _)| *id).chain(workflows.map(|(id, _)| *id)));
+        ids.sort_unstable();
+        if ids.is_empty()
+            && let Some(last) = self.cron(tenant, name)?.last_backfill
+            && self.is_unmarked_and_unfinished(last)
+        {
+            return Err(Error::Conflict(format!(
+                "the backfill of {name} was submitted before feature level 4, so its runs are not \
+                 marked; cancel them by their IDs, of which {last} is the last"
+            )));
+        }
+        Ok(ids)
+    }
+
+    fn is_unmarked_and_unfinished(&self, id: u64) -> bool {
+        let is_unmarked = match self.rows.workflows.get(&id) {
+            Some(workflow) => workflow.backfill_of.is_none(),
+            None => self
+                .rows
+                .jobs
+                .get(&id)
+                .is_some_and(|job| job.backfill_of.is_none()),
+        };
+        is_unmarked && self.queue_behind(id).is_some()
+    }
+
     /// Validates a run, and returns what it counts against the tenant's limits.
     fn run_size(&mut self, tenant: &str, run: &Run) -> Result<Size> {
         match run {
@@ -83,15 +139,6 @@ impl State {
             Run::Workflow(spec) => Ok(self.admit_workflow(tenant, spec)?.1),
         }
     }
-}
-
-/// The earlier runs that the concurrency policy keeps a new one from overlapping.
-fn exclusive_runs(cron: &Cron) -> Vec<u64> {
-    if cron.spec.concurrency_policy == ConcurrencyPolicy::Allow {
-        return Vec::new();
-    }
-    let runs = [cron.last_job, cron.last_workflow, cron.last_backfill];
-    runs.into_iter().flatten().collect()
 }
 
 fn check_settings(spec: &CronSpec, backfill: &Backfill, parallelism: usize) -> Result<()> {

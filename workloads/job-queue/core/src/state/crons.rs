@@ -1,5 +1,6 @@
 //! Cron jobs. A run and the next run's time are committed together, so no time is used twice.
-//! Missed times make one run, for the latest of them.
+//! Missed times make one run, for the latest of them. From feature level 4, every scheduled time
+//! that has passed has a run or is in the cron job's skipped times, which a pause joins at its end.
 
 use serde_json::Value;
 
@@ -7,6 +8,7 @@ use super::State;
 use super::describe::job_document;
 use super::jobs::Submission;
 use super::rows::RowKey;
+use super::skipped_times::{MAX_COUNTED_TIMES, SkippedTimes};
 use super::workflow_rows::Cron;
 use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job};
@@ -35,6 +37,17 @@ impl Run {
     }
 }
 
+impl Cron {
+    /// The earlier runs that the concurrency policy keeps a new one from overlapping.
+    pub fn exclusive_runs(&self) -> Vec<u64> {
+        if self.spec.concurrency_policy == ConcurrencyPolicy::Allow {
+            return Vec::new();
+        }
+        let runs = [self.last_job, self.last_workflow, self.last_backfill];
+        runs.into_iter().flatten().collect()
+    }
+}
+
 impl State {
     pub(super) fn put_cron(
         &mut self,
@@ -57,21 +70,20 @@ impl State {
         let old = self.cron(tenant, name).ok();
         let paused = spec.paused.or(old.and_then(|old| old.spec.paused));
         spec.paused = paused.filter(|is_paused| *is_paused);
-        let due = old
-            .filter(|old| {
-                old.spec.schedule == spec.schedule && old.spec.time_zone == spec.time_zone
-            })
-            .and_then(|old| old.next_at);
-        let cron = Cron {
+        let mut cron = Cron {
             tenant: tenant.into(),
             name: name.into(),
-            next_at: due.or(next_at).filter(|_| spec.paused.is_none()),
+            next_at: None,
             last_job: old.and_then(|old| old.last_job),
             last_workflow: old.and_then(|old| old.last_workflow),
             last_backfill: old.and_then(|old| old.last_backfill),
+            last_delayed: old.and_then(|old| old.last_delayed),
+            paused_from: None,
+            skipped: old.map_or_else(SkippedTimes::default, |old| old.skipped.clone()),
             spec,
             message: String::new(),
         };
+        self.continue_schedule(old, &mut cron)?;
         let mut run = self.prepare_run(&cron, self.now, Parameters::new())?;
         require(
             run.after_mut().is_empty(),
@@ -128,15 +140,44 @@ impl State {
 
     /// Pauses or resumes a schedule. The times during a pause are not made up.
     pub(super) fn pause_cron(&mut self, tenant: &str, name: &str, is_paused: bool) -> Result<Cron> {
-        let mut cron = self.cron(tenant, name)?.clone();
+        let old = self.cron(tenant, name)?;
         if is_paused {
             self.require_level_2("paused")?;
-            (cron.spec.paused, cron.next_at) = (Some(true), None);
-        } else if cron.spec.paused.take().is_some() {
-            cron.next_at = cron.spec.parse_schedule()?.next_after(self.now);
         }
+        let mut cron = old.clone();
+        cron.spec.paused = is_paused.then_some(true);
+        self.continue_schedule(Some(old), &mut cron)?;
         self.save_cron(cron.clone());
         Ok(cron)
+    }
+
+    /// Sets the next time of a new or changed cron job, and records the times that the change skips.
+    fn continue_schedule(&self, old: Option<&Cron>, cron: &mut Cron) -> Result<()> {
+        let is_paused = cron.spec.paused.is_some();
+        let mut next_at = cron.spec.parse_schedule()?.next_after(self.now);
+        if let Some(old) = old
+            && let Some(due_at) = old.next_at.or(old.paused_from)
+        {
+            let was_paused = old.spec.paused.is_some();
+            let is_resumed = was_paused && !is_paused;
+            let has_same_times = old.spec.schedule == cron.spec.schedule
+                && old.spec.time_zone == cron.spec.time_zone;
+            if has_same_times && !is_resumed {
+                next_at = Some(due_at);
+            } else if self.is_level_4() {
+                let reason = if was_paused {
+                    "the cron job was paused"
+                } else {
+                    "the schedule was changed"
+                };
+                let schedule = old.spec.parse_schedule()?;
+                cron.skipped
+                    .add(&schedule, due_at..=self.now, reason, MAX_COUNTED_TIMES);
+            }
+        }
+        cron.next_at = next_at.filter(|_| !is_paused);
+        cron.paused_from = next_at.filter(|_| is_paused && self.is_level_4());
+        Ok(())
     }
 
     /// Starts a run now, and returns the document of its job or workflow.
@@ -175,34 +216,53 @@ impl State {
             self.rows.crons.values().filter_map(|cron| {
                 Some((cron.next_at.filter(|at| *at <= self.now)?, cron.clone()))
             });
-        for (due_at, mut cron) in due.collect::<Vec<_>>() {
+        let due = Vec::from_iter(due);
+        let max_counted = MAX_COUNTED_TIMES / due.len().max(1);
+        for (due_at, mut cron) in due {
             cron.next_at = None;
-            if let Err(error) = self.run_due(&mut cron, due_at) {
+            if let Err(error) = self.run_due(&mut cron, due_at, max_counted) {
                 cron.message = format!("the last run was skipped: {error}");
             }
             self.save_cron(cron);
         }
     }
 
-    fn run_due(&mut self, cron: &mut Cron, due_at: Millis) -> Result<u64> {
+    /// Starts the run for the latest time that is due, and records the times that get none.
+    fn run_due(&mut self, cron: &mut Cron, due_at: Millis, max_counted: usize) -> Result<u64> {
         let schedule = cron.spec.parse_schedule()?;
         cron.next_at = schedule.next_after(self.now);
-        if let Some(last) = self.forbidding_run(cron) {
-            return Err(Error::Conflict(format!("{last} had not finished")));
+        let at = schedule.latest(due_at, self.now);
+        let result = match self.forbidding_run(cron) {
+            Some(last) => Err(Error::Conflict(format!("{last} had not finished"))),
+            None => self
+                .prepare_run(cron, at, Parameters::new())
+                .and_then(|run| self.start_run(cron, run, None)),
+        };
+        if self.is_level_4() {
+            let missed = due_at..=at.saturating_sub(1);
+            let reason = "no scheduler was active";
+            cron.skipped.add(&schedule, missed, reason, max_counted);
+            if let Err(error) = &result {
+                cron.skipped.add(&schedule, at..=at, &error.to_string(), 1);
+            }
         }
-        let run = self.prepare_run(cron, schedule.latest(due_at, self.now), Parameters::new())?;
-        self.start_run(cron, run, None)
+        result
     }
 
-    /// Names the previous run, if the concurrency policy forbids another beside it.
+    /// Names an unfinished earlier run, if the concurrency policy refuses a new one because of it.
     fn forbidding_run(&self, cron: &Cron) -> Option<String> {
-        let (kind, id, finished_at) = match (cron.last_job, cron.last_workflow) {
-            _ if cron.spec.concurrency_policy == ConcurrencyPolicy::Allow => return None,
-            (Some(id), _) => ("job", id, self.rows.jobs.get(&id)?.finished_at),
-            (_, Some(id)) => ("workflow", id, self.rows.workflows.get(&id)?.finished_at),
-            (None, None) => return None,
-        };
-        finished_at.is_none().then(|| format!("{kind} {id}"))
+        // A backfill must not open a new gap, so runs queue until it and the runs that it delayed
+        // have finished. They do not queue until the schedule has caught up: if a run takes longer
+        // than the schedule's interval, that never happens.
+        let is_queueing = [cron.last_backfill, cron.last_delayed]
+            .into_iter()
+            .flatten()
+            .any(|id| self.queue_behind(id).is_some());
+        if is_queueing || cron.spec.concurrency_policy == ConcurrencyPolicy::Allow {
+            return None;
+        }
+        let last = self.queue_behind(cron.last_job.or(cron.last_workflow)?)?;
+        self.unfinished_predecessor(&[last]).map(|(name, _)| name)
     }
 
     pub(super) fn prepare_run(
@@ -262,13 +322,15 @@ impl State {
         mut run: Run,
         idempotency: Option<Idempotency>,
     ) -> Result<u64> {
-        if cron.spec.concurrency_policy == ConcurrencyPolicy::Forbid {
-            // Skipping the run would let a backfill open a new gap.
-            run.after_mut()
-                .extend(cron.last_backfill.and_then(|id| self.queue_behind(id)));
-        }
+        let earlier = cron.exclusive_runs().into_iter();
+        let after = Vec::from_iter(earlier.filter_map(|id| self.queue_behind(id)));
+        let is_delayed = after.iter().any(|it| Some(it.id) == cron.last_backfill);
+        run.after_mut().extend(after);
         let is_job = matches!(run, Run::Job(_));
         let id = self.submit_run(cron, run, idempotency)?;
+        if is_delayed && self.is_level_4() {
+            cron.last_delayed = Some(id);
+        }
         cron.last_job = is_job.then_some(id);
         cron.last_workflow = (!is_job).then_some(id);
         cron.message.clear();

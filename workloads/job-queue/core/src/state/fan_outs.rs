@@ -182,6 +182,7 @@ fn item_template(job: &Job) -> Job {
         priority: job.priority,
         size: job.spec.size() + dependencies.map(String::len).sum::<usize>(),
         submitted_at: job.submitted_at,
+        deadline_from: job.deadline_from,
         is_suspended: job.is_suspended,
         ..Job::default()
     }

@@ -214,6 +214,7 @@ impl State {
                 (state, now, None, None);
             (job.failures, job.losses, job.message, job.output) = Default::default();
             job.pod_state = None;
+            job.deadline_from = None;
         });
     }
 

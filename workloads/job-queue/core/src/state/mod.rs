@@ -6,11 +6,12 @@
 //! - A job has at most one lease. Its resources are released, and its usage is recorded, in the batch that ends the lease.
 //! - A request is validated completely before it changes anything.
 //! - Below feature level 2, no row or field is written that release 3 cannot read.
-//!   Likewise for level 3 and release 4.
+//!   Likewise for level 3 and release 4, and for level 4 and release 5.
 
 mod attempts;
 mod backfill;
 mod billing;
+mod cancellation;
 mod cordons;
 mod crons;
 mod describe;
@@ -32,6 +33,7 @@ mod requests;
 mod reruns;
 mod rollout;
 mod rows;
+mod skipped_times;
 mod task_inputs;
 mod task_release;
 mod tenants;
@@ -138,6 +140,10 @@ impl State {
 
     pub(crate) fn is_level_2(&self) -> bool {
         self.level >= 2
+    }
+
+    fn is_level_4(&self) -> bool {
+        self.level >= 4
     }
 
     /// Refuses a feature while a rollback to release 3 is possible.

@@ -62,9 +62,13 @@ impl State {
         Ok(())
     }
 
-    /// Describes a predecessor that has not finished. One that ended before its turn stands for
-    /// its own predecessors, so that cancelling a link does not split a chain into two.
-    pub(super) fn unfinished_predecessor(&self, after: &[Predecessor]) -> Option<String> {
+    /// A predecessor that has not finished, such as `job 7`, and its state. One that ended
+    /// before its turn stands for its own predecessors, so that cancelling a link does not split a
+    /// chain into two.
+    pub(super) fn unfinished_predecessor(
+        &self,
+        after: &[Predecessor],
+    ) -> Option<(String, JobState)> {
         let mut ids: BTreeSet<_> = after.iter().map(|it| it.id).collect();
         // Edges lead to lower IDs, so no ID is visited twice.
         while let Some(id) = ids.pop_last() {
@@ -72,7 +76,7 @@ impl State {
                 continue;
             };
             if !earlier.state.is_finished() {
-                return Some(format!("{} {id} ({})", earlier.noun, earlier.state));
+                return Some((format!("{} {id}", earlier.noun), earlier.state));
             }
             ids.extend(earlier.after.iter().map(|it| it.id));
         }
@@ -80,9 +84,10 @@ impl State {
     }
 
     pub(super) fn explain_predecessors(&self, after: &[Predecessor]) -> Option<Explanation> {
+        let (name, state) = self.unfinished_predecessor(after)?;
         Some(Explanation {
             blocker: Some(Blocker::Dependency),
-            message: format!("it waits for {}", self.unfinished_predecessor(after)?),
+            message: format!("it waits for {name} ({state})"),
             ..Explanation::default()
         })
     }
@@ -120,7 +125,13 @@ impl State {
     fn restart_deadline(&mut self, id: u64) {
         let now = self.now;
         let job = self.job(id);
-        if job.spec.deadline_seconds.is_some() && !job.state.is_finished() {
+        if job.spec.deadline_seconds.is_none() || job.state.is_finished() {
+            return;
+        }
+        if self.is_level_4() {
+            self.update(id, |job| job.deadline_from = Some(now));
+        } else {
+            // A leader of release 5 counts the deadline from the submission time.
             self.update(id, |job| job.submitted_at = now);
         }
     }

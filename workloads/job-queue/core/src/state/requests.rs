@@ -48,6 +48,7 @@ impl State {
                 self.audit(&tenant, &actor, &verb.to_string(), format!("jobs/{id}"));
                 job_document(self.job(id))
             }
+            Request::Cancel(ids) => self.cancel_ids(caller, ids)?,
             Request::GetJob(id) => job_document(self.visible_job(caller, id)?),
             Request::ExplainJob(id) => self.explanation(self.visible_job(caller, id)?),
             Request::ListJobs(filter) => self.list_jobs(caller, &filter),
@@ -103,6 +104,10 @@ impl State {
             }
             Request::BackfillCron(name, backfill, key) => {
                 self.backfill_cron(cron_owner(caller)?, &actor, &name, &backfill, key)?
+            }
+            Request::CancelBackfill(name) => {
+                let ids = self.unfinished_backfill_runs(cron_owner(caller)?, &name)?;
+                self.cancel_all(caller, ids)
             }
             Request::ListCrons => {
                 json!({ "items": Value::from_iter(self.rows.crons.values().filter(|cron| caller.sees(&cron.tenant)).map(cron_document)) })

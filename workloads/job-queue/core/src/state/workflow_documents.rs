@@ -12,8 +12,24 @@ use crate::scheduler::{Blocker, Explanation};
 const MAX_LISTED_FAILURES: usize = 20;
 
 pub(super) fn cron_document(cron: &Cron) -> Value {
-    let mut document = json!(cron);
-    document["nextAt"] = cron.next_at.and_then(timestamp).into();
+    let mut document = json!({
+        "tenant": cron.tenant,
+        "name": cron.name,
+        "spec": cron.spec,
+        "nextAt": cron.next_at.and_then(timestamp),
+        "lastJob": cron.last_job,
+        "message": cron.message,
+    });
+    let optional = [
+        ("lastWorkflow", cron.last_workflow.map(Value::from)),
+        ("lastBackfill", cron.last_backfill.map(Value::from)),
+        ("skipped", cron.skipped.document()),
+    ];
+    for (name, value) in optional {
+        if let Some(value) = value {
+            document[name] = value;
+        }
+    }
     document
 }
 

@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
+use super::skipped_times::SkippedTimes;
 use crate::job::{Idempotency, WorkflowId};
 use crate::scheduler::{JobId, Millis};
 use crate::spec::{CronSpec, Parameters, Predecessor, WebhookSpec, is_default};
@@ -30,6 +31,9 @@ pub(super) struct Workflow {
     /// Empty once the workflow has started.
     #[serde(default, skip_serializing_if = "is_default")]
     pub after: Vec<Predecessor>,
+    /// The cron job whose backfill has submitted it. It needs feature level 4.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub backfill_of: Option<String>,
 }
 
 impl Workflow {
@@ -55,4 +59,13 @@ pub(super) struct Cron {
     pub last_backfill: Option<u64>,
     /// Why the last run submitted nothing.
     pub message: String,
+    // The remaining fields need feature level 4.
+    /// The last run that fell due during a backfill, and so had to wait for it.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub last_delayed: Option<u64>,
+    /// While it is paused: what `next_at` was when the pause began.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub paused_from: Option<Millis>,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub skipped: SkippedTimes,
 }

@@ -53,7 +53,7 @@ impl Api {
             .fallback(async |uri: Uri| {
                 no_such_path(
                     uri.path(),
-                    "/api/v1/{jobs,workflows,crons,files,tenants,queues,nodes,usage,audit}",
+                    "/api/v1/{jobs,workflows,cancel,crons,files,tenants,queues,nodes,usage,audit}",
                 )
             })
             .method_not_allowed_fallback(method_not_allowed)

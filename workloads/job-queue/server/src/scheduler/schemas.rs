@@ -207,7 +207,7 @@ pub struct FailedItem {
     message: String,
 }
 
-/// What a cron job submits.
+/// A job or a workflow.
 #[derive(Deserialize, ToSchema)]
 #[serde(untagged)]
 pub enum CronRun {
@@ -227,6 +227,56 @@ pub struct Cron {
     last_workflow: Option<u64>,
     /// The last run of the latest backfill.
     last_backfill: Option<u64>,
+    message: String,
+    /// Absent if no time was skipped.
+    skipped: Option<SkippedTimes>,
+}
+
+/// The scheduled times that got no run.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub struct SkippedTimes {
+    /// The times of all gaps, including those that are no longer listed.
+    count: u64,
+    /// Whether a gap was too long to count to its end.
+    is_lower_bound: bool,
+    /// The latest 20, newest first.
+    gaps: Vec<Gap>,
+}
+
+/// Consecutive scheduled times that were skipped for one reason.
+#[derive(ToSchema)]
+#[schema(rename_all = "camelCase")]
+pub struct Gap {
+    #[schema(format = DateTime)]
+    first: String,
+    #[schema(format = DateTime)]
+    last: String,
+    count: u64,
+    /// Whether it was too long to count to its end.
+    is_lower_bound: bool,
+    reason: String,
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct Cancellation {
+    /// The IDs of jobs and workflows.
+    #[schema(max_items = 50000)]
+    pub ids: Vec<u64>,
+}
+
+#[derive(ToSchema)]
+pub struct CancellationResult {
+    /// The jobs and workflows that are cancelled, or stopping.
+    items: Vec<CronRun>,
+    errors: Vec<CancellationError>,
+}
+
+/// An ID that was not cancelled.
+#[derive(ToSchema)]
+pub struct CancellationError {
+    id: u64,
     message: String,
 }
 

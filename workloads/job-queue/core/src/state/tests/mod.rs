@@ -3,6 +3,7 @@
 mod attempts;
 mod backfill;
 mod billing;
+mod cancellation;
 mod crons;
 mod downtime;
 mod explanations;
@@ -17,6 +18,7 @@ mod maintenance;
 mod pods;
 mod predecessors;
 mod queries;
+mod skipped_times;
 mod tenants;
 mod validation;
 mod webhooks;

@@ -14,7 +14,8 @@ use super::dispatch::{Reply, Shared, list, respond};
 use crate::scheduler::handle::Handle;
 use crate::scheduler::query::{Query, document, idempotency_key, optional_document};
 use crate::scheduler::schemas::{
-    BackfillRunList, Cron, CronList, CronRun, Idempotency, InvalidPath, Tenant, Watch, WriteErrors,
+    BackfillRunList, CancellationResult, Cron, CronList, CronRun, Idempotency, InvalidPath, Tenant,
+    Watch, WriteErrors,
 };
 
 pub(super) fn routes() -> OpenApiRouter<Arc<Handle>> {
@@ -26,6 +27,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Handle>> {
         .routes(routes!(resume_cron))
         .routes(routes!(trigger_cron))
         .routes(routes!(backfill_cron))
+        .routes(routes!(cancel_backfill))
 }
 
 /// Lists the cron jobs.
@@ -140,4 +142,21 @@ async fn backfill_cron(
     let backfill = document(request).await?;
     let response = respond(handle, query, Request::BackfillCron(name, backfill, key)).await?;
     Ok((StatusCode::CREATED, response).into_response())
+}
+
+/// Cancels the unfinished runs of a cron job's backfills in one commit.
+#[utoipa::path(
+    post, path = "/api/v1/crons/{name}/backfill/cancel",
+    params(("name" = String, Path), Tenant),
+    responses(
+        (status = 200, description = "OK", body = CancellationResult), WriteErrors, InvalidPath,
+    ),
+)]
+async fn cancel_backfill(
+    State(handle): Shared,
+    Path(name): Path<String>,
+    request: HttpRequest,
+) -> Reply {
+    let query = Query::of(&request, &[])?;
+    respond(handle, query, Request::CancelBackfill(name)).await
 }

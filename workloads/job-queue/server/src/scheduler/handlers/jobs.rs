@@ -11,10 +11,10 @@ use utoipa_axum::routes;
 use super::dispatch::{Reply, Shared, list, one, parse_verb, respond, submit};
 use crate::scheduler::handle::Handle;
 use crate::scheduler::problems::problem;
-use crate::scheduler::query::{Query, parse_id};
+use crate::scheduler::query::{Query, document, parse_id};
 use crate::scheduler::schemas::{
-    Explanation, Idempotency, InvalidPath, Job, JobPage, JobSummary, ListQuery, LogFrame, Tenant,
-    Watch, WriteErrors,
+    Cancellation, CancellationResult, Explanation, Idempotency, InvalidPath, Job, JobPage,
+    JobSummary, ListQuery, LogFrame, Tenant, Watch, WriteErrors,
 };
 use crate::scheduler::streams::{self, LogCursor, LogFormat};
 
@@ -24,6 +24,7 @@ pub(super) fn routes() -> OpenApiRouter<Arc<Handle>> {
         .routes(routes!(submit_job))
         .routes(routes!(get_job))
         .routes(routes!(change_job))
+        .routes(routes!(cancel))
         .routes(routes!(explain_job))
         .routes(routes!(logs))
 }
@@ -95,6 +96,19 @@ async fn change_job(
     let verb = parse_verb(&request, &verb)?;
     let query = Query::of(&request, &[])?;
     respond(handle, query, Request::ChangeJob(parse_id(&id)?, verb)).await
+}
+
+/// Cancels jobs and workflows in one commit, so that none of them starts because another has ended.
+#[utoipa::path(
+    post, path = "/api/v1/cancel",
+    params(Tenant),
+    request_body = Cancellation,
+    responses((status = 200, description = "OK", body = CancellationResult)),
+)]
+async fn cancel(State(handle): Shared, request: HttpRequest) -> Reply {
+    let query = Query::of(&request, &[])?;
+    let Cancellation { ids } = document(request).await?;
+    respond(handle, query, Request::Cancel(ids)).await
 }
 
 /// Explains why a job waits.

@@ -1,0 +1,51 @@
+//! Cancels a set of jobs and workflows in one batch.
+//!
+//! Successors are released, and jobs are placed, only between requests. So no member of the set
+//! starts because another one has ended, whatever their order.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::State;
+use crate::api::{Caller, MAX_CANCELLED_IDS, Request, Verb};
+use crate::error::{Error, Result, require};
+
+impl State {
+    pub(super) fn cancel_ids(&mut self, caller: &Caller, mut ids: Vec<u64>) -> Result<Value> {
+        require(
+            ids.len() <= MAX_CANCELLED_IDS,
+            "ids",
+            format_args!("may have at most {MAX_CANCELLED_IDS} entries"),
+        )?;
+        let mut seen = BTreeSet::new();
+        ids.retain(|id| seen.insert(*id));
+        Ok(self.cancel_all(caller, ids))
+    }
+
+    /// An ID that cannot be cancelled is reported, and does not stop the others.
+    pub(super) fn cancel_all(&mut self, caller: &Caller, ids: Vec<u64>) -> Value {
+        let mut items = Vec::new();
+        let mut errors = Vec::new();
+        for id in ids {
+            match self.cancel(caller, id) {
+                Ok(document) => items.push(document),
+                Err(error) => errors.push(json!({ "id": id, "message": error.to_string() })),
+            }
+        }
+        json!({ "items": items, "errors": errors })
+    }
+
+    fn cancel(&mut self, caller: &Caller, id: u64) -> Result<Value> {
+        let request = if self.rows.workflows.contains_key(&id) {
+            Request::ChangeWorkflow(id, Verb::Cancel)
+        } else {
+            Request::ChangeJob(id, Verb::Cancel)
+        };
+        self.handle(caller, request).map_err(|error| match error {
+            // The noun would reveal what another tenant has under this ID.
+            Error::NotFound(_) => Error::NotFound(format!("job or workflow {id}")),
+            other => other,
+        })
+    }
+}
