@@ -81,6 +81,10 @@ pub struct Debezium {
     pub has_schema: bool,
     /// The key columns of a source. With them it emits upserts, and without them retractions.
     pub primary_key: Vec<usize>,
+    /// `unavailable.value.placeholder`: what an event has instead of an unchanged large value.
+    pub placeholder: Vec<u8>,
+    /// The columns that a source with a primary key stores, although the script does not use them.
+    pub unused_columns: Vec<usize>,
 }
 
 /// The layout of a record's key or value.
@@ -136,6 +140,8 @@ pub struct JsonOptions {
     pub ignore_parse_errors: bool,
     /// `encode.ignore-null-fields`.
     pub ignore_null_fields: bool,
+    /// A text that a `BYTES` field can have as it is, instead of Base64: Debezium's placeholder.
+    pub unencoded_bytes: Option<String>,
 }
 
 /// The `avro-confluent.*` options.

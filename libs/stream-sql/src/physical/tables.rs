@@ -85,7 +85,13 @@ impl Builder {
             .or(self.settings.idle_timeout_ms)
             .filter(|timeout| *timeout > 0);
         match &mut source.connector {
-            SourceConnector::Kafka(kafka) => kafka.table.retain(&selection.columns),
+            SourceConnector::Kafka(kafka) => {
+                kafka.table.retain(&selection.columns);
+                if let Some(debezium) = &mut kafka.table.debezium {
+                    let unused = selection.columns.iter().filter(|it| !used.contains(it));
+                    debezium.unused_columns = unused.map(|it| selection.index(*it)).collect();
+                }
+            }
             SourceConnector::Datagen(datagen) => {
                 datagen.generators = selection
                     .columns

@@ -1,13 +1,14 @@
 //! The options of each format, and the types that it can hold.
 
 use super::options::{Options, is_name};
-use crate::connector::{AvroOptions, CsvOptions, Format, JsonOptions};
+use crate::connector::{AvroOptions, CsvOptions, Debezium, Format, JsonOptions};
 use crate::error::Result;
 use crate::syntax::Property;
 use crate::types::{DataType, Field};
 
 const ROW_FORMATS: &[&str] = &["json", "csv", "avro", "avro-confluent", "raw"];
 const CHANGE_FORMATS: &[&str] = &["debezium-json", "debezium-avro-confluent"];
+const DEFAULT_PLACEHOLDER: &str = "__debezium_unavailable_value";
 
 /// The key of one of a format's options. `option` is the one that names the format.
 fn key(option: &Property, suffix: &str) -> String {
@@ -76,12 +77,38 @@ pub(super) fn parse(
     })
 }
 
-/// For a Debezium format, whether each event is wrapped together with its schema.
-pub(super) fn envelope(options: &mut Options, option: &Property) -> Result<Option<bool>> {
-    Ok(match option.choice(CHANGE_FORMATS).ok() {
-        Some("debezium-json") => Some(options.flag(&key(option, "schema-include"))?),
-        other => other.map(|_| false),
-    })
+/// The options of a Debezium format's envelope. `None` for another format.
+pub(super) fn envelope(
+    options: &mut Options,
+    option: &Property,
+    primary_key: &[usize],
+) -> Result<Option<Debezium>> {
+    let Ok(name) = option.choice(CHANGE_FORMATS) else {
+        return Ok(None);
+    };
+    Ok(Some(Debezium {
+        has_schema: name == "debezium-json" && options.flag(&key(option, "schema-include"))?,
+        primary_key: primary_key.to_vec(),
+        placeholder: match options.take(&key(option, "unavailable.value.placeholder")) {
+            Some(option) => placeholder(&option)?,
+            None => DEFAULT_PLACEHOLDER.into(),
+        },
+        unused_columns: Vec::new(),
+    }))
+}
+
+/// As in the connector's setting, the prefix `hex:` introduces bytes.
+fn placeholder(option: &Property) -> Result<Vec<u8>> {
+    let digit = |byte: &u8| char::from(*byte).to_digit(16);
+    let byte = |pair: &[u8]| u8::try_from(digit(pair.first()?)? * 16 + digit(pair.get(1)?)?).ok();
+    let bytes = match option.value.strip_prefix("hex:") {
+        Some(digits) => digits.as_bytes().chunks(2).map(byte).collect(),
+        None => Some(option.value.clone().into_bytes()),
+    };
+    match bytes {
+        Some(bytes) if (1..=1024).contains(&bytes.len()) => Ok(bytes),
+        _ => option.invalid("must be 1 to 1024 bytes, as text or as `hex:` and pairs of digits"),
+    }
 }
 
 fn json(options: &mut Options, option: &Property) -> Result<JsonOptions> {
@@ -94,6 +121,7 @@ fn json(options: &mut Options, option: &Property) -> Result<JsonOptions> {
         fail_on_missing_field: options.flag(&key("fail-on-missing-field"))?,
         ignore_parse_errors: options.flag(&key("ignore-parse-errors"))?,
         ignore_null_fields: options.flag(&key("encode.ignore-null-fields"))?,
+        unencoded_bytes: None,
     })
 }
 

@@ -2,7 +2,7 @@
 
 use super::format;
 use super::options::{Options, is_name};
-use crate::connector::{Debezium, Encoding, KafkaSink, KafkaSource, KafkaTable, Metadata, Startup};
+use crate::connector::{Encoding, KafkaSink, KafkaSource, KafkaTable, Metadata, Startup};
 use crate::error::Result;
 use crate::syntax::Property;
 use crate::types::{DataType, Field};
@@ -164,10 +164,7 @@ pub(super) fn table(
         fields,
         columns: physical,
     };
-    let debezium = format::envelope(options, &format)?.map(|has_schema| Debezium {
-        has_schema,
-        primary_key: primary_key.to_vec(),
-    });
+    let debezium = format::envelope(options, &format, primary_key)?;
     if debezium.is_some() && except_key {
         return format
             .invalid("has all columns in its events, so it needs 'value.fields-include' = 'ALL'");

@@ -57,6 +57,18 @@ fn a_resource_cannot_print_or_use_test_options() {
 }
 
 #[test]
+fn a_debezium_placeholder_is_text_or_whole_bytes() {
+    for value in ["", "hex:", "hex:5", "hex:+5", "hex:é"] {
+        let sql = format!(
+            "CREATE TABLE t (a INT) WITH ('connector' = 'kafka', 'topic' = 't', \
+             'format' = 'debezium-json', 'debezium-json.unavailable.value.placeholder' = '{value}')"
+        );
+        let error = compile(&sql).expect_err(&sql);
+        assert!(error.message.contains("1 to 1024 bytes"), "{error}");
+    }
+}
+
+#[test]
 fn lines_count_from_the_first_comment() {
     let error =
         compile("\u{feff}-- A job.\n\n  CREATE TABLE t (a TEXT)").expect_err("an unknown type");

@@ -1,9 +1,15 @@
 //! Debezium's change events, in JSON or Avro. An event is read and written as a row of its own.
 
-use quorate_stream_sql::{DataType, Debezium, Encoding, Field, KafkaTable, Metadata, Row, Value};
+use quorate_stream_sql::{
+    DataType, Debezium, Encoding, Field, Format, KafkaTable, Metadata, Row, Value,
+};
 
+use super::placeholders::{Column, Placeholders};
 use super::{Decoder, Encoder, FormatError, SchemaRequest, Schemas, check_null};
 use crate::change::{Change, ChangeKind};
+
+/// PostgreSQL keeps a value of this size in its row, because a pointer to it would save nothing.
+const MAX_INLINE_BYTES: usize = 20;
 
 fn event_fields(row: &[Field]) -> Vec<Field> {
     let row = DataType::Row(row.into());
@@ -22,7 +28,7 @@ fn with_fields(value: &Encoding, fields: Vec<Field>) -> Encoding {
     }
 }
 
-pub(super) fn event_encoding(value: &Encoding) -> Encoding {
+pub(crate) fn event_encoding(value: &Encoding) -> Encoding {
     with_fields(value, event_fields(&value.fields))
 }
 
@@ -58,6 +64,7 @@ pub struct EventDecoder {
     decoder: Decoder,
     value: Encoding,
     options: Debezium,
+    placeholders: Placeholders,
     /// The columns for the fields after `source`, and for those within it.
     envelope_columns: Vec<usize>,
     origin_columns: Vec<usize>,
@@ -108,10 +115,16 @@ impl EventDecoder {
         if options.has_schema {
             fields = vec![Field::new("payload", DataType::Row(fields.into()))];
         }
+        let mut encoding = with_fields(&table.value, fields);
+        if let Format::Json(json) = &mut encoding.format {
+            // With `binary.handling.mode=base64`, the connector does not encode the placeholder.
+            json.unencoded_bytes = String::from_utf8(options.placeholder.clone()).ok();
+        }
         Some(Self {
-            decoder: Decoder::new(&with_fields(&table.value, fields), default_registry),
+            decoder: Decoder::new(&encoding, default_registry),
             value: table.value.clone(),
             options,
+            placeholders: Placeholders::new(table),
             envelope_columns,
             origin_columns,
         })
@@ -144,8 +157,13 @@ impl EventDecoder {
         }
         let mut emit = |kind, row| changes.push(Change { kind, row });
         let key = &self.options.primary_key;
-        let old = || self.image("before", before, &base, key);
-        let new = || self.image("after", after, &base, &[]);
+        let old = || self.check_complete("before", self.image("before", before, &base, key)?);
+        let new = || {
+            let mut row = self.image("after", after, &base, &[])?;
+            self.placeholders
+                .fill(&mut row, |column| self.logged_value(before, column));
+            self.check_complete("after", row)
+        };
         match &**op {
             "c" | "r" => emit(ChangeKind::Insert, new()?),
             "d" => emit(ChangeKind::Delete, old()?),
@@ -170,6 +188,43 @@ impl EventDecoder {
             }
         }
         Ok(ignored)
+    }
+
+    /// A column's value in `before`, unless the database has not logged it there either.
+    fn logged_value<'a>(&self, before: &'a Value, column: &Column) -> Option<&'a Value> {
+        // With a primary key, `before` may have only some columns. The connector gives the others
+        // their default or an empty value, which must not replace the stored one.
+        let key = &self.options.primary_key;
+        let is_logged = key.is_empty() || key.contains(&column.index);
+        fields_of(before)
+            .get(column.field)
+            .filter(|value| match value {
+                Value::Null => false,
+                _ if is_logged => true,
+                Value::String(text) => text.len() > MAX_INLINE_BYTES,
+                Value::Bytes(bytes) => bytes.len() > MAX_INLINE_BYTES,
+                other => !fields_of(other).is_empty(),
+            })
+    }
+
+    /// Refuses a placeholder that no stored row can replace: any without a primary key, and one in
+    /// the key itself.
+    fn check_complete(&self, name: &str, row: Row) -> Result<Row, String> {
+        let key = &self.options.primary_key;
+        let is_needed_now = |column: &&Column| key.is_empty() || key.contains(&column.index);
+        let Some(column) = self.placeholders.missing(&row).find(is_needed_now) else {
+            return Ok(row);
+        };
+        let alternative = if key.is_empty() {
+            "declare a PRIMARY KEY, or "
+        } else {
+            ""
+        };
+        Err(format!(
+            "the event's `{name}` has Debezium's placeholder instead of the value of `{}`; \
+             {alternative}let the database log whole rows (REPLICA IDENTITY FULL)",
+            column.name
+        ))
     }
 
     /// The row before or after the change. A non-empty `key` selects only these columns, as a

@@ -284,6 +284,12 @@ impl Typed<'_> {
         if self.data_type.is_nested() {
             return serde_json::Deserializer::from_str(json).deserialize_any(self);
         }
+        if *self.data_type == DataType::Bytes
+            && let Some(text) = &self.options.unencoded_bytes
+            && json.strip_prefix('"').and_then(|it| it.strip_suffix('"')) == Some(text)
+        {
+            return Ok(Value::Bytes(text.as_bytes().into()));
+        }
         scalar(json, self.data_type).ok_or_else(|| {
             let error = self.mismatch();
             if !self.data_type.is_timestamp() || json.trim_matches('"').parse::<f64>().is_err() {

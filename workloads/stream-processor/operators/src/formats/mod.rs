@@ -5,6 +5,7 @@ mod csv;
 pub mod debezium;
 mod json;
 mod json_scanner;
+pub(crate) mod placeholders;
 mod raw;
 mod schemas;
 #[cfg(test)]

@@ -54,9 +54,7 @@ pub(crate) fn build(node: &Node, inputs: &[&Node]) -> Box<dyn KeyedOperator> {
             gap,
             aggregates: None,
         }),
-        Operation::Normalize => Box::new(upsert::Normalize {
-            columns: node.columns.len(),
-        }),
+        Operation::Normalize => Box::new(upsert::Normalize::new(inputs[0])),
         Operation::Materialize => Box::new(upsert::Materialize {
             key: key.to_vec(),
             columns: node.columns.len(),

@@ -1,19 +1,47 @@
 //! Conversions between upsert streams and retract streams.
 
-use quorate_stream_sql::{Row, Value, Widths};
+use quorate_stream_sql::{Node, Operation, Row, SourceConnector, Value, Widths};
 
 use super::KeyedOperator;
 use super::ranking::{Ranking, RankingConfig, TopChange};
-use crate::change::{Change, ChangeKind};
+use crate::change::{Change, ChangeKind, Rejection};
 use crate::codec::{decode_row, decode_stored_row, encode_row, row_bytes};
+use crate::formats::placeholders::Placeholders;
 use crate::store::{Result, Space, Store};
 
 /// Keeps the current row of each key, to retract it when the next one arrives.
 pub(super) struct Normalize {
-    pub columns: usize,
+    columns: usize,
+    placeholders: Placeholders,
 }
 
 impl Normalize {
+    pub fn new(input: &Node) -> Self {
+        let Operation::Source(source) = &input.operation else {
+            unreachable!("a projection or filter before the stored rows would see placeholders")
+        };
+        Self {
+            columns: input.columns.len(),
+            placeholders: match &source.connector {
+                SourceConnector::Kafka(kafka) => Placeholders::new(&kafka.table),
+                SourceConnector::Datagen(_) => Placeholders::default(),
+            },
+        }
+    }
+
+    /// Replaces Debezium's placeholders with the stored values. Returns the error if one remains.
+    fn complete(&self, row: &mut [Value], stored: Option<&Row>) -> Option<String> {
+        self.placeholders
+            .fill(row, |column| stored?.get(column.index));
+        let column = self.placeholders.missing(row).next()?;
+        Some(format!(
+            "the event has Debezium's placeholder instead of the value of `{}`, and no earlier \
+             value is stored for its key; let the database log whole rows (REPLICA IDENTITY FULL), \
+             and let the connector take a new snapshot",
+            column.name
+        ))
+    }
+
     /// A column that an edit has appended is null in the earlier rows.
     fn stored(&self, key: &[u8], store: &mut Store<'_>) -> Result<Option<Row>> {
         let mut row = decode_stored_row(store.record(0, key)?)?;
@@ -39,6 +67,8 @@ impl KeyedOperator for Normalize {
                 }
                 store.output.changes.push(retraction);
             }
+        } else if let Some(error) = self.complete(&mut change.row, old.as_ref()) {
+            store.output.reject(0, change.row, Rejection::Failed(error));
         } else {
             store.put_record(0, key, |out| encode_row(&change.row, out));
             store.emit_update(old, Some(change.row));

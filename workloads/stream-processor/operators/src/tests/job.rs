@@ -46,8 +46,12 @@ impl Job {
              CREATE TABLE u ({columns}, {times}, {upsert}, 'topic' = 'u');
              CREATE TABLE upserts ({columns}, {upsert}, 'topic' = 'upserts');\n{statement}"
         );
-        let plan = compile_with(&script, Mode::Interactive)
-            .unwrap_or_else(|error| panic!("{error}\n{statement}"));
+        Self::of_script(&script)
+    }
+
+    pub fn of_script(script: &str) -> Self {
+        let plan = compile_with(script, Mode::Interactive)
+            .unwrap_or_else(|error| panic!("{error}\n{script}"));
         let task = |index| Task {
             operator: Operator::new(&plan, index, None),
             groups: Default::default(),
@@ -88,6 +92,16 @@ impl Job {
             let row = self.plan.nodes[index].columns.iter().map(value).collect();
             self.step(Some((index, Change { kind, row })));
         }
+    }
+
+    pub fn plan(&self) -> &Plan {
+        &self.plan
+    }
+
+    /// Sends a change from the first source.
+    pub fn send_change(&mut self, change: Change) {
+        let index = self.plan.sources().next().unwrap().0;
+        self.step(Some((index, change)));
     }
 
     pub fn advance_table(&mut self, table: &str, watermark: i64) {

@@ -1,6 +1,7 @@
 //! Tests that run SQL through the planner and the operators.
 
 mod codec;
+mod debezium;
 mod duckdb;
 mod generator;
 mod job;

@@ -106,6 +106,20 @@ fn debezium_events_need_their_old_row_only_without_a_primary_key() {
 }
 
 #[test]
+fn debeziums_placeholder_keeps_the_stored_value_or_makes_a_dead_letter() {
+    let records = [
+        r#"{"op":"c","after":{"k":1,"a":1,"b":"long"}}"#,
+        r#"{"op":"u","before":null,"after":{"k":1,"a":2,"b":"__debezium_unavailable_value"}}"#,
+        r#"{"op":"u","before":null,"after":{"k":2,"a":3,"b":"__debezium_unavailable_value"}}"#,
+    ];
+    let columns = "k INT PRIMARY KEY NOT ENFORCED, a INT, b STRING";
+    assert_eq!(
+        copy(columns, "'format' = 'debezium-json'", &records),
+        (r#"+1,"long" -1,"long" +2,"long""#.into(), 1)
+    );
+}
+
+#[test]
 fn a_debezium_event_with_its_schema_has_metadata() {
     let event = r#"{"schema":{},"payload":{"op":"c","after":{"k":1},"source":{"table":"t","ts_ms":1},"ts_ms":2000}}"#;
     let columns = "k INT PRIMARY KEY NOT ENFORCED, a TIMESTAMP(3) METADATA FROM 'value.ingestion-timestamp', b STRING METADATA FROM 'value.source.table'";
