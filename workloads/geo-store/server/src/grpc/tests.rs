@@ -138,9 +138,7 @@ async fn unary_calls_return_outcomes_and_status_codes() {
         scan(format!("{session}AAAA")).await,
         Err(Code::InvalidArgument)
     );
-    let mut page = scan(session).await.unwrap();
-    // A scan starts again if the new store changes its key placement meanwhile.
-    page.keys.dedup();
+    let page = scan(session).await.unwrap();
     assert_eq!((page.keys.len(), page.cursor), (1, 0));
     assert_eq!(
         client.call("Divergence", ()).await,

@@ -1,5 +1,7 @@
 //! The session of one HTTP request or gRPC call. Each command that it runs depends on what the earlier ones observed.
 
+use std::collections::HashSet;
+
 use bytes::Bytes;
 use quorate_geo_store_core::api::{
     Command, DataType, Error, Outcome, ReadLevel, Request, WriteLevel,
@@ -77,23 +79,39 @@ impl Session {
         if limit == 0 {
             return Err(Error::Invalid("the limit must be at least 1".into()));
         }
-        let (mut page, mut bytes) = (Vec::new(), 0);
+        let mut page = ScanPage::default();
         loop {
             let command = Command::Scan {
                 cursor,
-                limit: limit - page.len(),
+                limit: limit - page.keys.len(),
             };
             let Some(Outcome::Keys { keys, cursor: next }) = self.run(command).await?.pop() else {
                 return Err(unexpected_outcome());
             };
-            bytes += keys.iter().map(|(key, _)| key.len()).sum::<usize>();
-            page.extend(
-                keys.into_iter()
-                    .filter(|(key, _)| database::split(key).0 == 0),
-            );
+            page.add(keys);
             cursor = next;
-            if cursor == 0 || page.len() >= limit || bytes >= MAX_SCAN_BYTES {
-                return Ok((page, cursor));
+            if cursor == 0 || page.keys.len() >= limit || page.read_bytes >= MAX_SCAN_BYTES {
+                return Ok((page.keys, cursor));
+            }
+        }
+    }
+}
+
+/// The keys of the first database that one call has read from its partitions.
+#[derive(Default)]
+struct ScanPage {
+    keys: Vec<(Bytes, DataType)>,
+    listed: HashSet<Bytes>,
+    read_bytes: usize,
+}
+
+impl ScanPage {
+    fn add(&mut self, keys: Vec<(Bytes, DataType)>) {
+        for (key, data_type) in keys {
+            self.read_bytes += key.len();
+            // A scan starts again when the placement of keys changes, also between two partitions.
+            if database::split(&key).0 == 0 && self.listed.insert(key.clone()) {
+                self.keys.push((key, data_type));
             }
         }
     }
@@ -102,4 +120,25 @@ impl Session {
 /// The error for a read whose forwarded response does not fit the request.
 pub fn unexpected_outcome() -> Error {
     Error::Unavailable("a replica sent an unexpected response".into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_page_lists_a_key_once_although_its_scan_starts_again() {
+        let keys = |names: &[&'static str]| {
+            Vec::from_iter(
+                names
+                    .iter()
+                    .map(|it| (Bytes::from(*it), DataType::MvRegister)),
+            )
+        };
+        let mut page = ScanPage::default();
+        for partition in [&["a"][..], &["b"], &["a"], &["b", "c"]] {
+            page.add(keys(partition));
+        }
+        assert_eq!(page.keys, keys(&["a", "b", "c"]));
+    }
 }
