@@ -36,19 +36,20 @@ pub struct KnownUsage {
     handovers: u32,
     /// Whether two separately counted copies were merged. Their leases together may exceed the limit.
     is_merged: bool,
+    /// The two copies of each such merge, as they were before it.
+    merged_copies: Vec<[KnownUsage; 2]>,
     /// Whether the backup member has been sent all of it.
     is_replicated: bool,
 }
 
 impl KnownUsage {
-    /// The most hits in one window. Copies that were counted separately have each refilled.
-    fn max_hits(&self, op: &CounterOp) -> u32 {
-        let extra_copies = if self.is_merged && is_approximate(op) {
-            self.handovers
-        } else {
-            0
-        };
-        max_hits(op, op.quota.limit, self.handovers) + extra_copies * op.quota.limit
+    /// The requests and the leases alone.
+    fn hits(&self) -> Self {
+        Self {
+            taken: self.taken.clone(),
+            leases: self.leases.clone(),
+            ..Self::default()
+        }
     }
 
     /// What a replica or a checkpoint holds. Outstanding leases are left out: they are counted when they end.
@@ -158,6 +159,23 @@ impl Oracle {
         sum(known.taken.values().chain(leases.flatten()), now, length)
     }
 
+    /// The most hits in the window that ends now.
+    fn max_hits(&self, known: &KnownUsage, op: &CounterOp, now: Time) -> u32 {
+        let limit = op.quota.limit;
+        let bound = max_hits(op, limit, known.handovers);
+        if !is_approximate(op) {
+            return bound;
+        }
+        // Two copies have each refilled until their merge. Either may be taken as the additional
+        // one, and it cannot have got back more than it has allowed within this window.
+        let refilled = |copy| self.count(copy, now, windows(op).0).min(limit);
+        let merges = known.merged_copies.iter();
+        bound
+            + merges
+                .map(|[a, b]| refilled(a).min(refilled(b)))
+                .sum::<u32>()
+    }
+
     /// Checks and records an owner's decision.
     pub fn decided(
         &mut self,
@@ -234,7 +252,7 @@ impl Oracle {
             if is_allowed {
                 let count = self.count(known, now, shortest) + op.cost;
                 assert!(
-                    count <= known.max_hits(op),
+                    count <= self.max_hits(known, op, now),
                     "bound: {} allowed {count} of {limit} in a window",
                     id.name
                 );
@@ -285,7 +303,7 @@ impl Oracle {
             .sum();
         let used = self.count(known, now, shortest) + unspent;
         assert!(
-            available <= known.max_hits(op).saturating_sub(used),
+            available <= self.max_hits(known, op, now).saturating_sub(used),
             "bound: {} has {available} left of {:?}, of which {used} are used or lent",
             id.name,
             op.quota
@@ -429,7 +447,7 @@ impl Oracle {
         for known in self.known.values().filter(knows) {
             let count = self.count(known, now, windows(op).0);
             assert!(
-                count <= known.max_hits(op),
+                count <= self.max_hits(known, op, now),
                 "bound: with a lease {count} of {limit} were allowed in a window"
             );
         }
@@ -545,8 +563,12 @@ impl Oracle {
                 continue;
             }
             known.shard_key = more.shard_key;
-            known.is_merged |=
-                more.is_merged || !known.taken.is_empty() || !known.leases.is_empty();
+            if !known.taken.is_empty() || !known.leases.is_empty() {
+                known.is_merged = true;
+                known.merged_copies.push([known.hits(), more.hits()]);
+            }
+            known.is_merged |= more.is_merged;
+            known.merged_copies.extend(more.merged_copies);
             known.taken.extend(more.taken);
             known.leases.extend(more.leases);
             known.is_inherited = true;
