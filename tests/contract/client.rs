@@ -23,6 +23,18 @@ use super::kinds::Data;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_REDIRECTS: usize = 4;
 
+/// The cause of an error if the member responded with 401.
+#[derive(Debug)]
+pub struct Unauthorized;
+
+impl std::fmt::Display for Unauthorized {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.write_str("the credentials were refused")
+    }
+}
+
+impl std::error::Error for Unauthorized {}
+
 #[derive(Clone)]
 pub struct Client<'a> {
     pub resource: Resource<'a>,
@@ -120,6 +132,7 @@ impl<'a> Client<'a> {
             let text = String::from_utf8_lossy(response.body()).into_owned();
             match response.status().as_u16() {
                 200..300 => return Ok(Some(text)),
+                401 => return Err(Unauthorized).context(format!("{what}: 401 {text}")),
                 404 => return Ok(None),
                 307 => {
                     let target: http::Uri = response.headers()["location"].to_str()?.parse()?;

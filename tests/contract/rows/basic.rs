@@ -23,7 +23,7 @@ fn run(host: &mut Host, kind: &'static Kind) -> Result<()> {
     check_operations(replicated)?;
     if kind.data.is_some() {
         let client = replicated.client()?.with("password", "wrong");
-        ensure!(client.ping().is_err(), "a wrong password is accepted");
+        ensure!(!client.is_served()?, "a wrong password is accepted");
     }
     Ok(())
 }

@@ -104,10 +104,37 @@ fn no_space(host: &mut Host, kind: &'static Kind) -> Result<()> {
     volumes.remove_filler()?;
     check_recovered(demo)?;
     ensure!(restarts(demo)?[0] == after[0] + 1, "{first} did not wait");
+    check_ballast_taken(demo, &volumes).context("without the ballast's space")?;
     if kind.name == "Cache" {
         check_snapshots(Resource::new(host, kind, "sole"))?;
         check_log(Resource::new(host, kind, "logged"))?;
     }
+    Ok(())
+}
+
+/// Another program takes the ballast's space under a running member. The member may stop serving,
+/// but it is reported, exits at most once, and loses nothing.
+fn check_ballast_taken(demo: Resource<'_>, volumes: &Volumes) -> Result<()> {
+    let before = restarts(demo)?;
+    let members = demo.members()?;
+    volumes.exhaust_first()?;
+    let other = demo.client()?.through(&members[1].name);
+    wait("the other members accept writes", || {
+        other.write("exhausted")
+    })?;
+    wait("the member is reported", || {
+        let (_, message) = demo.expect("Degraded", "True")?;
+        ensure!(message.contains(&members[0].name), "{message}");
+        Ok(())
+    })?;
+    volumes.remove_first_filler()?;
+    check_recovered(demo)?;
+    ensure!(demo.client()?.has("exhausted")?, "a key is lost");
+    let after = restarts(demo)?;
+    ensure!(
+        after[0] <= before[0] + 1 && after[1..] == before[1..],
+        "{before:?} restarts, then {after:?}"
+    );
     Ok(())
 }
 

@@ -55,7 +55,15 @@ impl Volumes {
         // With more space, a running member would allocate the ballast again.
         fill(first, 40 * MIB)?;
         run("rm", "-f", &[&first.join("ballast")])?;
-        fill(first, 0)
+        // Unlike a single `fill`, this also takes what the member releases meanwhile.
+        while free(first)? > 0 {
+            fill(first, 0)?;
+        }
+        Ok(())
+    }
+
+    pub fn remove_first_filler(&self) -> Result<()> {
+        Ok(fs::remove_file(self.0[0].join(FILLER))?)
     }
 
     pub fn remove_filler(&self) -> Result<()> {
