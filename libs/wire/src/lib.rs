@@ -25,6 +25,7 @@ pub mod quantity;
 pub mod raft_cluster;
 pub mod rate_limiter;
 mod request;
+mod shard_loss;
 pub mod stream_processor;
 mod summary;
 #[cfg(test)]
@@ -40,4 +41,5 @@ pub use member::*;
 pub use membership::*;
 pub use overlap::*;
 pub use request::*;
+pub use shard_loss::*;
 pub use summary::*;

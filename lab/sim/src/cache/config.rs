@@ -52,6 +52,9 @@ impl Parameters {
                 .faults
                 .push((1, self.crashes || self.restarts, World::outage));
             nemesis.faults.push((1, self.crashes, World::power_loss));
+            nemesis
+                .faults
+                .push((1, self.loses_volumes, World::lose_volume));
         }
         Config {
             nodes: self.nodes(),

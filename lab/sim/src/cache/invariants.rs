@@ -220,7 +220,7 @@ impl World {
             self.counters.add_if("slot migrations", migrated);
             if state.epoch == old.epoch {
                 let is_primary_gone = old.primary.iter().any(|id| !before.is_registered(id));
-                if is_primary_gone && state.in_sync != old.in_sync && map.is_lost(state) {
+                if is_primary_gone && state.in_sync != old.in_sync && map.needs_recovery(state) {
                     self.check_replicas_empty(old);
                 }
                 continue;
@@ -232,9 +232,9 @@ impl World {
                 self.kind.parameters.latency == 0 || truth.has_resigned || old.primary.is_none(),
                 "liveness: shard {number} fails over although its primary is only slow"
             );
-            let emptied = state.emptied_epoch == state.epoch;
+            let is_recovery = state.recovery_epoch == state.epoch;
             assert!(
-                emptied || state.primary.iter().all(|id| old.has_in_sync(id)),
+                is_recovery || state.primary.iter().all(|id| old.has_in_sync(id)),
                 "failover: {:?} is promoted from outside the in-sync set",
                 state.primary
             );
@@ -243,10 +243,10 @@ impl World {
                 .as_ref()
                 .is_some_and(|id| !map.layout.keeps(&id.name));
             self.counters
-                .add_if("surplus primaries replaced", stepped_down && !emptied);
-            if emptied {
-                self.check_emptied(state, old);
-                self.check_best_disk(state, old);
+                .add_if("surplus primaries replaced", stepped_down && !is_recovery);
+            let mut is_loss = false;
+            if is_recovery {
+                is_loss = self.check_recovery(number, state, old);
             }
             let primary = state.primary.as_ref();
             let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
@@ -260,12 +260,20 @@ impl World {
                     .oracle
                     .unsynced
                     .retain(|(_, other), _| *other != key);
-                if !emptied && (lossy || self.kind.parameters.fsync != Some(AppendFsync::Always)) {
+                if !is_recovery
+                    && (lossy || self.kind.parameters.fsync != Some(AppendFsync::Always))
+                {
                     // The new primary need not have synced what the old one had.
                     *durable = 0;
                 }
-                if emptied {
-                    floor = floor.min(*durable);
+                if is_loss {
+                    *durable = 0;
+                }
+                if is_recovery {
+                    // A copy in memory that was in sync has every replicated write.
+                    if is_loss || lossy || self.kind.parameters.fsync.is_some() {
+                        floor = floor.min(*durable);
+                    }
                     let held = promoted.as_mut().map(|it| it.store.peek(key, now));
                     assert!(
                         held.is_none_or(|held| self.kind.oracle.includes(key, held, floor)),
@@ -283,7 +291,8 @@ impl World {
                     *earlier = (*earlier).min(floor);
                 }
             }
-            self.counters.add_if("failovers", old.epoch > 0 && !emptied);
+            self.counters
+                .add_if("failovers", old.epoch > 0 && !is_recovery);
         }
     }
 
@@ -311,54 +320,6 @@ impl World {
                 "data loss: {id} leaves the in-sync set with the only copy"
             );
         }
-    }
-
-    /// Checks that no member that was in sync has a longer log than a recovered primary.
-    fn check_best_disk(&self, state: &Shard, old: &Shard) {
-        // The outer `None` is for a node whose log is not open.
-        let position = |name: &str| {
-            let process = self.nodes[self.node_named(name)?].process.as_ref()?;
-            Some(match process.log.as_ref()?.file.end().provenance {
-                Provenance::Shard { epoch, offset, .. } => Some((epoch, offset)),
-                _ => None,
-            })
-        };
-        let Some(chosen) = state.primary.as_ref().and_then(|id| position(&id.name)) else {
-            return;
-        };
-        for name in old.in_sync.keys() {
-            let other = position(name).flatten();
-            assert!(
-                other <= chosen,
-                "recovery: epoch {} starts from {chosen:?}, although {name} has {other:?}",
-                state.epoch
-            );
-        }
-    }
-
-    fn check_emptied(&mut self, state: &Shard, old: &Shard) {
-        for other in &self.nodes {
-            let Some(id) = other.process.as_ref().map(|process| process.node.id()) else {
-                continue;
-            };
-            assert!(
-                !old.has_in_sync(id),
-                "data loss: epoch {} starts empty, although {id} holds the shard's keys",
-                state.epoch
-            );
-        }
-        let acknowledged = keys_in(&state.slots).any(|key| self.kind.oracle.floor(key) > 0);
-        assert!(
-            !(self.kind.parameters.one_crash && acknowledged),
-            "data loss: epoch {} starts empty after a single crash",
-            state.epoch
-        );
-        let counter = match self.kind.parameters.fsync {
-            None => "shards that restarted empty",
-            Some(AppendFsync::Always) => "shards recovered with Always",
-            Some(AppendFsync::EverySecond) => "shards recovered with EverySecond",
-        };
-        self.counters.add_if(counter, old.epoch > 0);
     }
 }
 

@@ -48,6 +48,8 @@ impl Kind for Cache {
         "primaries",
         "failovers",
         "shards that restarted empty",
+        "shards that fell back to an out-of-sync copy",
+        "volumes lost",
         "shards recovered with Always",
         "shards recovered with EverySecond",
         "logs compacted",
@@ -118,7 +120,7 @@ impl Kind for Cache {
         ),
         (
             "All members of a shard fail",
-            "starts empty, although",
+            "recovers, although",
             "shards that restarted empty",
         ),
         (
@@ -327,6 +329,10 @@ impl MetadataKind for Cache {
     fn on_request(world: &mut World, at: usize, id: u64, request: Request) {
         let may_delay = world.kind.parameters.leader_changes && world.phase == Phase::Faults;
         let replaces_primary = matches!(&request, Request::VersionedWrite { write, .. } if world.check_proposal(at, &write.command));
+        let process = world.nodes[at].process.as_ref();
+        // The group's level rises in one step.
+        let is_raised = process.is_some_and(|it| it.store.engine.has_level_4());
+        world.kind.oracle.may_hide_losses |= replaces_primary && !is_raised;
         if !(may_delay && replaces_primary && world.rng.bool()) {
             return world.group_request(at, id, request);
         }

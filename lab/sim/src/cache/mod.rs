@@ -16,7 +16,7 @@
 //! | `watcher` | checks `WATCH` and client-side caching |
 //! | `oracle` | the written values, and the truth about each epoch |
 //! | `invariants`, `proposals` | check replies and map changes; messages and proposals |
-//! | `leases`, `replication`, `migration` | check each step of these protocols |
+//! | `leases`, `replication`, `migration`, `recovery` | check each step of these protocols |
 //! | `liveness` | recovery checks after the faults end |
 
 mod client;
@@ -36,6 +36,7 @@ mod persistence;
 mod plan;
 mod process;
 mod proposals;
+mod recovery;
 mod replication;
 mod stall;
 mod state;

@@ -63,6 +63,9 @@ pub struct Oracle {
     pub(super) unsynced: BTreeMap<(usize, u8), u64>,
     /// Per key and time: the floor after an acknowledgement.
     pub(super) floors: BTreeMap<(u8, Time), u64>,
+    pub has_lost_volume: bool,
+    /// Whether a primary was replaced below the feature level that records losses.
+    pub may_hide_losses: bool,
     /// The shards that have acknowledged a write since the faults ended.
     pub served: BTreeSet<u32>,
     /// When the current controller epoch was committed.

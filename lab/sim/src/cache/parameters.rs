@@ -82,6 +82,8 @@ pub struct Parameters {
     pub crashes: bool,
     /// Processes restart gracefully.
     pub restarts: bool,
+    /// Persistent nodes lose their snapshots and logs.
+    pub loses_volumes: bool,
     /// Many processes die at once.
     pub outages: bool,
     /// Processes are paused without noticing.
@@ -211,6 +213,7 @@ impl Parameters {
             leader_changes: mix.enables(rng),
             slow_disks: mix.enables(rng),
             skew: rng.u8(..4) > 0,
+            loses_volumes: fsync.is_some() && mix.enables(rng) && rng.bool(),
             one_crash,
         }
     }

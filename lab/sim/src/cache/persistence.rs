@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cache_core::aof::{AppendFsync, Checkpoint, LogFile, LogFileOptions, Provenance};
+use quorate_cache_core::cluster::Acknowledge;
 use quorate_cache_core::cluster::member::Input;
 
 use super::process::{OpenLog, Process};
@@ -69,6 +70,24 @@ impl World {
         self.kind.oracle.unsynced.retain(|(node, _), _| *node != at);
         self.step_node(at, Input::Loaded(end.provenance));
         self.in_progress(RECOVERY, [at, self.group_leader().unwrap_or(at)]);
+    }
+
+    /// Fault: a node restarts without its snapshot and its log. It keeps its Raft data.
+    pub(super) fn lose_volume(&mut self, at: usize) {
+        self.counters.add("volumes lost");
+        self.crash(at);
+        self.nodes[at].disk.fs = Default::default();
+        self.kind.volumes.remove(&at);
+        let oracle = &mut self.kind.oracle;
+        oracle.unsynced.retain(|(node, _), _| *node != at);
+        let parameters = &self.kind.parameters;
+        // With other settings, a write may have been synced on this volume alone.
+        if (parameters.fsync, parameters.settings.acknowledge)
+            != (Some(AppendFsync::Always), Acknowledge::Replica)
+        {
+            oracle.durable.fill(0);
+        }
+        oracle.has_lost_volume = true;
     }
 
     /// Starts the next write or sync of the log, at the end of a round.

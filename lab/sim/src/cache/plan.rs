@@ -53,6 +53,7 @@ impl Target for Cache {
             skew: false,
             is_unsharded,
             one_crash: false,
+            loses_volumes: false,
             ..kind.parameters
         };
         let settings = &mut kind.parameters.settings;

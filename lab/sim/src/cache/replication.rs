@@ -109,15 +109,9 @@ impl World {
             return;
         };
         match role {
-            Role::Primary { epoch, .. } if role != old_role => {
+            Role::Primary { .. } if role != old_role => {
                 process.imported_offset = 0;
-                let keeps_keys = process.log.is_some()
-                    || process
-                        .node
-                        .shard()
-                        .is_some_and(|it| it.emptied_epoch != epoch);
                 if let Some(before) = before
-                    && keeps_keys
                     && old_role.shard_number() == role.shard_number()
                 {
                     self.check_keys_at(at, before, 0..KEYS);

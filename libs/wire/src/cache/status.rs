@@ -4,9 +4,14 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::CacheLayout;
+use crate::ShardLossReport;
 
 /// The [`crate::MemberProblem::code`] of a member whose latest snapshot failed.
 pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
+
+/// The [`crate::MemberProblem::code`] of a member whose shard has no in-sync member left, while a
+/// member that may have its keys is silent.
+pub const RECOVERY_BLOCKED: &str = "RecoveryBlocked";
 
 /// Memory use and hit statistics of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -21,6 +26,9 @@ pub struct CacheMemberStatus {
     /// The identity of its snapshot folder, with persistence. Release 4 reports none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub data_id: Option<String>,
+    /// The latest loss of each shard that has had one. Releases before 0.6.0 report none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub shard_losses: Vec<ShardLossReport>,
     /// How many keys it holds.
     pub keys: u64,
     /// Memory used, including overhead, in bytes.

@@ -2,11 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The identity of the data of members that form no Raft group.
+/// The identity and the losses of the data that no Raft group stores.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
 pub struct DataStatus {
     /// The volumes that are known to hold the data, by pod.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -14,6 +16,25 @@ pub struct DataStatus {
     /// The latest loss of data, until `quorate backup release` acknowledges it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reset: Option<DataReset>,
+    /// The latest loss of each shard that has had one.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shard_losses: Vec<ShardLoss>,
+}
+
+/// A shard gave up data in order to serve again, because no in-sync member had kept it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct ShardLoss {
+    /// The shard's number.
+    pub shard: i32,
+    /// The shard's epoch that started without the data.
+    pub epoch: i64,
+    /// When the operator noticed it.
+    pub time: Time,
+    /// The pods that were in sync, and restarted without the data.
+    pub members: Vec<String>,
+    /// The pod whose out-of-sync copy the shard continues from. Absent if it restarted empty.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<String>,
 }
 
 /// What tells a volume from its replacement.
@@ -36,6 +57,9 @@ pub struct DataReset {
     pub id: String,
     /// The pods that lost their volumes.
     pub members: Vec<String>,
+    /// The shards that lost data, if the members report them. `shardLosses` has the causes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shards: Vec<i32>,
     /// The last backups of the earlier data, oldest first. Retention does not delete them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub held_backups: Vec<String>,

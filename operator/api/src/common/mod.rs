@@ -24,7 +24,7 @@ pub use backup::{
     S3Location, VolumeLocation,
 };
 pub use binding::{DEFAULT_CLIENT_OVERLAP_SECONDS, LoadedBinding, OverlapStatus, UsedResource};
-pub use data::{DataReset, DataStatus, VolumeIdentity};
+pub use data::{DataReset, DataStatus, ShardLoss, VolumeIdentity};
 pub use logging::{LogFormat, Logging};
 pub use monitoring::Monitoring;
 pub use network_policy::NetworkPolicy;

@@ -47,4 +47,8 @@ quorate_planted::bugs! {
     AcksBeforeLogging,
     /// A shard whose members have all restarted continues from any of their disks.
     RecoversFromAnyDisk,
+    /// A shard without an in-sync process recovers from those that answer, although a silent member has more.
+    RecoversWithoutSilentMembers,
+    /// A shard continues from an out-of-sync copy, or empty, and the map does not say so.
+    LossNotRecorded,
 }

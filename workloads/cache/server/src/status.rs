@@ -7,8 +7,10 @@ use quorate_member_runtime::Member;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
-use quorate_wire::cache::CacheMemberStatus;
-use quorate_wire::{LeadershipDeficit, MemberStatus, RestartBlocker, SummaryPair};
+use quorate_wire::cache::{CacheMemberStatus, RECOVERY_BLOCKED};
+use quorate_wire::{
+    LeadershipDeficit, MemberProblem, MemberStatus, RestartBlocker, ShardLossReport, SummaryPair,
+};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
@@ -78,7 +80,10 @@ impl StatusSource for CacheStatusSource {
             Some(cluster) => {
                 own.role = Some(cluster.role());
                 own.layout = Some(layout_status(&cluster.node_status.borrow().map));
+                // Read after the role, so that a new primary is never reported without its loss.
+                own.shard_losses = cluster.shard_losses();
                 let mut status = cluster.group.status();
+                status.problems.extend(cluster.recovery_problem());
                 status.restart_blockers.extend(cluster.blocker());
                 status.leadership_deficit = cluster.leadership_deficit();
                 status
@@ -156,6 +161,33 @@ impl ClusterStatus {
             }
             Role::Primary { .. } | Role::Idle => None,
         }
+    }
+
+    fn shard_losses(&self) -> Vec<ShardLossReport> {
+        let node_status = self.node_status.borrow();
+        let losses = node_status.map.losses.iter();
+        losses
+            .map(|(shard, loss)| ShardLossReport {
+                shard: *shard,
+                epoch: loss.epoch,
+                members: loss.members.iter().map(ToString::to_string).collect(),
+                source: loss.source.as_ref().map(ToString::to_string),
+            })
+            .collect()
+    }
+
+    fn recovery_problem(&self) -> Option<MemberProblem> {
+        let node_status = self.node_status.borrow();
+        let shard = node_status.role.shard_number()?;
+        let silent = node_status.recovery_blockers.join(", ");
+        (!silent.is_empty()).then(|| MemberProblem {
+            code: RECOVERY_BLOCKED.into(),
+            message: format!(
+                "shard {shard} has no in-sync member left, and its keys may be on {silent}, from \
+                 which there is no response. If a member's machine is gone for good, delete its \
+                 claim and its pod"
+            ),
+        })
     }
 
     /// A restart would lose the shard's keys.

@@ -17,6 +17,7 @@ const CODES: &[&str] = &[
     wire::EXPIRED_CERTIFICATES,
     wire::RESTORE_FAILED,
     quorate_plan::Reason::LOG_FAILED.name(),
+    wire::cache::RECOVERY_BLOCKED,
     wire::cache::SNAPSHOT_FAILED,
     wire::commit_log::DATA_OFFLINE,
     wire::commit_log::PARTITIONS_UNREAD,

@@ -13,7 +13,12 @@ use crate::push::Publication;
 /// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
 /// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
 /// Level 4 adds streams, `ReadIndexRequest` and `ReadIndex`.
-pub const FEATURE_LEVEL: u32 = 4;
+/// Level 5 adds `RecordLoss`, and the map's losses.
+pub const FEATURE_LEVEL: u32 = 5;
+
+/// The latest feature level that changed the replication frames. Snapshots and backups record it, so
+/// a release that can read their frames does not refuse them.
+pub const FRAME_FORMAT: u32 = 4;
 
 /// The maximum message size. It fits the largest value.
 pub const MAX_FRAME: usize = (512 << 20) + (64 << 10);

@@ -38,8 +38,9 @@
 //!   incarnation that the map named before. So a primary that restarts empty cannot wipe its replicas.
 //! - Slot ownership changes in one map command, after the target and its replicas have all the data. The source stops serving
 //!   the slots before it requests that command (`node::migrating`).
-//! - A shard restarts empty only when all in-sync processes are known to have lost their memory.
-//!   A persistent one continues from the best of their disks instead (`controller::recovery`).
+//! - Once all in-sync processes have been replaced, a shard continues from the most complete copy,
+//!   and waits for a silent node that may have it. If that copy was not in sync, or there is none,
+//!   the map records the loss (`controller::recovery`).
 
 mod bus;
 mod controller;
@@ -52,8 +53,8 @@ mod wire;
 pub use bus::*;
 pub use keepalive::Keepalive;
 pub use map::{
-    ActiveController, ClusterMap, Command, Endpoint, Layout, MapStateMachine, Member, Name,
-    ProcessId, Role, Shard, SlotMigration,
+    ActiveController, ClusterMap, Command, DataLoss, Endpoint, Layout, MapStateMachine, Member,
+    Name, ProcessId, Role, Shard, SlotMigration,
 };
 pub use settings::{Acknowledge, Settings};
 pub use wire::Malformed;

@@ -39,6 +39,8 @@ pub struct NodeStatus {
     pub is_ready: bool,
     /// Whether it has the only live copy of a shard that should be replicated.
     pub is_only_copy: bool,
+    /// See [`Node::recovery_blockers`].
+    pub recovery_blockers: Vec<Name>,
     /// The latest known map.
     pub map: Arc<ClusterMap>,
     /// The reason, if the process must exit.
@@ -235,13 +237,16 @@ impl NodeDriver {
             }
         };
         let is_only_copy = self.node.is_only_copy(self.clock.now());
+        let recovery_blockers = self.node.recovery_blockers();
         self.status.send_if_modified(|status| {
             let changed = status.map.version != map.version
+                || status.recovery_blockers != recovery_blockers
                 || (status.role, status.is_ready, status.is_only_copy)
                     != (role, is_ready, is_only_copy);
             if changed {
                 (status.role, status.is_ready, status.is_only_copy) =
                     (role, is_ready, is_only_copy);
+                status.recovery_blockers = recovery_blockers;
                 status.map = Arc::clone(map);
             }
             changed

@@ -124,6 +124,7 @@ impl Report {
             role: None,
             layout: None,
             data_id: None,
+            shard_losses: Vec::new(),
             keys: self.keys,
             used_bytes: self.memory.used(),
             budget_bytes: self.memory.budget,

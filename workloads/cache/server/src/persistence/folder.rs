@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, bail, ensure};
 use quorate_backup::{Backup, BackupStore, Contents, Sink};
 use quorate_cache_core::aof::Checkpoint;
-use quorate_cache_core::cluster::FEATURE_LEVEL;
+use quorate_cache_core::cluster::FRAME_FORMAT;
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_wire::BackupPart;
 use serde::{Deserialize, Serialize};
@@ -53,7 +53,7 @@ impl<'a> Record<'a> {
                     tier_bytes,
                 } = serde_json::from_slice(value)?;
                 ensure!(
-                    feature_level <= FEATURE_LEVEL,
+                    feature_level <= FRAME_FORMAT,
                     "it has the newer format {feature_level}; use a newer version"
                 );
                 Self::Header { tier_bytes }
@@ -67,7 +67,7 @@ impl<'a> Record<'a> {
             Self::Header { tier_bytes } => sink(
                 HEADER,
                 &serde_json::to_vec(&Header {
-                    feature_level: FEATURE_LEVEL,
+                    feature_level: FRAME_FORMAT,
                     tier_bytes,
                 })?,
             ),

@@ -19,13 +19,20 @@ pub(super) struct Failover {
     promoting: BTreeSet<u32>,
     /// When the candidates of a shard were asked for their positions.
     polling_since: BTreeMap<u32, Duration>,
+    /// Per shard: the map version since which it and the processes of its nodes are unchanged.
+    changed_at: BTreeMap<u32, u64>,
 }
 
 impl Failover {
     /// Adopts a newer map. A new primary gets one lease period to request its lease. So does every primary in a new controller
     /// epoch, because the leases that the previous controller granted are unknown.
-    pub fn update_map(&mut self, map: &ClusterMap, now: Duration) {
+    pub fn update_map(&mut self, before: &ClusterMap, map: &ClusterMap, now: Duration) {
         for (number, state) in (0..).zip(&map.shards) {
+            let is_same = |name| before.process(name) == map.process(name);
+            let changed_at = self.changed_at.entry(number).or_insert(map.version);
+            if before.shard(number) != Some(state) || !state.holders().into_iter().all(is_same) {
+                *changed_at = map.version;
+            }
             let lease = self.leases.get(&number);
             if lease.is_none_or(|(epoch, _)| *epoch != state.epoch) {
                 let mut since = now;
@@ -39,6 +46,12 @@ impl Failover {
         let is_current =
             |(shard, epoch): &(u32, u64)| map.shard(*shard).map(|it| it.epoch) == Some(*epoch);
         self.resigned.retain(is_current);
+    }
+
+    /// The oldest map version that shows a shard as it is now. Changes of other shards do not
+    /// count, or many shards that recover at once would void each other's reports.
+    pub fn changed_at(&self, shard: u32) -> u64 {
+        self.changed_at[&shard]
     }
 
     /// Records a lease. Returns false if the primary of that epoch must not get one.
@@ -86,7 +99,13 @@ impl Controller {
                     send_response(&candidate.name, ControllerResponse::ReportPosition, out);
                 }
             }
-            if let Some(to) = self.best_candidate(number, since, now) {
+            if map.needs_recovery(state) {
+                let recovery = self.recover(active_epoch, number, state, now);
+                if !recovery.is_empty() {
+                    self.failover.promoting.insert(number);
+                }
+                commands.extend(recovery);
+            } else if let Some(to) = self.best_candidate(number, since, now) {
                 self.failover.promoting.insert(number);
                 commands.push(Command::Promote {
                     controller_epoch: active_epoch.epoch,
@@ -100,8 +119,8 @@ impl Controller {
         }
     }
 
-    /// Removes the replicas from the in-sync set if none has data and the primary has restarted, so that the shard can restart
-    /// empty. A replica that was unassigned and reassigned can be listed by a proposal from before it discarded its data.
+    /// Removes the candidates from the in-sync set if none has data and the primary has restarted, so that the shard can recover.
+    /// A replica that was unassigned and reassigned can be listed by a proposal from before it discarded its data.
     fn remove_empty_candidates(
         &self,
         number: u32,
@@ -109,19 +128,24 @@ impl Controller {
         since: Duration,
     ) -> Option<Command> {
         let map = &self.map;
-        let primary = state.primary.as_ref().filter(|id| !map.is_registered(id))?;
+        state.primary.as_ref().filter(|id| !map.is_registered(id))?;
         // A heartbeat with an older map may have been sent before the replica finished its resync.
         let is_empty = |id: ProcessId| {
             self.heartbeat_since(&id, since).is_some_and(|heartbeat| {
                 heartbeat.position.is_none() && heartbeat.map_version == map.version
             })
         };
-        let all_empty = !map.is_lost(state) && map.failover_candidates(state).all(is_empty);
-        all_empty.then(|| Command::UpdateInSync {
-            shard: number,
-            epoch: state.epoch,
-            revision: state.revision,
-            in_sync: [(primary.name.clone(), primary.incarnation)].into(),
+        let all_empty = map.failover_candidates(state).all(is_empty);
+        all_empty.then(|| {
+            // The nodes that have restarted stay listed, because their disks are in sync.
+            let mut in_sync = state.in_sync.clone();
+            in_sync.retain(|name, at| !map.is_registered(&ProcessId::of((name, &*at))));
+            Command::UpdateInSync {
+                shard: number,
+                epoch: state.epoch,
+                revision: state.revision,
+                in_sync,
+            }
         })
     }
 
@@ -141,19 +165,7 @@ impl Controller {
     fn best_candidate(&self, number: u32, since: Duration, now: Duration) -> Option<ProcessId> {
         let map = &self.map;
         let state = map.shard(number)?;
-        let members = state.members.iter();
-        let members = members.filter_map(|name| map.nodes.get_key_value(name));
-        let members = members.map(|(name, member)| ProcessId::of((name, &member.incarnation)));
-        if map.is_lost(state) {
-            if self.settings.is_persistent {
-                return self.recovery_candidate(state, liveness_cutoff(now, self));
-            }
-            let mut alive = members.filter(|id| {
-                self.heartbeat_since(id, liveness_cutoff(now, self))
-                    .is_some()
-            });
-            return alive.next();
-        }
+        let members = state.members.iter().filter_map(|name| map.process(name));
         let candidates: Vec<ProcessId> = match planted!(PromotesOutOfSyncReplica) {
             true => members.collect(),
             false => map.failover_candidates(state).collect(),
@@ -185,9 +197,4 @@ impl Controller {
         });
         best.or(gave_up).filter(|_| complete)
     }
-}
-
-/// A node with a heartbeat since this time counts as alive.
-fn liveness_cutoff(now: Duration, controller: &Controller) -> Duration {
-    now.saturating_sub(controller.settings.replication_timeout)
 }

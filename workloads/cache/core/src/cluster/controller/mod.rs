@@ -9,6 +9,8 @@ mod placement;
 mod rebalance;
 mod recovery;
 #[cfg(test)]
+mod safety_tests;
+#[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
@@ -172,6 +174,11 @@ impl Controller {
             .filter(|heartbeat| heartbeat.incarnation == id.incarnation && heartbeat.at >= since)
     }
 
+    /// The latest heartbeat of a process that counts as alive.
+    fn recent_heartbeat(&self, id: &ProcessId, now: Duration) -> Option<&LastHeartbeat> {
+        self.heartbeat_since(id, now.saturating_sub(self.settings.replication_timeout))
+    }
+
     fn announce_level(&self, to: &Name, out: &mut Vec<Effect>) {
         if self.level > FIRST_LEVEL {
             send_response(to, ControllerResponse::Level(self.level), out);
@@ -187,7 +194,7 @@ impl Controller {
         if map.version <= self.map.version {
             return;
         }
-        self.map = map;
+        let before = std::mem::replace(&mut self.map, map);
         let active = self.map.controller.as_ref();
         let is_active =
             active.is_some_and(|active| active.id == self.id && active.token == self.token);
@@ -204,7 +211,7 @@ impl Controller {
             });
             self.failover = Failover::default();
         }
-        self.failover.update_map(&self.map, now);
+        self.failover.update_map(&before, &self.map, now);
         if self.is_active() {
             for name in self.map.nodes.keys() {
                 let map = self.map.clone();
@@ -436,7 +443,9 @@ impl Controller {
                     // Drop the commands that the map would reject anyway.
                     let mut map = ClusterMap::clone(&self.map);
                     wanted.retain(|_, command| {
-                        !drops_last_live_replicas(&map, command) && map.apply(command.clone())
+                        !drops_last_live_replicas(&map, command)
+                            && !migrates_to_replaced_primary(&map, command)
+                            && map.apply(command.clone())
                     });
                 }
                 commands.extend(wanted.into_values());
@@ -475,7 +484,10 @@ impl Controller {
         let gone = |(name, member): &(&Name, &Member)| {
             let id = ProcessId::of((*name, &member.incarnation));
             let since = self.last_requests.get(*name).copied().unwrap_or_default();
-            let is_needed = map.layout.keeps(name) || map.role(&id) != Role::Idle;
+            // A restarted process may have no role, while its disk is in sync.
+            let is_needed = map.layout.keeps(name)
+                || map.role(&id) != Role::Idle
+                || map.shards.iter().any(|it| it.in_sync.contains_key(*name));
             !is_needed && now >= since.max(active_epoch.since) + timeout
         };
         commands.extend(
@@ -499,6 +511,17 @@ fn drops_last_live_replicas(map: &ClusterMap, command: &Command) -> bool {
     !in_sync
         .iter()
         .any(|one| map.is_registered(&ProcessId::of(one)))
+}
+
+/// Whether a command would make a source delete slots whose importer has since restarted, and may have lost them. The migration
+/// starts again once the target has a new primary.
+fn migrates_to_replaced_primary(map: &ClusterMap, command: &Command) -> bool {
+    let Command::FinishMigration { shard, .. } = command else {
+        return false;
+    };
+    let migration = map.shard(*shard).and_then(|it| it.migration.as_ref());
+    let importer = migration.and_then(|it| map.shard(it.to)?.primary.as_ref());
+    importer.is_some_and(|id| !map.is_registered(id))
 }
 
 fn send_response(to: &Name, response: ControllerResponse, out: &mut Vec<Effect>) {

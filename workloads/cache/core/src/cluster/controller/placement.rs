@@ -31,6 +31,14 @@ impl Controller {
             return;
         }
         for (shard, members) in changed_assignments(map) {
+            let state = &map.shards[shard as usize];
+            let primary = state.primary.as_ref().filter(|id| map.is_registered(id));
+            let is_primary_alive =
+                primary.is_some_and(|id| self.recent_heartbeat(id, now).is_some());
+            // An unassigned node discards its keys. They may be the last, if the primary is silent.
+            if !is_primary_alive && !members.is_superset(&state.members) {
+                continue;
+            }
             commands.push(Command::AssignMembers {
                 controller_epoch,
                 shard,

@@ -1,46 +1,137 @@
-//! Chooses the primary of a persistent shard that is new, or whose in-sync processes have all
-//! restarted. The last in-sync set then names the disks that have the acknowledged writes, like
-//! Kafka's eligible leader replicas.
+//! Chooses the primary of a shard that is new, or whose in-sync processes have all been replaced.
+//!
+//! The last in-sync set names the nodes whose copies have the acknowledged writes, like Kafka's
+//! eligible leader replicas. If none of them has kept its copy, the shard continues from the most
+//! complete other one, and the map records the loss.
+//!
+//! All other nodes discard their keys to follow the chosen one. The choice therefore waits, without
+//! a timeout, for every node that could have a better copy. The wait for a node that is gone ends
+//! when its replacement reports that it is empty.
+//!
+//! Persistence changes what the nodes report, not the rule. The controller's own setting would be
+//! no guide, because it differs between the nodes while it is rolled out.
 
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::Controller;
+use super::{ActiveEpoch, Controller};
 use crate::cluster::bus::Position;
-use crate::cluster::map::{Name, ProcessId, Shard};
+use crate::cluster::map::{Command, DataLoss, Name, Shard};
 use crate::planted::planted;
 
-impl Controller {
-    /// The node with the most data. It waits for every node that could have more, without a
-    /// timeout: the others discard their keys to follow the chosen one.
-    pub(super) fn recovery_candidate(&self, state: &Shard, since: Duration) -> Option<ProcessId> {
-        let mut reports = self.positions(state.in_sync.keys(), since)?;
-        if reports.iter().all(|(position, _)| position.is_none()) {
-            reports = self.positions(state.members.iter(), since)?;
+/// What a node has said about its copy of a recovering shard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Report {
+    /// Nothing current: it is silent, restarting or loading. It may have any copy.
+    NoAnswer,
+    /// It has no keys, or only a part of a snapshot.
+    Empty,
+    Copy(Position),
+}
+
+/// A node that may hold a copy.
+struct Holder<'a> {
+    name: &'a Name,
+    was_in_sync: bool,
+    report: Report,
+}
+
+impl Holder<'_> {
+    fn position(&self) -> Option<Position> {
+        match self.report {
+            Report::Copy(position) => Some(position),
+            Report::NoAnswer | Report::Empty => None,
         }
-        if planted!(RecoversFromAnyDisk) {
-            return reports.pop().map(|(_, id)| id);
-        }
-        let best = reports
-            .into_iter()
-            .min_by_key(|(position, _)| Reverse(*position));
-        best.map(|(_, id)| id)
     }
 
-    /// The positions of these nodes, once all have reported them.
-    fn positions<'a>(
-        &self,
-        names: impl Iterator<Item = &'a Name>,
-        since: Duration,
-    ) -> Option<Vec<(Option<Position>, ProcessId)>> {
-        names
-            .filter_map(|name| self.map.nodes.get_key_value(name))
-            .map(|(name, member)| {
-                let id = ProcessId::of((name, &member.incarnation));
-                let heartbeat = self.heartbeat_since(&id, since)?;
-                // With an older map it may still be loading, or have the keys of another shard.
-                (heartbeat.map_version == self.map.version).then_some((heartbeat.position, id))
-            })
-            .collect()
+    /// Keys at the default position come from a backup or a standalone member. They have none of
+    /// the shard's writes, whichever node loaded them.
+    fn has_in_sync_copy(&self) -> bool {
+        self.was_in_sync && self.position() > Some(Position::default())
     }
+}
+
+impl Controller {
+    /// The promotion and any loss that it causes. Empty while the shard has to wait.
+    pub(super) fn recover(
+        &self,
+        active_epoch: ActiveEpoch,
+        shard: u32,
+        state: &Shard,
+        now: Duration,
+    ) -> Vec<Command> {
+        let holder = |name| Holder {
+            name,
+            was_in_sync: state.in_sync.contains_key(name),
+            report: self.report(name, shard, now),
+        };
+        let holders: Vec<_> = state.holders().into_iter().map(holder).collect();
+        let Some(chosen) = choose(&holders) else {
+            return Vec::new();
+        };
+        let to = self.map.process(chosen.name);
+        let mut commands = vec![Command::Promote {
+            controller_epoch: active_epoch.epoch,
+            shard,
+            epoch: state.epoch,
+            to: to.expect("only a registered process has a report"),
+        }];
+        if planted!(LossNotRecorded) {
+            return commands;
+        }
+        let had_data = state.primary.is_some() && !state.slots.is_empty();
+        if had_data && !holders.iter().any(Holder::has_in_sync_copy) {
+            commands.push(Command::RecordLoss {
+                controller_epoch: active_epoch.epoch,
+                shard,
+                loss: DataLoss {
+                    epoch: state.epoch + 1,
+                    members: state.in_sync.keys().cloned().collect(),
+                    source: chosen.position().map(|_| chosen.name.clone()),
+                },
+            });
+        }
+        commands
+    }
+
+    fn report(&self, name: &Name, shard: u32, now: Duration) -> Report {
+        let id = self.map.process(name);
+        // With an older map a node may still be loading, have the keys of another shard, or be
+        // about to discard its own for the former primary.
+        let heartbeat = id
+            .and_then(|id| self.recent_heartbeat(&id, now))
+            .filter(|it| it.map_version >= self.failover.changed_at(shard));
+        heartbeat.map_or(Report::NoAnswer, |it| {
+            it.position.map_or(Report::Empty, Report::Copy)
+        })
+    }
+}
+
+/// The node with the most complete copy, once every node that could have a better one has answered.
+fn choose<'a, 'n>(holders: &'a [Holder<'n>]) -> Option<&'a Holder<'n>> {
+    let in_sync = most_complete(holders.iter().filter(|it| it.has_in_sync_copy()));
+    let is_awaited = |it: &Holder<'_>| {
+        if planted!(RecoversWithoutSilentMembers) {
+            return false;
+        }
+        it.report == Report::NoAnswer && (it.was_in_sync || in_sync.is_none())
+    };
+    if holders.iter().any(is_awaited) {
+        return None;
+    }
+    let mut answered = holders.iter().filter(|it| it.report != Report::NoAnswer);
+    if planted!(RecoversFromAnyDisk) {
+        return answered.next_back();
+    }
+    // A node that evicted keys while it loaded reports epoch 0, which would rank it below copies
+    // that are far older.
+    let has_evicted = |it: &&Holder<'_>| it.position().is_some_and(|position| position.epoch == 0);
+    in_sync
+        .filter(has_evicted)
+        .or_else(|| most_complete(answered))
+}
+
+/// The highest position. Ties go to a node that was in sync, then to the first.
+fn most_complete<'a, 'n>(holders: impl Iterator<Item = &'a Holder<'n>>) -> Option<&'a Holder<'n>> {
+    holders.min_by_key(|it| Reverse((it.position(), it.was_in_sync)))
 }

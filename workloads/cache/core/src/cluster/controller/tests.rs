@@ -1,9 +1,12 @@
 //! Tests of the Cache cluster's controller against a fake Raft group that responds immediately.
 
+mod recovery;
+
 use quorate_multi_raft_core::metadata::Controller as _;
 
 use super::*;
-use crate::cluster::map::Endpoint;
+use crate::cluster::FEATURE_LEVEL;
+use crate::cluster::map::{DataLoss, Endpoint};
 use crate::cluster::settings::Settings;
 
 struct Fixture {
@@ -29,34 +32,51 @@ fn id(name: &str) -> ProcessId {
 impl Fixture {
     /// One shard on a and b. The active controller is a.
     fn new() -> Self {
+        Self::of(&["a", "b"], 1, false)
+    }
+
+    /// These nodes in equal shards, with only the primaries in sync. The first is the active controller.
+    fn of(names: &[&str], shards: u32, is_persistent: bool) -> Self {
         let settings = Settings {
-            group: vec!["a".into()],
+            group: vec![names[0].into()],
+            is_persistent,
             ..Settings::default()
         };
         assert_eq!((settings.lease, settings.validate()), (LEASE, Ok(())));
         let mut fixture = Fixture {
-            controller: Controller::new(id("a"), settings, Duration::ZERO),
+            controller: Controller::new(id(names[0]), settings, Duration::ZERO),
             map: ClusterMap::default(),
             now: Duration::ZERO,
             responses: Vec::new(),
             reads: Vec::new(),
             answers_reads: true,
         };
-        fixture.step(Input::Leader(Some("a".into())));
-        for name in ["a", "b"] {
+        fixture.step(Input::Leader(Some(names[0].into())));
+        for name in names {
             let register = ControllerRequest::Register {
                 replaces: None,
                 endpoint: Endpoint::default(),
             };
             fixture.request(name, register);
-            fixture.renew(name);
         }
         fixture.step(Input::Event(Event::SetLayout(Layout {
             generation: 1,
-            shards: 1,
-            replicas: 1,
+            shards,
+            replicas: names.len() as u32 / shards - 1,
         })));
+        names.iter().for_each(|name| fixture.report(name, None));
         fixture
+    }
+
+    /// A heartbeat of a node's registered process, which has the latest map and this epoch and offset.
+    fn report(&mut self, name: &str, position: Option<(u64, u64)>) {
+        let from = self.map.process(&name.into()).unwrap();
+        let renew = ControllerRequest::Renew {
+            sent: self.now.as_micros() as u64,
+            version: self.map.version,
+            position: position.map(|(epoch, offset)| Position { epoch, offset }),
+        };
+        self.step(Input::Event(Event::Request(from, renew)));
     }
 
     fn step(&mut self, input: Input) {
@@ -242,7 +262,7 @@ fn a_resigned_primary_without_candidates_is_promoted_again() {
         (fixture.primary(), fixture.map.shards[0].epoch),
         (Some("a"), 2)
     );
-    assert_eq!(fixture.map.shards[0].emptied_epoch, 1);
+    assert_eq!(fixture.map.shards[0].recovery_epoch, 1);
 }
 
 #[test]
@@ -296,7 +316,7 @@ fn a_dead_primarys_in_sync_update_does_not_empty_its_shard() {
     fixture.wait(LEASE * 2);
     fixture.renew("b");
     assert_eq!(
-        (fixture.primary(), fixture.map.shards[0].emptied_epoch),
+        (fixture.primary(), fixture.map.shards[0].recovery_epoch),
         (Some("b"), 1)
     );
 }
@@ -309,10 +329,13 @@ fn an_in_sync_replica_without_data_does_not_block_failover() {
     fixture.renew_empty("b", fixture.map.version);
     assert_eq!(fixture.primary(), Some("a"), "a may still have the data");
     fixture.restart("a");
-    fixture.renew_empty("b", fixture.map.version);
+    fixture.report("b", None);
+    fixture.report("b", None);
+    assert_eq!(fixture.map.shards[0].epoch, 1, "a may have it on its disk");
+    fixture.report("a", None);
     assert_eq!(
-        (fixture.primary(), fixture.map.shards[0].emptied_epoch),
-        (Some("b"), 2)
+        (fixture.primary(), fixture.map.shards[0].recovery_epoch),
+        (Some("a"), 2)
     );
 }
 
@@ -326,7 +349,7 @@ fn a_heartbeat_from_before_a_resync_does_not_empty_the_shard() {
     fixture.renew_empty("b", during_resync);
     fixture.renew("b");
     assert_eq!(
-        (fixture.primary(), fixture.map.shards[0].emptied_epoch),
+        (fixture.primary(), fixture.map.shards[0].recovery_epoch),
         (Some("b"), 1)
     );
 }

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    ActiveController, ClusterMap, Endpoint, Layout, Member, Name, ProcessId, Shard, SlotMigration,
+    ActiveController, ClusterMap, DataLoss, Endpoint, Layout, Member, Name, ProcessId, Shard,
+    SlotMigration,
 };
 use crate::cluster::wire::wire;
 use crate::planted::planted;
@@ -110,6 +111,14 @@ pub enum Command {
         /// The importing primary's epoch.
         to_epoch: u64,
     },
+    /// Records that a recovery gave up data. It follows its `Promote` in the same batch, so no map
+    /// shows the new primary without the loss.
+    RecordLoss {
+        /// The fencing token.
+        controller_epoch: u64,
+        shard: u32,
+        loss: DataLoss,
+    },
 }
 wire!(enum Command {
     1 Activate { controller, token },
@@ -124,6 +133,7 @@ wire!(enum Command {
     10 StartMigration { controller_epoch, shard, to, slots },
     11 FinishMigration { shard, epoch, migration, to_epoch },
     12 SetLayout { controller_epoch, layout },
+    13 RecordLoss { controller_epoch, shard, loss },
 });
 
 impl Command {
@@ -143,6 +153,7 @@ impl Command {
             | Self::RemoveShard { .. }
             | Self::StartMigration { .. }
             | Self::FinishMigration { .. } => 1,
+            Self::RecordLoss { .. } => 5,
         }
     }
 }
@@ -268,6 +279,11 @@ impl ClusterMap {
                 migration,
                 to_epoch,
             } => self.finish_migration(shard, epoch, migration, to_epoch)?,
+            Command::RecordLoss {
+                controller_epoch,
+                shard,
+                loss,
+            } => self.fenced_by(controller_epoch)?.record_loss(shard, loss)?,
         }
         Some(())
     }
@@ -289,13 +305,13 @@ impl ClusterMap {
         if planted!(PromotesOutOfSyncReplica) {
             is_candidate = true;
         }
-        let empties = !is_candidate && self.is_lost(state);
-        if !self.is_registered(&to) || !(is_candidate || empties) {
+        let is_recovery = !is_candidate && self.needs_recovery(state);
+        if !self.is_registered(&to) || !(is_candidate || is_recovery) {
             return None;
         }
         let state = self.shard_mut(shard)?;
-        if empties {
-            state.emptied_epoch = epoch + 1;
+        if is_recovery {
+            state.recovery_epoch = epoch + 1;
             state.in_sync.clear();
         } else if let Some(old) = state.primary.take_if(|old| *old != to) {
             state.in_sync.remove(&old.name);
@@ -304,6 +320,16 @@ impl ClusterMap {
         state.primary = Some(to);
         state.epoch += 1;
         state.revision += 1;
+        Some(())
+    }
+
+    fn record_loss(&mut self, shard: u32, loss: DataLoss) -> Option<()> {
+        // The promotion may have been rejected, or have found an in-sync process after all.
+        let is_recovered = self.shard(shard)?.recovery_epoch == loss.epoch;
+        if !is_recovered || self.losses.get(&shard) == Some(&loss) {
+            return None;
+        }
+        self.losses.insert(shard, loss);
         Some(())
     }
 

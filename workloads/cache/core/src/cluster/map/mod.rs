@@ -10,12 +10,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 pub use apply::Command;
 pub use layout::Layout;
 pub(super) use layout::ordinal;
 pub use machine::MapStateMachine;
 
-use super::wire::wire;
+use super::wire::{Malformed, Wire, wire};
 use crate::planted::planted;
 use crate::slot::Slots;
 
@@ -99,12 +101,13 @@ pub struct Shard {
     pub members: BTreeSet<Name>,
     /// The processes that have all acknowledged writes, including the primary.
     pub in_sync: BTreeMap<Name, u64>,
-    /// The latest epoch that started without an in-sync process: empty, or from a disk.
-    pub emptied_epoch: u64,
+    /// The latest epoch that started without a running in-sync process. That includes the first
+    /// epoch, and a restart from complete disks. [`ClusterMap::losses`] says whether data was lost.
+    pub recovery_epoch: u64,
     /// The outgoing slot migration.
     pub migration: Option<SlotMigration>,
 }
-wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, emptied_epoch, migration });
+wire!(struct Shard { slots, epoch, revision, primary, members, in_sync, recovery_epoch, migration });
 
 impl Shard {
     /// Whether this process's node is assigned to the shard, or the process is still in the in-sync set.
@@ -116,7 +119,24 @@ impl Shard {
     pub fn has_in_sync(&self, id: &ProcessId) -> bool {
         self.in_sync.get(&id.name) == Some(&id.incarnation)
     }
+
+    /// The nodes that may hold a copy: the members, and those that the in-sync set still names.
+    pub fn holders(&self) -> BTreeSet<&Name> {
+        self.members.iter().chain(self.in_sync.keys()).collect()
+    }
 }
+
+/// A recovery that found no in-sync copy, so that acknowledged writes may be missing.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct DataLoss {
+    /// The epoch that the recovery started.
+    pub epoch: u64,
+    /// The nodes that were in sync, and restarted without the keys.
+    pub members: BTreeSet<Name>,
+    /// The node whose out-of-sync copy was promoted; `None` if the shard restarted empty.
+    pub source: Option<Name>,
+}
+wire!(struct DataLoss { epoch, members, source });
 
 /// The controller whose decisions the map accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -142,8 +162,44 @@ pub struct ClusterMap {
     pub nodes: BTreeMap<Name, Member>,
     /// The shards, by number.
     pub shards: Vec<Shard>,
+    /// The latest loss by shard number. It outlasts the shard, whose slots live on in others.
+    pub losses: BTreeMap<u32, DataLoss>,
 }
-wire!(struct ClusterMap { version, controller_epoch, controller, layout, nodes, shards });
+
+/// `losses` is omitted while it is empty, which it is below feature level 5, so earlier releases
+/// can read the map. A map must therefore be the last part of every encoding that has one.
+impl Wire for ClusterMap {
+    fn put(&self, out: &mut Vec<u8>) {
+        self.version.put(out);
+        self.controller_epoch.put(out);
+        self.controller.put(out);
+        self.layout.put(out);
+        self.nodes.put(out);
+        self.shards.put(out);
+        if !self.losses.is_empty() {
+            self.losses.put(out);
+        }
+    }
+
+    fn take(input: &mut Bytes) -> Result<Self, Malformed> {
+        let mut map = Self {
+            version: Wire::take(input)?,
+            controller_epoch: Wire::take(input)?,
+            controller: Wire::take(input)?,
+            layout: Wire::take(input)?,
+            nodes: Wire::take(input)?,
+            shards: Wire::take(input)?,
+            losses: BTreeMap::new(),
+        };
+        if !input.is_empty() {
+            map.losses = Wire::take(input)?;
+            if map.losses.is_empty() {
+                return Err(Malformed("trailing bytes"));
+            }
+        }
+        Ok(map)
+    }
+}
 
 /// The role of a process in the cluster.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -222,8 +278,15 @@ impl ClusterMap {
             .filter(move |id| self.is_registered(id))
     }
 
-    /// Whether all in-sync processes have lost their data, so that the shard may restart empty.
-    pub fn is_lost(&self, shard: &Shard) -> bool {
+    /// The registered process of a name.
+    pub fn process(&self, name: &Name) -> Option<ProcessId> {
+        let member = self.nodes.get(name)?;
+        Some(ProcessId::of((name, &member.incarnation)))
+    }
+
+    /// Whether a shard has no failover candidate: it is new, or all its in-sync processes have been
+    /// replaced. Their disks and the other members may still have its keys.
+    pub fn needs_recovery(&self, shard: &Shard) -> bool {
         self.failover_candidates(shard).next().is_none()
     }
 }

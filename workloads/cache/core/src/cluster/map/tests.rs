@@ -95,7 +95,7 @@ fn only_an_in_sync_replica_is_promoted() {
     );
     assert!(map.apply(promote(1, id("b", 1))));
     let state = &map.shards[0];
-    assert_eq!((state.epoch, state.emptied_epoch), (2, 1));
+    assert_eq!((state.epoch, state.recovery_epoch), (2, 1));
     assert_eq!(state.in_sync, [("b".into(), 1)].into());
     assert_eq!(map.role(&id("b", 1)), Role::Primary { shard: 0, epoch: 2 });
     assert_eq!(map.role(&id("a", 1)), Role::Replica { shard: 0, epoch: 2 });
@@ -110,7 +110,7 @@ fn a_shard_starts_empty_only_when_its_memory_is_lost() {
     assert!(!map.apply(promote(1, id("a", 2))), "b holds everything");
     assert!(map.apply(register(id("b", 2), Some(1))));
     assert!(map.apply(promote(1, id("a", 2))));
-    assert_eq!(map.shards[0].emptied_epoch, 2);
+    assert_eq!(map.shards[0].recovery_epoch, 2);
     let forget = Command::Forget {
         controller_epoch: 1,
         name: "a".into(),
@@ -255,4 +255,34 @@ fn an_unassigned_node_may_stay_in_sync_but_not_join() {
     map.shards[0].members = ["a".into()].into();
     assert!(!map.apply(sync(1, 2, &[("a", 1), ("c", 1)])));
     assert!(map.apply(sync(1, 2, &[("a", 1), ("b", 1)])));
+}
+
+#[test]
+fn a_loss_is_recorded_only_for_a_recovery_and_is_absent_from_earlier_encodings() {
+    let record = Command::RecordLoss {
+        controller_epoch: 1,
+        shard: 0,
+        loss: DataLoss {
+            epoch: 2,
+            members: ["a".into()].into(),
+            source: Some("b".into()),
+        },
+    };
+    assert_eq!(record.level(), 5);
+    let mut failed_over = one_shard();
+    assert!(failed_over.apply(sync(1, 1, &[("a", 1), ("b", 1)])));
+    assert!(failed_over.apply(promote(1, id("b", 1))));
+    assert!(!failed_over.apply(record.clone()));
+
+    let mut map = one_shard();
+    assert!(map.apply(register(id("a", 2), Some(1))));
+    assert!(!map.apply(record.clone()), "nothing was promoted");
+    assert!(map.apply(promote(1, id("b", 1))));
+    assert!(map.apply(record.clone()) && !map.apply(record));
+    assert_eq!(decode(encode(&map)), Ok(map));
+    // Release 0.5.0 encodes the empty map like this.
+    assert_eq!(
+        encode(&ClusterMap::default())[..],
+        [1, 0, 0, 0, 0, 0, 0, 0, 0]
+    );
 }

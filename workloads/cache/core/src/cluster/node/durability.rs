@@ -86,10 +86,11 @@ impl Node {
         data.clear();
     }
 
-    /// Whether the controller is choosing a primary by what the disks hold. A late message of the
+    /// Whether the controller is choosing a primary by what the nodes hold. A late message of the
     /// dead primary must not start a resync then, which would void the reported position.
     pub(super) fn is_shard_recovering(&self) -> bool {
-        self.settings.is_persistent && self.shard().is_some_and(|state| self.map.is_lost(state))
+        self.shard()
+            .is_some_and(|state| self.map.needs_recovery(state))
     }
 
     /// The map version for a heartbeat. It is 0, which makes a recovering shard wait, until the

@@ -58,6 +58,22 @@ impl Node {
         }
     }
 
+    /// The failed nodes that may have the keys of this node's shard, if that has no in-sync process left.
+    pub fn recovery_blockers(&self) -> Vec<Name> {
+        let Some(state) = self.shard().filter(|it| self.map.needs_recovery(it)) else {
+            return Vec::new();
+        };
+        let has_failed = |name: &&Name| {
+            let id = self.map.process(name);
+            id.is_none_or(|id| id != self.id && self.failures.failed.contains(&id))
+        };
+        let failed = state.holders().into_iter().filter(has_failed).cloned();
+        // The others matter only if those that were in sync turn out to be empty.
+        let (in_sync, others): (Vec<_>, Vec<_>) =
+            failed.partition(|name| state.in_sync.contains_key(name));
+        if in_sync.is_empty() { others } else { in_sync }
+    }
+
     /// The number of slots that have a live primary. Without a controller no primary has a lease, so it is zero.
     pub fn slots_ok(&self, now: Duration) -> usize {
         let seen = self.failures.controller_seen;

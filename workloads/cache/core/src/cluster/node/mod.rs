@@ -566,7 +566,12 @@ impl Node {
 
     /// Whether it is a primary that should have replicas, and no in-sync replica is responding. The map alone cannot tell: it
     /// keeps the last replica in sync however long that is silent.
+    ///
+    /// A copy in memory counts too while its shard recovers, because it may be the best that is left.
     pub fn is_only_copy(&self, now: Duration) -> bool {
+        if self.is_shard_recovering() {
+            return self.is_complete() && !self.settings.is_persistent;
+        }
         let (Some(primary), Some(state)) = (&self.primary, self.shard()) else {
             return false;
         };

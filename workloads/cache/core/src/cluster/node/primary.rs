@@ -83,7 +83,8 @@ impl Primary {
             return;
         }
         let resumes = position.filter(|position| self.can_resume(*position, replication));
-        let link = ReplicaLink::new(id.clone(), stream_id, resumes, now);
+        let mut link = ReplicaLink::new(id.clone(), stream_id, resumes, now);
+        link.has_copy = position.is_some();
         self.links.insert(id.name.clone(), link);
     }
 
@@ -125,16 +126,27 @@ impl Primary {
     }
 
     /// Sends each replica what it is missing.
+    ///
+    /// A snapshot destroys the replica's copy before the new one is whole, because memory has no room for both. That copy is what
+    /// the shard would fall back to, so it is given up only for a primary that `is_serving`: it has its lease and is not stopping.
+    /// While no replica is in sync, it also waits until the replicas without a copy have got theirs.
     pub fn send_pending(
         &mut self,
         context: &SendContext<'_>,
         data: &mut EngineHandle<'_>,
+        is_serving: bool,
         out: &mut Vec<Effect>,
     ) {
+        let is_replicated = self.has_healthy_replica(context.now);
+        let timeout = self.timeout;
+        let lacks_copy = |link: &ReplicaLink| !link.has_copy && link.is_alive(context.now, timeout);
+        let mut is_copying = self.links.values().any(lacks_copy);
         for link in self.links.values_mut() {
-            // A failover candidate must not discard its data.
-            let is_candidate = self.required.contains(&link.id);
-            link.send_pending(context, data, is_candidate, out);
+            let may_replace_copy = is_serving && (is_replicated || !is_copying);
+            // A failover candidate never discards its data.
+            let keeps_data = self.required.contains(&link.id) || link.has_copy && !may_replace_copy;
+            link.send_pending(context, data, keeps_data, out);
+            is_copying |= lacks_copy(link);
         }
     }
 

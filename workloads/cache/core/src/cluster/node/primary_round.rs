@@ -19,6 +19,7 @@ impl Node {
         data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
+        let is_serving = self.has_lease(now) && !self.is_shutting_down;
         let (Some(primary), Some(state)) = (&mut self.primary, self.map.shard(shard)) else {
             return;
         };
@@ -29,7 +30,7 @@ impl Node {
             heartbeat_interval: self.settings.renew_interval,
             now,
         };
-        primary.send_pending(&context, data, out);
+        primary.send_pending(&context, data, is_serving, out);
         if let Some(in_sync) = primary.propose_in_sync(&self.id, &self.map, state, now) {
             let revision = state.revision;
             let sync = ControllerRequest::UpdateInSync {

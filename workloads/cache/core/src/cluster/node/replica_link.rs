@@ -32,6 +32,8 @@ pub(super) struct ReplicaLink {
     pub last_heard: Option<Duration>,
     /// The time of the latest acknowledgement. Unlike `last_heard`, it outlasts a disconnect.
     pub last_ack: Duration,
+    /// Whether the replica has a complete copy, however old. False from the start of a snapshot until its end is acknowledged.
+    pub has_copy: bool,
     /// The migrating slots, if the receiver is an importing primary.
     slot_filter: Option<Slots>,
     sync_state: SyncState,
@@ -80,6 +82,7 @@ impl ReplicaLink {
             stream_id,
             last_heard: Some(now),
             last_ack: now,
+            has_copy: resumes.is_some(),
             slot_filter: None,
             sync_state: match offset {
                 Some(_) => SyncState::PartialResync,
@@ -117,17 +120,21 @@ impl ReplicaLink {
         self.acked_offset
     }
 
+    /// Whether the replica is responding.
+    pub fn is_alive(&self, now: Duration, timeout: Duration) -> bool {
+        self.last_heard.is_some_and(|at| now < at + timeout)
+    }
+
     /// Whether the replica has complete data and is responding.
     pub fn is_healthy(&self, now: Duration, timeout: Duration) -> bool {
-        let is_link_alive = self.last_heard.is_some_and(|at| now < at + timeout);
-        is_link_alive && self.acked_offset.is_some()
+        self.is_alive(now, timeout) && self.acked_offset.is_some()
     }
 
     /// Whether writes must wait until the stream is sent up to an offset. They wait for a healthy replica, and for a large
     /// collection, whose copy would start again each time that the receiver fell out of the backlog.
     pub fn holds_backlog_before(&self, end: u64, now: Duration, timeout: Duration) -> bool {
         self.sent < end
-            && self.last_heard.is_some_and(|at| now < at + timeout)
+            && self.is_alive(now, timeout)
             && (self.is_chunk_split
                 || self.has_large_collection
                 || self.slot_filter.is_none() && self.acked_offset.is_some())
@@ -142,16 +149,17 @@ impl ReplicaLink {
                 return;
             };
             self.acked_offset = acked_offset;
+            self.has_copy |= acked_offset.is_some();
         }
     }
 
-    /// Fills the send window, or sends a heartbeat when idle. A failover candidate gets no snapshot, because that would
-    /// discard its data.
+    /// Fills the send window, or sends a heartbeat when idle. With `keeps_data` no snapshot starts, because that would
+    /// discard the replica's data.
     pub fn send_pending(
         &mut self,
         context: &SendContext<'_>,
         data: &mut EngineHandle<'_>,
-        is_candidate: bool,
+        keeps_data: bool,
         out: &mut Vec<Effect>,
     ) {
         if self.last_heard.is_none() {
@@ -159,7 +167,7 @@ impl ReplicaLink {
         }
         while self.has_room(context.send_window) {
             let idle = context.now >= self.last_sent + context.heartbeat_interval;
-            let payload = match self.next_payload(context, data, is_candidate) {
+            let payload = match self.next_payload(context, data, keeps_data) {
                 Some(payload) => payload,
                 None if idle && !matches!(self.sync_state, SyncState::NeedsSnapshot(_)) => {
                     Payload::Heartbeat
@@ -183,14 +191,21 @@ impl ReplicaLink {
         &mut self,
         context: &SendContext<'_>,
         data: &mut EngineHandle<'_>,
-        is_candidate: bool,
+        keeps_data: bool,
     ) -> Option<Payload> {
         if !self.chunk.is_empty() {
             return Some(self.next_chunk_part(context));
         }
         let end = context.history.backlog.end();
+        // `PartialResync` gives the replica this epoch. If it could not catch up then, a recovery would rank it above copies that
+        // have more of the previous epoch.
+        if matches!(self.sync_state, SyncState::PartialResync)
+            && !context.history.backlog.covers(self.sent)
+        {
+            self.require_snapshot();
+        }
         if let SyncState::NeedsSnapshot(rest) = &self.sync_state {
-            if is_candidate {
+            if keeps_data {
                 return None;
             }
             let missing = rest.as_ref().and_then(|rest| {
@@ -209,6 +224,7 @@ impl ReplicaLink {
             }
             self.sync_state = SyncState::SendingSnapshot(Snapshot::of(&slots));
             self.sent = end;
+            self.has_copy = false;
             return Some(payload);
         }
         if matches!(self.sync_state, SyncState::PartialResync) {
@@ -224,7 +240,7 @@ impl ReplicaLink {
             let Some(frames) = context.history.backlog.block(self.sent) else {
                 // The replica has fallen out of the backlog.
                 self.require_snapshot();
-                return self.next_payload(context, data, is_candidate);
+                return self.next_payload(context, data, keeps_data);
             };
             self.sent += frames.len() as u64;
             let frames = match &self.slot_filter {

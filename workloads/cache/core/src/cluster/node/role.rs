@@ -139,16 +139,9 @@ impl Node {
         self.primary = None;
         self.migrating = None;
         if let Role::Primary { epoch, .. } = role {
-            // Keys of epoch 0 are from a standalone member, and are current only in epoch 1.
-            let keeps_keys =
-                self.settings.is_persistent || self.replication.epoch == 0 && epoch == 1;
-            let empties = !keeps_keys
-                && self
-                    .shard()
-                    .is_none_or(|state| state.emptied_epoch == epoch);
-            if empties || !self.replication.is_complete {
+            // A complete copy is kept however old it is: the controller found none with more.
+            if !self.replication.is_complete {
                 data.clear();
-                self.replication.is_complete = false;
             }
             if !was_primary || !self.replication.is_complete {
                 self.replication.backlog.track_slots(true);

@@ -1,6 +1,7 @@
 //! Replication tests of two Cache nodes with their storage engines. The test controls the cluster map and the clock.
 
 mod availability;
+mod recovery;
 
 use quorate_resp::Request;
 
@@ -52,7 +53,7 @@ impl Fixture {
             slots: Slots::all(),
             epoch: 1,
             revision: 1,
-            emptied_epoch: 1,
+            recovery_epoch: 1,
             primary: Some(id("a")),
             members: ["a".into(), "b".into()].into(),
             in_sync: [("a".into(), 1)].into(),

@@ -75,7 +75,7 @@ fn map() -> ClusterMap {
         slots: Slots::all(),
         epoch: 1,
         revision: 1,
-        emptied_epoch: 1,
+        recovery_epoch: 1,
         primary: Some(id(NAMES[0])),
         members: NAMES.map(Name::from).into(),
         in_sync: [(NAMES[0].into(), INCARNATION)].into(),
