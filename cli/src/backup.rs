@@ -159,7 +159,7 @@ async fn release(resource: &ClusterResource<'_>) -> Result<()> {
     let id = reset_id(&resource.get().await?);
     ensure!(
         !id.is_empty(),
-        "nothing to release: the resource has not served from an empty volume"
+        "nothing to release: no loss of data waits to be accepted"
     );
     resource
         .annotate_until((RELEASE_BACKUPS, &id), |object| reset_id(object) != id)

@@ -120,6 +120,10 @@ pub trait StatefulKind: Send + Sync + 'static {
     fn voters(valid: &Self::Valid) -> Option<Voters>;
     /// Which volumes the data depends on, so that their loss is reported and costs no backup.
     fn durability(valid: &Self::Valid) -> Durability;
+    /// The losses that the members of the first pool report, in a kind whose shards can give up data in order to serve again.
+    fn shard_reports(_valid: &Self::Valid, _members: &ObservedMembers<'_>) -> pool::ShardReports {
+        pool::ShardReports::default()
+    }
     /// Ranks the pools that hold data as sources of a backup, best first.
     fn backup_sources(
         resource: &Self::Resource,
@@ -346,7 +350,9 @@ impl<K: StatefulKind + ?Sized> Desired<K> {
             now,
         };
         let backups = status.backup().and_then(|it| it.clone());
-        detector.update(KindStatus::common(status), backups.as_ref())
+        detector.update(KindStatus::common(status), backups.as_ref(), |members| {
+            K::shard_reports(&self.valid, members)
+        })
     }
 
     fn backups<'a>(
@@ -883,7 +889,7 @@ impl<K: StatefulKind> AnyDesired for Desired<K> {
         });
         let reset = self.detect_reset(&mut decision.status, observed, now);
         decision.events.extend(reset);
-        data_reset::degrade(&mut KindStatus::common(&mut decision.status).conditions);
+        data_reset::degrade(KindStatus::common(&mut decision.status));
         let transition = Transition {
             pools: &self.pools,
             env: &self.env,

@@ -105,6 +105,7 @@ reasons! {
     pub(crate) POOL_OVERCOMMITTED = "PoolOvercommitted",
     pub(crate) RANGES_UNAVAILABLE = wire::kv_store::RANGES_UNAVAILABLE,
     pub(crate) REBUILDING = "Rebuilding",
+    pub(crate) RECOVERY_BLOCKED = wire::cache::RECOVERY_BLOCKED,
     pub(crate) REGION_UNREACHABLE = "RegionUnreachable",
     pub REPAIRING = "Repairing",
     pub REQUEST_DENIED = "RequestDenied",

@@ -11,6 +11,7 @@ mod memory;
 mod migration;
 mod persistence;
 mod primary;
+mod recovery;
 mod replicated;
 mod scale;
 mod suites;

@@ -2,20 +2,21 @@
 //!
 //! A Raft group then serves nothing and takes no backup, so its loss is only reported. Other
 //! members start empty and serve. The status therefore records their volumes, and keeps a reset
-//! until the user acknowledges it.
+//! until the user acknowledges it. The members of a sharded kind also report losses themselves.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use kube::core::ObjectMeta;
 use quorate_api::{
-    BackupStatus, ConditionType, DataReset, DataStatus, Status, VolumeIdentity, condition,
-    remove_condition, set_condition,
+    BackupStatus, ConditionType, DataReset, DataStatus, ShardLoss, Status, VolumeIdentity,
+    condition, remove_condition, set_condition,
 };
 use quorate_wire::MemberState;
 
 use super::observed_members::{Member, ObservedMembers};
+use super::shard_loss::{self, ShardReports};
 use super::spec::Pool;
 use super::step::Reason;
 use crate::common::advice;
@@ -23,6 +24,9 @@ use crate::{Event, Observed, Platform};
 
 /// Annotation of a resource: `status.data.reset.id` acknowledges that reset, and no later one.
 pub const RELEASE_BACKUPS: &str = "quorate.dev/release-backups";
+
+const LOST_GROUP: &str = "every member has lost its volume. The resource serves nothing and deletes no \
+    backup: bring the volumes back, or create it again, from a backup if it has one";
 
 /// Which volumes a resource's data depends on.
 #[derive(Clone, Debug)]
@@ -54,7 +58,12 @@ pub(crate) struct ResetDetector<'a> {
 
 impl ResetDetector<'_> {
     /// Updates `status.data` and the condition `DataReset`. Returns the event for a new loss.
-    pub fn update(&self, status: &mut Status, backups: Option<&BackupStatus>) -> Option<Event> {
+    pub fn update(
+        &self,
+        status: &mut Status,
+        backups: Option<&BackupStatus>,
+        shard_reports: impl FnOnce(&ObservedMembers<'_>) -> ShardReports,
+    ) -> Option<Event> {
         // A pending restore would fill an empty volume again.
         let is_restoring = self.pools[0].backup.config.restore.is_some() && status.stable.is_none();
         if is_restoring || !self.observed.unobserved_writes.is_empty() {
@@ -64,22 +73,30 @@ impl ResetDetector<'_> {
         let annotations = self.meta.annotations.as_ref();
         let released = annotations.and_then(|it| it.get(RELEASE_BACKUPS));
         data.reset.take_if(|reset| Some(&reset.id) == released);
-        let members = self.record_volumes(&mut data.volumes);
-        if !members.is_empty() {
-            data.reset = Some(DataReset {
-                id: self.now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
-                members,
-                held_backups: held_backups(data.reset.as_ref(), backups),
-            });
-        }
-        let reset = data.reset.as_ref().map(|reset| self.describe(reset));
+        let reports = shard_reports(&self.members(&self.pools[0]));
+        let new_losses = reports.record(&mut data.shard_losses, self.now);
+        let lost_shards = if reports.is_persistent {
+            &new_losses[..]
+        } else {
+            &[]
+        };
+        self.record_reset(&mut data, lost_shards, backups);
+        let reset = data
+            .reset
+            .as_ref()
+            .map(|reset| self.describe(reset, &data.shard_losses));
+        let notice = reports.notice(&data.shard_losses, self.now);
         status.data = (data != DataStatus::default()).then_some(data);
-        let Some(message) = self.lost_group(status).or(reset) else {
+        let lasting = self.lost_group(status).or(reset);
+        let reported = condition(&status.conditions, ConditionType::DataReset);
+        // A notice also changes when one of its losses expires, which is no event.
+        let is_new = lasting.as_ref().map_or(!new_losses.is_empty(), |message| {
+            reported.is_none_or(|it| it.message != *message)
+        });
+        let Some(message) = lasting.or(notice) else {
             remove_condition(&mut status.conditions, ConditionType::DataReset);
             return None;
         };
-        let reported = condition(&status.conditions, ConditionType::DataReset);
-        let is_new = reported.is_none_or(|it| it.message != message);
         set_condition(
             &mut status.conditions,
             ConditionType::DataReset,
@@ -94,6 +111,35 @@ impl ResetDetector<'_> {
             reason: Reason::DATA_RESET,
             message,
         })
+    }
+
+    /// Starts a new reset if shards have lost data, or the volumes show a loss.
+    fn record_reset(
+        &self,
+        data: &mut DataStatus,
+        lost_shards: &[ShardLoss],
+        backups: Option<&BackupStatus>,
+    ) {
+        let mut members: Vec<_> = lost_shards
+            .iter()
+            .flat_map(|it| it.members.clone())
+            .collect();
+        // Their new volumes must not count as a second loss once they are ready.
+        data.volumes.retain(|pod, _| !members.contains(pod));
+        members.extend(self.record_volumes(&mut data.volumes));
+        if members.is_empty() {
+            return;
+        }
+        let earlier = data.reset.iter().flat_map(|it| it.shards.iter().copied());
+        let shards: BTreeSet<_> = earlier
+            .chain(lost_shards.iter().map(|it| it.shard))
+            .collect();
+        data.reset = Some(DataReset {
+            id: self.now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+            members,
+            shards: Vec::from_iter(shards),
+            held_backups: held_backups(data.reset.as_ref(), backups),
+        });
     }
 
     fn members(&self, pool: &Pool) -> ObservedMembers<'_> {
@@ -162,21 +208,17 @@ impl ResetDetector<'_> {
             .iter()
             .any(|it| it.reason == Reason::NO_LEADER.name());
         // A missed poll does not bring the data back.
-        let was_lost = status.data.is_none()
-            && condition(&status.conditions, ConditionType::DataReset).is_some();
+        let was_lost = condition(&status.conditions, ConditionType::DataReset)
+            .is_some_and(|it| it.message == LOST_GROUP);
         // The survivor of a rebuild is empty while it imports its own data.
         let is_lost = has_no_leader
             && pool.survivor.is_none()
             && members.statuses().all(|it| it.state == MemberState::Empty)
             && (was_lost || (0..pool.members).all(is_empty));
-        is_lost.then(|| {
-            "every member has lost its volume. The resource serves nothing and deletes no backup: \
-             bring the volumes back, or create it again, from a backup if it has one"
-                .into()
-        })
+        is_lost.then(|| LOST_GROUP.into())
     }
 
-    fn describe(&self, reset: &DataReset) -> String {
+    fn describe(&self, reset: &DataReset, losses: &[ShardLoss]) -> String {
         let owner = &self.pools[0].owner;
         let backups = if reset.held_backups.is_empty() {
             "No backup of it is known".to_owned()
@@ -186,11 +228,16 @@ impl ResetDetector<'_> {
                 reset.held_backups.join(", ")
             )
         };
+        let losses = losses.iter().filter(|it| reset.shards.contains(&it.shard));
+        let cause = shard_loss::describe(losses).unwrap_or_else(|| {
+            format!(
+                "{} started on an empty volume at {}, and the earlier data is lost",
+                reset.members.join(", "),
+                reset.id
+            )
+        });
         let text = format!(
-            "{} started on an empty volume at {}, and the earlier data is lost. {backups}. To \
-             accept the loss, run `quorate backup release {}`",
-            reset.members.join(", "),
-            reset.id,
+            "{cause}. {backups}. To accept the loss, run `quorate backup release {}`",
             owner.qualified_name()
         );
         advice::for_host(&text, self.platform, owner.namespace())
@@ -249,9 +296,16 @@ fn held_backups(earlier: Option<&DataReset>, status: Option<&BackupStatus>) -> V
     held
 }
 
-/// Repeats `DataReset` in `Degraded`, which is what tools show, unless that has another cause.
-pub(crate) fn degrade(conditions: &mut [Condition]) {
-    let Some(reset) = condition(conditions, ConditionType::DataReset).cloned() else {
+/// Repeats `DataReset` in `Degraded`, which is what tools show, unless that has another cause. The
+/// loss of data that was only in memory leaves nothing to repair or accept, so it is not repeated.
+pub(crate) fn degrade(status: &mut Status) {
+    let conditions = &mut status.conditions;
+    let awaits_release = status.data.as_ref().is_some_and(|it| it.reset.is_some());
+    let reset = condition(conditions, ConditionType::DataReset);
+    let Some(reset) = reset
+        .filter(|it| awaits_release || it.message == LOST_GROUP)
+        .cloned()
+    else {
         return;
     };
     let type_: &str = ConditionType::Degraded.as_ref();

@@ -31,6 +31,7 @@ pub(crate) mod revision;
 pub(crate) mod rollout;
 pub(crate) mod rollout_plan;
 pub(crate) mod service_endpoints;
+mod shard_loss;
 mod spec;
 mod spread;
 mod step;
@@ -68,6 +69,7 @@ pub(crate) use report::{
     endpoint_urls, member_entries, report_budget, report_status, saturating, version_numbers,
 };
 pub use rollout_plan::{ROLLOUT, RolloutVerb, is_analysed};
+pub use shard_loss::ShardReports;
 pub use spec::{
     CommonSpec, Credentials, ExternalPort, IGNORE_BLOCKERS, LiveFile, Pool, Problem, Program,
     Secret,

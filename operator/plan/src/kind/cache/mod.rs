@@ -8,6 +8,8 @@ mod conversion;
 mod dashboard;
 #[cfg(feature = "testing")]
 mod example;
+#[cfg(test)]
+mod loss_tests;
 mod primaries;
 mod resharding;
 mod restarts;
@@ -96,6 +98,10 @@ impl StatefulKind for Caches {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[
                 Problem {
+                    code: Reason::RECOVERY_BLOCKED,
+                    affects_readiness: true,
+                },
+                Problem {
                     code: Reason::SNAPSHOT_FAILED,
                     affects_readiness: false,
                 },
@@ -128,6 +134,15 @@ impl StatefulKind for Caches {
         Durability::Copies {
             per_pool: vec![copies],
             id: |member| member.kind_status::<CacheMemberStatus>()?.data_id,
+        }
+    }
+
+    fn shard_reports(valid: &ValidCache, members: &ObservedMembers<'_>) -> pool::ShardReports {
+        let members = members.members.values();
+        let reports = members.filter_map(Member::kind_status::<CacheMemberStatus>);
+        pool::ShardReports {
+            losses: reports.flat_map(|own| own.shard_losses).collect(),
+            is_persistent: valid.persistence.is_some(),
         }
     }
 
