@@ -5,7 +5,7 @@ use quorate_cache_core::aof::Provenance;
 use quorate_cache_core::cluster::{Acknowledge, Command, Role};
 
 use super::state::World;
-use super::store::{keys_in, slot_of};
+use super::store::{Value, keys_in, slot_of};
 
 impl World {
     /// Checks that the target and its in-sync replicas have exactly the source's keys.
@@ -50,6 +50,22 @@ impl World {
             }
         }
         self.counters.add("imports compared with their source");
+    }
+
+    /// Exempts an append to a migrating key that the target has evicted. The target gets only the
+    /// change, so the key stays evicted.
+    pub(super) fn record_append_to_evicted_import(&mut self, key: u8) {
+        let shards = &self.kind.map.shards;
+        let mut migrations = shards.iter().flat_map(|it| &it.migration);
+        let migration = migrations.find(|it| it.slots.contains(slot_of(key)));
+        let importer = migration.and_then(|it| shards[it.to as usize].primary.as_ref());
+        let importer =
+            importer.and_then(|id| self.nodes[self.node_named(&id.name)?].process.as_ref());
+        let is_missing = importer.is_some_and(|it| it.evicted > 0 && !it.store.contains(key));
+        let oracle = &mut self.kind.oracle;
+        if is_missing && oracle.includes(key, Value::default(), oracle.floor(key)) {
+            oracle.on_removed(key);
+        }
     }
 
     /// Checks that a current primary serves no slot that another shard owns or could get now.
