@@ -42,13 +42,14 @@ fn a_paused_replica_with_every_key_is_promoted_after_the_others_restart_empty() 
         cache.up.while_killed(&others, DEADLINE, || Ok(()))?;
         cache.up.wait("the shard waits for it", DEADLINE, || {
             let resource = cache.up.get(KIND, "demo")?;
-            let ready = condition(&resource, "Ready").context("no condition")?;
-            ensure!(ready.1 == "RecoveryBlocked", "{ready:?}");
-            Ok(ready.2.contains(&paused.name))
+            let degraded = condition(&resource, "Degraded").context("no condition")?;
+            ensure!(degraded.1 == "RecoveryBlocked", "{degraded:?}");
+            Ok(degraded.2.contains(&format!("may be on {}", paused.name)))
         })
     })();
-    signal(paused.pid, Signal::CONT)?;
-    waited?;
+    // After a timeout, the liveness probe has replaced it.
+    let resumed = signal(paused.pid, Signal::CONT);
+    waited.and(resumed)?;
 
     cache.up.wait("the fallback is reported", DEADLINE, || {
         let resource = cache.up.get(KIND, "demo")?;
@@ -58,6 +59,12 @@ fn a_paused_replica_with_every_key_is_promoted_after_the_others_restart_empty() 
             .contains(&format!("out-of-sync copy on {}", paused.name)))
     })?;
     cache.up.wait_ready(KIND, "demo", DEADLINE)?;
+    cache
+        .up
+        .wait("nothing needs to be accepted", DEADLINE, || {
+            let resource = cache.up.get(KIND, "demo")?;
+            Ok(condition(&resource, "Degraded").is_some_and(|it| it.0 == "False"))
+        })?;
     for member in cache.up.members()? {
         let keys = cli(&cache, &member, "echo dbsize")?;
         ensure!(keys == "1000\n", "{} has {keys}", member.name);
