@@ -27,7 +27,7 @@ const FILE: &str = "staging.json";
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct StagingFile {
-    direction: Direction,
+    pub(super) direction: Direction,
     /// Identifies the staging pod's volume.
     pub volume: String,
     address: String,
@@ -68,25 +68,31 @@ impl StagingClient {
         })
     }
 
-    /// The file, if it asks for a transfer in this direction.
-    pub(super) async fn requested(&self, direction: Direction) -> Result<Option<StagingFile>> {
-        let file: StagingFile = match tokio::fs::read(&self.path).await {
-            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
-            read => serde_json::from_slice(&read.context(FILE)?).context(FILE)?,
-        };
-        Ok((file.direction == direction).then_some(file))
+    /// The file, while there is a staging pod.
+    pub(super) async fn file(&self) -> Result<Option<StagingFile>> {
+        match tokio::fs::read(&self.path).await {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            read => serde_json::from_slice(&read.context(FILE)?)
+                .map(Some)
+                .context(FILE),
+        }
     }
 
     /// Connects, and sends the request.
-    pub(super) async fn connect(&self, file: &StagingFile) -> Result<Connection> {
+    pub(super) async fn connect(
+        &self,
+        file: &StagingFile,
+        direction: Direction,
+    ) -> Result<Connection> {
         let mut stream = self.dialler.dial(&file.address).await?;
         if let Some(name) = &file.server_name {
             stream = conn::connect(into_tcp(stream), self.tls.as_ref(), name).await?;
         }
         let request = Request {
             cluster: self.cluster.clone(),
-            direction: file.direction,
+            direction,
             shard: self.shard,
+            downloads_at_start: true,
         };
         let mut connection = Connection::new(stream, self.stop.clone());
         spawn_blocking(move || connection.write_request(&request).map(|()| connection)).await?

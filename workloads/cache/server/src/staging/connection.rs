@@ -28,6 +28,10 @@ pub struct Request {
     pub cluster: String,
     pub direction: Direction,
     pub shard: u16,
+    /// Whether the member loads the staged keys when it starts, so that its upload supersedes them.
+    /// A member of release 0.5.0 restarts empty, and omits this field.
+    #[serde(default)]
+    pub downloads_at_start: bool,
 }
 
 /// All its calls block.

@@ -1,5 +1,5 @@
-//! A new member's part in staging. A download that breaks off ends the process, and the next one
-//! starts over.
+//! A starting member's part in staging. A download that breaks off ends the process, and the next
+//! one starts over.
 
 use std::sync::Arc;
 
@@ -54,11 +54,12 @@ fn load(mut connection: Connection, data: &SnapshotHandle) -> Result<()> {
 }
 
 /// Waits for the staging pod for as long as the operator names one. Starting empty instead would
-/// make the operator delete the only copy.
+/// make the operator delete the only copy. This also holds while the file asks for uploads: an old
+/// member that has restarted would upload an empty keyspace over its staged one.
 async fn connect(client: &StagingClient) -> Result<Option<Connection>> {
-    while let Some(file) = client.requested(Direction::Download).await? {
+    while let Some(file) = client.file().await? {
         ensure!(!client.stop.is_cancelled(), "the member is stopping");
-        match client.connect(&file).await {
+        match client.connect(&file, Direction::Download).await {
             Ok(connection) => return Ok(Some(connection)),
             Err(error) => tracing::warn!(%error, "waiting for the staging pod, which has the keys"),
         }

@@ -5,7 +5,8 @@
 //! only dial, so a standalone one opens no port for this.
 //!
 //! No acknowledged write is lost: writes pause with the snapshot's last chunk, and the member
-//! reports the upload only once the staging pod has synced it.
+//! reports the upload only once the staging pod has synced it. An old member that restarts
+//! downloads first, so a later upload always continues the staged one.
 
 mod client;
 mod connection;

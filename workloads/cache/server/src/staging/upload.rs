@@ -43,7 +43,8 @@ async fn step(
     data: &Arc<SnapshotHandle>,
     status: &watch::Sender<UploadStatus>,
 ) -> Result<()> {
-    let file = client.requested(Direction::Upload).await?;
+    let file = client.file().await?;
+    let file = file.filter(|file| file.direction == Direction::Upload);
     let uploaded = status.borrow().volume.clone();
     if file.as_ref().map(|file| &file.volume) == uploaded.as_ref() {
         return Ok(());
@@ -54,7 +55,7 @@ async fn step(
         status.send_modify(|status| status.volume = None);
         return spawn_blocking(move || data.serve_without_persistence()).await?;
     };
-    let connection = client.connect(&file).await?;
+    let connection = client.connect(&file, Direction::Upload).await?;
     spawn_blocking(move || {
         upload(connection, &data).or_else(|error| data.serve_without_persistence().and(Err(error)))
     })
