@@ -10,6 +10,8 @@ mod decision;
 mod defaults;
 mod dependencies;
 mod digest;
+#[cfg(test)]
+mod enumeration;
 pub mod fake;
 mod group;
 mod history;

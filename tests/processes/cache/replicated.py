@@ -12,6 +12,7 @@ import time
 from collections.abc import Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
+from pathlib import Path
 from typing import Any
 from urllib.parse import urlparse
 from urllib.request import urlopen
@@ -19,6 +20,7 @@ from urllib.request import urlopen
 import redis
 from waiting import eventually
 
+HEALTH_PORT = 7073
 SENTINEL_PORT = 26379
 OPTIONS: dict[str, Any] = {"decode_responses": True, "retry": None, "socket_timeout": 5}
 REPLICATED = {"mode": "Replicated", "replicas": 2, "replication": {"acknowledge": "Replica"}}
@@ -236,6 +238,53 @@ def secured_shards() -> None:
     assert [client.get("shard") for client in shards()] == ["0", "1"]
 
 
+def silent_then_killed() -> None:
+    """The old member pauses until its pod is unready. Later it is killed after its upload."""
+
+    def progress() -> Any:
+        conditions = resource()["status"]["conditions"]
+        return next(it["message"] for it in conditions if it["type"] == "Progressing")
+
+    def has_uploaded() -> bool:
+        with urlopen(f"http://{host}:{HEALTH_PORT}/status", timeout=10) as response:
+            return bool(json.load(response)["own"].get("staging", {}).get("volume"))
+
+    keys = {f"key{number}": str(number) for number in range(1000)}
+    host = hosts()[0]
+    client = redis.Redis(host, **OPTIONS)
+    client.mset(keys)
+    pid = client.info()["process_id"]
+    # A file in the place of the shard's folder fails the uploads until the operator is paused.
+    obstacle = Path("state/volumes/default/data-demo-che-staging-0/shard-0")
+    obstacle.parent.mkdir()
+    obstacle.touch()
+
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        eventually(lambda: not resource()["status"].get("readyReplicas"))
+        change(persistence={})
+        eventually(lambda: "cannot tell whether demo-che-0 would lose keys" in progress())
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+    eventually(lambda: "copying the keys of demo-che-0" in progress())
+    change(paused=True)
+    eventually(lambda: "spec.paused" in progress())
+    obstacle.unlink()
+    eventually(has_uploaded)
+    os.kill(pid, signal.SIGKILL)
+    eventually(lambda: client.info()["process_id"] != pid)
+    eventually(has_uploaded)
+    # With this owner, the claim is deleted with the Cache at any step.
+    claim = json.loads(quorate("get", "persistentvolumeclaims", obstacle.parent.name, "-o", "json"))
+    assert [it["name"] for it in claim["metadata"]["ownerReferences"]] == ["demo-che-staging"]
+
+    change(paused=False)
+    wait_ready()
+    assert redis.Redis(hosts()[0], **OPTIONS).mget(keys) == list(keys.values())
+    eventually(lambda: "staging" not in quorate("get", "persistentvolumeclaims", "-o", "json"))
+
+
 def sharded() -> None:
     keys = {f"key{number}": str(number) for number in range(500)}
     redis.RedisCluster(hosts()[0], 6379).mset_nonatomic(keys)
@@ -250,6 +299,6 @@ def sharded() -> None:
 
 with cleanup:
     cleanup.callback(stop.set)
-    conversions = persistence_then_replicas, replicas_alone, secured_shards
+    conversions = persistence_then_replicas, replicas_alone, secured_shards, silent_then_killed
     scenarios = keyspace, faults, sentinel, sharded, *conversions
     {scenario.__name__: scenario for scenario in scenarios}[sys.argv[1]]()

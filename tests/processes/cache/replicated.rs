@@ -41,6 +41,13 @@ fn sentinel_clients_follow_a_failover() -> Result<()> {
 }
 
 #[test]
+fn a_member_that_pauses_and_is_killed_while_it_gets_persistence_keeps_its_keys() -> Result<()> {
+    quorate_requirements::require!(PIP);
+    let _lock = lock_machine();
+    start(&json!({}))?.run_python("replicated.py silent_then_killed")
+}
+
+#[test]
 #[ignore = "it replaces the StatefulSet twice: make soak PART=processes/cache"]
 fn a_standalone_cache_gets_persistence_and_then_replicas() -> Result<()> {
     let _lock = lock_machine();

@@ -41,11 +41,16 @@ pub(crate) fn decide<K: StatefulKind>(
     let view = View::of(pool, &desired.env, common, observed, now);
     let deleting = meta.deletion_timestamp.is_some();
     let needed;
+    let restart_rules = |view: &View<'_>| match hooks.as_ref().and_then(|hooks| hooks.restarts) {
+        Some(restarts) => restarts(desired, view),
+        None => RestartRules::wait_for_silent_members(view),
+    };
     let formed = record(&mut status);
     let (members, result): (Box<dyn MemberSet<'_> + '_>, PhaseResult) = match spec {
         None => {
             *formed = None;
-            let members = Independent::new(view, None);
+            let risks = restart_rules(&view).risks;
+            let members = Independent::new(view, None).with_risks(risks);
             let result = pool::run_phases(&[&members], deleting, || members.phases());
             (Box::new(members), result)
         }
@@ -57,11 +62,8 @@ pub(crate) fn decide<K: StatefulKind>(
                     View::of(&needed, &desired.env, common, observed, now)
                 }
             };
-            let mut group = Group::of(view, spec, formed.clone());
-            group.restarts = match hooks.as_ref().and_then(|hooks| hooks.restarts) {
-                Some(restarts) => restarts(desired, &group.view),
-                None => RestartRules::wait_for_silent_members(&group.view),
-            };
+            let rules = restart_rules(&view);
+            let group = Group::of(view, spec, formed.clone()).with_restart_rules(rules);
             let result = pool::run_phases(&[&group], deleting, || {
                 let step = phases(&group);
                 let then = hooks

@@ -67,6 +67,7 @@ impl<'a> MemberSet<'a> for Group<'a> {
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
+        self.restarts.risks.check(&self.view, member, disruption)?;
         match disruption {
             Disruption::Restart => predicates::may_restart(self, member),
             Disruption::Wipe => predicates::may_wipe(self, member),

@@ -7,6 +7,8 @@ mod claim_annotations;
 mod dashboard;
 mod decide;
 mod drain;
+#[cfg(test)]
+pub(crate) mod exhaustive_tests;
 mod feature_level;
 mod founder;
 mod join;

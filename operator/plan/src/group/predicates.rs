@@ -8,7 +8,7 @@ use super::{Group, LeaderView, marks};
 use crate::Refusal;
 use crate::planted::planted;
 use crate::pool::claims::get;
-use crate::pool::{Member, RefusalMessage, refuse};
+use crate::pool::{Disruption, Member, MemberSet, ProcessState, RefusalMessage, refuse};
 
 /// Checks that every future voter is empty and that no claim names a group, except that of the chosen `founder`.
 pub(super) fn may_bootstrap(
@@ -31,22 +31,20 @@ pub(super) fn may_bootstrap(
     }
     for ordinal in 0..group.voters() {
         let (member, pod) = (view.member(ordinal), view.pod_name(ordinal));
-        match member.state() {
-            Some(MemberState::Empty) => {}
-            Some(state) => {
-                return refuse(
-                    Refusal::GroupKnown,
-                    format!("{pod} is {state:?}, not Empty"),
-                );
+        let why = match member.process() {
+            ProcessState::Responding(status) if status.state == MemberState::Empty => continue,
+            ProcessState::Responding(status) => {
+                let message = format!("{pod} is {:?}, not Empty", status.state);
+                return refuse(Refusal::GroupKnown, message);
             }
-            None => {
-                let why = member.status_error.unwrap_or("it has no pod");
-                return refuse(
-                    Refusal::MemberSilent,
-                    format!("cannot tell what is on the disk of {pod}: {why}"),
-                );
+            ProcessState::Silent { why, .. } => why,
+            // Its disk outlasts its process.
+            ProcessState::NotRunning | ProcessState::Deleted => {
+                member.status_error.unwrap_or("it has no pod")
             }
-        }
+        };
+        let message = format!("cannot tell what is on the disk of {pod}: {why}");
+        return refuse(Refusal::MemberSilent, message);
     }
     Ok(())
 }
@@ -188,7 +186,7 @@ pub(super) fn may_replace_disk(
     group: &Group<'_>,
     member: &Member<'_>,
 ) -> Result<(), RefusalMessage> {
-    may_wipe(group, member)?;
+    group.may_disrupt(member, Disruption::Wipe)?;
     let Some(beside) = group.spec.other_data else {
         return Ok(());
     };

@@ -9,7 +9,7 @@ use crate::Action;
 use crate::planted::planted;
 use crate::pool::claims::{annotate, get};
 use crate::pool::repair::{one_by_one, replace_if_stuck, restart, wipe};
-use crate::pool::{Member, MemberSet, Reason, Step};
+use crate::pool::{Disruption, Member, MemberSet, Reason, Step};
 
 impl<'a> Group<'a> {
     /// Repairs members first, then removes unknown and lost identities from the configuration.
@@ -50,7 +50,9 @@ impl<'a> Group<'a> {
             Some(MemberState::Removed) => {
                 let message =
                     format!("restarting {pod} as an empty member; its old data is quarantined");
-                Step::attempt(Reason::REPAIRING, Ok(()), message, restart(member))
+                let risks = &self.restarts.risks;
+                let allowed = risks.check(&self.view, member, Disruption::Restart);
+                Step::attempt(Reason::REPAIRING, allowed, message, restart(member))
             }
             Some(MemberState::Empty) if self.is_retired(member) => {
                 let message = format!(

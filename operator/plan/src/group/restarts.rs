@@ -2,13 +2,15 @@
 
 use std::collections::BTreeMap;
 
-use crate::pool::View;
+use crate::pool::{DataRisks, View};
 
 /// Restart rules that a kind derives from the status of all its members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct RestartRules {
     /// The members that may hold the only reachable copy of some data, by ordinal, with the reason.
     pub sole_copies: BTreeMap<i32, String>,
+    /// The members whose restart or repair would lose data for good.
+    pub risks: DataRisks,
     /// What clients notice of any restart.
     pub impact: Option<String>,
 }
@@ -18,7 +20,7 @@ impl RestartRules {
     /// noticed the failure by the time its readiness probe fails, and their own restart blockers are accurate again.
     pub fn wait_for_silent_members(view: &View<'_>) -> Self {
         let members = || (0..view.replicas().unwrap_or(0)).map(|ordinal| view.member(ordinal));
-        let silent = members().find(|it| it.missed_poll());
+        let silent = members().find(|it| it.process().is_silent_and_ready());
         let Some(silent) = silent else {
             return Self::default();
         };
@@ -27,7 +29,7 @@ impl RestartRules {
         let answering = members().filter(|member| member.status.is_some());
         Self {
             sole_copies: answering.map(|it| (it.ordinal, reason.clone())).collect(),
-            impact: None,
+            ..Self::default()
         }
     }
 }

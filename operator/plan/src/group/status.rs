@@ -44,7 +44,8 @@ pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
 fn may_have_unseen_leader(group: &Group<'_>) -> bool {
     let members = || group.view.members.values();
     let mut statuses = members().filter_map(|member| member.group(group.spec.number));
-    members().any(Member::missed_poll) && statuses.all(|status| status.leader.is_some())
+    members().any(|member| member.process().is_silent_and_ready())
+        && statuses.all(|status| status.leader.is_some())
 }
 
 /// A deleted pod that ready members still follow. It leads until its `preStop` hook ends, but its own status is no longer used.

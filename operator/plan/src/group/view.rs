@@ -75,6 +75,12 @@ impl<'a> Group<'a> {
         }
     }
 
+    /// Adds the kind's rules for the data outside the Raft log.
+    #[must_use]
+    pub(crate) fn with_restart_rules(self, restarts: RestartRules) -> Self {
+        Self { restarts, ..self }
+    }
+
     /// Applies the step's change to the bootstrap state.
     #[must_use]
     pub fn after(mut self, step: &Step) -> Self {

@@ -56,7 +56,7 @@ impl Unconfirmed {
             });
         }
         let members = || views().flat_map(|view| view.members.values());
-        let is_slow = members().any(Member::missed_poll)
+        let is_slow = members().any(|member| member.process().is_silent_and_ready())
             && !members().any(|member| is_silent(member) && !member.is_ready());
         // The rollout's own leadership transfers and promotions make an updated member unhealthy
         // for a moment.

@@ -87,8 +87,8 @@ pub fn update<'a>(
     )
 }
 
-/// Deletes the claims of scaled-in members if the retention policy says so, once neither the group nor the StatefulSet
-/// includes the ordinal.
+/// Deletes the claims of scaled-in members if the retention policy says so, once neither the spec, the group nor the
+/// StatefulSet includes the ordinal, and its data has moved.
 pub fn release(member_set: &dyn MemberSet<'_>) -> Step {
     let view = member_set.view();
     let storage = view.pool.storage.as_ref();
@@ -100,7 +100,12 @@ pub fn release(member_set: &dyn MemberSet<'_>) -> Step {
     let Some(replicas) = settled.filter(|_| deletes && member_set.outage().is_none()) else {
         return Step::default();
     };
-    let gone = view.members.range(replicas.max(floor)..);
+    // The StatefulSet may have been scaled or recreated by hand, so its size proves no drain.
+    let Some(drained_from) = view.pool.drained_from else {
+        return Step::default();
+    };
+    let first = replicas.max(floor).max(view.wanted()).max(drained_from);
+    let gone = view.members.range(first..);
     let released = gone.filter_map(|(ordinal, member)| {
         let claim = member.claim.filter(|_| member.pod.is_none())?;
         if claim.metadata.deletion_timestamp.is_some() {

@@ -8,10 +8,12 @@ use quorate_wire::{MemberRequest, MemberState};
 use super::availability::{is_starting, unresponsive_members};
 use super::canary::advance_canary;
 use super::claims;
+use super::data_risks::DataRisks;
 use super::gate::{before_all, before_scaling};
 use super::member_set::{Disruption, MemberSet, Outage};
 use super::observed_members::{Member, ObservedMembers};
 use super::predicates::{error_budget_allows, is_idle, may_create_pods};
+use super::process_state::ProcessState;
 use super::repair::{one_by_one, replace_if_stuck, restart, wipe};
 use super::rollout;
 use super::step::{Reason, ReasonMessage, RefusalMessage, Step, refuse};
@@ -26,6 +28,7 @@ pub struct Independent<'a> {
     drain: Option<MemberRequest>,
     precondition: Result<(), RefusalMessage>,
     has_quorums: bool,
+    risks: DataRisks,
 }
 
 impl<'a> Independent<'a> {
@@ -37,6 +40,7 @@ impl<'a> Independent<'a> {
             drain,
             precondition: Ok(()),
             has_quorums: false,
+            risks: DataRisks::default(),
         }
     }
 
@@ -56,6 +60,12 @@ impl<'a> Independent<'a> {
             has_quorums,
             ..self
         }
+    }
+
+    /// Names the members that may hold the only copy of some data.
+    #[must_use]
+    pub(crate) fn with_risks(self, risks: DataRisks) -> Self {
+        Self { risks, ..self }
     }
 
     pub fn observed_members(&self) -> &ObservedMembers<'a> {
@@ -117,7 +127,8 @@ impl<'a> Independent<'a> {
                 Some(MemberState::Removed) => {
                     let message =
                         format!("restarting {pod} as an empty member; its old data is quarantined");
-                    Step::attempt(Reason::REPAIRING, Ok(()), message, restart(member))
+                    let allowed = self.risks.check(&self.view, member, Disruption::Restart);
+                    Step::attempt(Reason::REPAIRING, allowed, message, restart(member))
                 }
                 _ => replace_if_stuck(self, member),
             }
@@ -195,12 +206,15 @@ impl<'a> Independent<'a> {
     /// unless its process cannot run.
     fn is_drained(&self, member: &Member<'a>) -> Result<(), RefusalMessage> {
         let view = &self.view;
-        let needs_no_status = self.drain.is_none() || view.pool.ignores_blockers;
-        if needs_no_status || member.status.is_some() || member.cannot_run() {
-            return is_idle(self, member);
-        }
+        let why = match member.process() {
+            _ if self.drain.is_none() || view.pool.ignores_blockers => {
+                return is_idle(self, member);
+            }
+            ProcessState::Responding(_) | ProcessState::NotRunning => return is_idle(self, member),
+            ProcessState::Silent { why, .. } => why,
+            ProcessState::Deleted => "its pod was deleted",
+        };
         let pod = view.pod_name(member.ordinal);
-        let why = member.status_error.unwrap_or("it has no pod");
         let message = format!("cannot tell whether {pod} has work in progress: {why}");
         refuse(Refusal::MemberSilent, message)
     }
@@ -246,6 +260,7 @@ impl<'a> MemberSet<'a> for Independent<'a> {
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
+        self.risks.check(&self.view, member, disruption)?;
         let is_up = self.is_up(member);
         if is_up || matches!(disruption, Disruption::Wipe | Disruption::Leave) {
             self.precondition.clone()?;

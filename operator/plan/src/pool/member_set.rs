@@ -47,7 +47,8 @@ pub trait MemberSet<'a> {
     /// Whether the member is healthy and in its final role, for the rollout status.
     fn is_active(&self, member: &Member<'a>) -> bool;
 
-    /// Whether the other members can continue without it. The caller checks the member's own restart blockers.
+    /// Whether its data survives, and the other members can continue without it. The caller checks
+    /// the member's own restart blockers.
     fn may_disrupt(
         &self,
         member: &Member<'a>,

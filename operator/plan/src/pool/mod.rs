@@ -17,12 +17,14 @@ pub(crate) mod claims;
 mod colocation;
 mod conditions;
 pub(crate) mod data_reset;
+mod data_risks;
 mod decision;
 mod gate;
 mod independent;
 mod member_set;
 mod observed_members;
 mod predicates;
+mod process_state;
 mod prune;
 mod removed_tokens;
 pub(crate) mod repair;
@@ -53,6 +55,7 @@ pub(crate) use conditions::{
     finish_status, set_invalid_conditions, update_status, update_status_with_warning,
 };
 pub use data_reset::{Durability, RELEASE_BACKUPS};
+pub(crate) use data_risks::{DataRisks, with_consent_hint};
 pub(crate) use decision::build_decision;
 pub(crate) use gate::{PhaseResult, before_all, before_scaling, before_upgrades, run_phases};
 pub use independent::Independent;
@@ -63,6 +66,7 @@ pub use observed_members::{Member, ObservedMembers};
 pub(crate) use predicates::{
     check_error_budget, error_budget_allows, is_idle, may_create_pods, may_reconcile,
 };
+pub use process_state::ProcessState;
 pub(crate) use prune::{delete_disabled_policies, prune};
 pub use removed_tokens::RemovedTokens;
 pub(crate) use report::{

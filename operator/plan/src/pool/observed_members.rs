@@ -43,7 +43,8 @@ pub struct Member<'a> {
     pub claim: Option<&'a PersistentVolumeClaim>,
     /// A claim at this ordinal that holds the data of an earlier resource. The status reports it as `ForeignClaim`.
     pub leftover_claim: Option<&'a PersistentVolumeClaim>,
-    /// Its status, if that is recent and from this pod.
+    /// Its status, if that is recent and from this pod. `None` says nothing about its data: a step
+    /// that discards data matches on [`Member::process`].
     pub status: Option<&'a MemberStatus>,
     /// Why `status` is missing.
     pub status_error: Option<&'a str>,
@@ -163,13 +164,6 @@ impl<'a> Member<'a> {
         own.map_or(0, |container| container.restart_count)
     }
 
-    /// Whether its process is certainly not running: the pod is pending or fails to start.
-    pub fn cannot_run(&self) -> bool {
-        let status = self.pod.and_then(|pod| pod.status.as_ref());
-        let phase = status.and_then(|status| status.phase.as_deref());
-        phase == Some("Pending") || self.fails_to_start()
-    }
-
     /// The state that the member reports.
     pub fn state(&self) -> Option<MemberState> {
         self.status.map(|status| status.state)
@@ -189,11 +183,6 @@ impl<'a> Member<'a> {
     /// Whether its pod is Ready.
     pub fn is_ready(&self) -> bool {
         self.pod.is_some_and(is_ready)
-    }
-
-    /// Whether the operator has no status, although the pod passes its readiness probe.
-    pub fn missed_poll(&self) -> bool {
-        self.status.is_none() && self.is_ready() && !self.is_terminating()
     }
 
     /// Whether its first process runs and has not passed the startup probe, as during recovery.

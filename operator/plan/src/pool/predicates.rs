@@ -8,6 +8,7 @@ use quorate_wire::RestartBlocker;
 use super::adoption;
 use super::member_set::{Disruption, MemberSet};
 use super::observed_members::Member;
+use super::process_state::ProcessState;
 use super::spec::IGNORE_BLOCKERS;
 use super::step::{RefusalMessage, refuse};
 use super::view::View;
@@ -113,7 +114,8 @@ pub fn may_replace<'a>(
 }
 
 /// Checks the blockers of a member on an abandoned revision. A serving one gets [`REVERT_GRACE_PERIOD`] to finish its work,
-/// and stays while it is needed. One that does not serve might never finish, so it is not waited for.
+/// and stays while it is needed. One that does not serve might never finish, so only its data can keep it, in
+/// [`MemberSet::may_disrupt`].
 fn is_unblocked_for_revert<'a>(
     member_set: &dyn MemberSet<'a>,
     member: &Member<'a>,
@@ -152,20 +154,28 @@ fn is_unblocked<'a>(
         true => true,
         false => honours_soft_blockers && !member_set.overrides_blocker(&blocker.code),
     };
-    if honours_soft_blockers && member.missed_poll() && !member_set.can_assess_unreachable(member) {
-        let pod = member_set.view().pod_name(member.ordinal);
-        let why = member
-            .status_error
-            .unwrap_or("its status was not queried yet");
-        let message = format!("{pod} is Ready, but its restart blockers are unknown: {why}");
-        return refuse(Refusal::MemberSilent, message);
-    }
+    let blockers = match member.process() {
+        ProcessState::Responding(status) => &status.restart_blockers[..],
+        ProcessState::Silent {
+            why,
+            is_ready: true,
+        } if honours_soft_blockers && !member_set.can_assess_unreachable(member) => {
+            let pod = member_set.view().pod_name(member.ordinal);
+            let message = format!(
+                "{pod} is Ready, but its restart blockers are unknown: {why}. To continue anyway, \
+                 set the annotation {IGNORE_BLOCKERS}: \"true\""
+            );
+            return refuse(Refusal::MemberSilent, message);
+        }
+        // It may still hold data in memory, which `MemberSet::may_disrupt` protects.
+        ProcessState::Silent { .. } => &[],
+        ProcessState::NotRunning | ProcessState::Deleted => &[],
+    };
     if let Some(reason) = member_set.sole_copy(member) {
         let pod = member_set.view().pod_name(member.ordinal);
         return refuse(Refusal::RestartBlocked, format!("{pod}: {reason}"));
     }
-    let blockers = member.status.map(|status| &status.restart_blockers);
-    match blockers.into_iter().flatten().find(counts) {
+    match blockers.iter().find(counts) {
         None => Ok(()),
         Some(blocker) => {
             let pod = member_set.view().pod_name(member.ordinal);

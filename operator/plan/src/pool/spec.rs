@@ -247,6 +247,9 @@ pub struct Pool {
     pub set: String,
     /// How many members are wanted.
     pub members: i32,
+    /// The claims from this ordinal on may be deleted after a scale-in. `None` while a cluster that
+    /// drains its members has not reported which of them hold no data.
+    pub(crate) drained_from: Option<i32>,
     /// What they run.
     pub program: Program,
     /// Kind-specific flags, for settings that an older image must refuse rather than ignore.
@@ -296,6 +299,7 @@ impl Pool {
             name,
             set: common.owner.set(name),
             members,
+            drained_from: Some(0),
             program,
             flags: Vec::new(),
             mounts: Vec::new(),
@@ -394,6 +398,7 @@ impl Pool {
             members: self
                 .members
                 .max(needs.map_or(current, |needs| needs.min(current))),
+            drained_from: needs,
             ..self.clone()
         }
     }

@@ -286,9 +286,15 @@ impl<'a> View<'a> {
     /// The stage that only corrects drift. It keeps at least `min_replicas` pods and applies the desired template. A new template
     /// raises the partition in the same write, because pods could roll between two writes.
     pub fn base_stage(&self, min_replicas: i32) -> PoolStage {
+        // A recreated StatefulSet adopts all pods. It would delete surplus ones without a drain.
+        let adopted = || {
+            let mut members = self.members.values();
+            let last = members.rfind(|member| member.pod.is_some() && !member.is_terminating());
+            last.map_or(0, |member| member.ordinal + 1)
+        };
         let replicas = self
             .replicas()
-            .unwrap_or_else(|| self.wanted())
+            .unwrap_or_else(|| self.wanted().max(adopted()))
             .min(self.max_replicas())
             .max(min_replicas);
         let partition = match self.set {

@@ -9,12 +9,13 @@ use k8s_openapi::api::core::v1::PodSpec;
 use quorate_wire::cache::{CacheMemberStatus, SNAPSHOT_FAILED};
 
 use super::config::SNAPSHOT_INTERVAL;
+use super::restarts::has_problem;
 use super::staging::{self, UploadStatus};
 use crate::common::overrides::MEMBER;
 use crate::pool::repair::restart;
 use crate::pool::{
-    IGNORE_BLOCKERS, Pool, Port, RefusalMessage, Step, VOLUME, View, error_budget_allows,
-    may_create_pods, may_reconcile, refuse,
+    IGNORE_BLOCKERS, Member, Pool, Port, ProcessState, RefusalMessage, Step, VOLUME, View,
+    error_budget_allows, may_create_pods, may_reconcile, refuse, with_consent_hint,
 };
 use crate::reason::Reason;
 use crate::{Object, Observed, Refusal, Stage};
@@ -49,26 +50,91 @@ fn is_outdated(pool: &Pool, pod: &PodSpec) -> bool {
         || bus.is_some_and(|bus| !ports.any(|it| it.container_port == bus))
 }
 
+/// What the replacement of an old member would do to its keys.
+enum KeyState<'a> {
+    /// They are on its volume or on the staging pod's, or it has none.
+    Safe,
+    /// It is yet to upload them, and the latest attempt may have failed.
+    NotStaged { error: Option<String> },
+    /// They are only in its memory, and it cannot upload them.
+    OnlyInMemory,
+    /// It does not say, for this reason.
+    Unknown(&'a str),
+}
+
+impl<'a> KeyState<'a> {
+    /// `volume` is the staging pod's, if it has one.
+    fn of(member: &Member<'a>, is_persistent: bool, volume: Option<&str>) -> Self {
+        let status = match member.process() {
+            ProcessState::Responding(status) => status,
+            ProcessState::Silent { why, .. } => return Self::Unknown(why),
+            ProcessState::NotRunning | ProcessState::Deleted => return Self::Safe,
+        };
+        match UploadStatus::of(member) {
+            Some(upload) if upload.is_on(volume) => Self::Safe,
+            Some(upload) => Self::NotStaged {
+                error: upload.error,
+            },
+            None if is_persistent && !has_problem(status, SNAPSHOT_FAILED) => Self::Safe,
+            // It has restarted, and takes writes as soon as it has loaded the staged keys.
+            None if !is_persistent && !status.ready => Self::NotStaged { error: None },
+            None => match member.kind_status::<CacheMemberStatus>() {
+                Some(own) if own.keys == 0 => Self::Safe,
+                Some(_) => Self::OnlyInMemory,
+                None => Self::Unknown("its status has no key count"),
+            },
+        }
+    }
+}
+
 /// The next step, while [`is_needed`], and the stage to apply with it.
 pub(super) fn advance(
     view: &View<'_>,
     staging: &View<'_>,
     observed: &Observed,
 ) -> (Step, Option<Stage>) {
-    let allowed = may_reconcile(view).and_then(|()| may_stop(view, staging, observed));
+    let is_persistent = is_persistent(view.pool, observed) == Some(true);
+    let volume = staging::volume(staging);
+    let refused = |refusal| {
+        (
+            Step::attempt(Reason::UPGRADING, Err(refusal), "", None),
+            None,
+        )
+    };
+    if let Err(refusal) = may_reconcile(view).and_then(|()| may_start(view, staging)) {
+        return refused(refusal);
+    }
+    let mut upload = None;
     let mut actions = Vec::new();
-    if allowed.is_ok()
-        && let Some(step) = staging::await_uploads(view, staging)
-    {
-        if !view.pool.ignores_blockers {
-            return (step, Some(staging::stage(view, staging)));
+    for member in view.members.values() {
+        let pod = view.pod_name(member.ordinal);
+        match KeyState::of(member, is_persistent, volume) {
+            KeyState::Safe => {}
+            // The new members must not wait for a staging pod that may never run. One that runs
+            // stays, because it may have the keys of other shards.
+            _ if view.pool.ignores_blockers => {
+                let set = staging.set.filter(|_| staging.member(0).status.is_none());
+                actions =
+                    Vec::from_iter(set.map(|set| Object::StatefulSet(set.clone()).deletion()));
+            }
+            KeyState::NotStaged { error } => upload = upload.or(Some((pod, error))),
+            KeyState::OnlyInMemory => {
+                let message = format!(
+                    "{pod} must restart, and has keys that are only in its memory. Copy them \
+                     elsewhere if you need them. Then run FLUSHALL, or set the annotation \
+                     {IGNORE_BLOCKERS}: \"true\" until the cache is Ready"
+                );
+                return refused((Refusal::RestartBlocked, message));
+            }
+            KeyState::Unknown(why) => {
+                let message = format!("cannot tell whether {pod} would lose keys: {why}");
+                return refused((Refusal::MemberSilent, with_consent_hint(&message)));
+            }
         }
-        // The new members must not wait for a staging pod that may never run.
-        actions.extend(
-            staging
-                .set
-                .map(|set| Object::StatefulSet(set.clone()).deletion()),
-        );
+    }
+    if let Some((pod, error)) = upload {
+        let step = staging::await_upload(&pod, error, staging);
+        return (step, Some(staging::stage(view, staging)));
     }
     match view.set {
         Some(set) => actions.push(Object::StatefulSet(set.clone()).deletion()),
@@ -77,17 +143,13 @@ pub(super) fn advance(
     let message =
         "replacing the StatefulSet: the cache is unavailable until its new pods are ready";
     (
-        Step::attempt(Reason::UPGRADING, allowed, message, actions),
+        Step::attempt(Reason::UPGRADING, Ok(()), message, actions),
         None,
     )
 }
 
-/// Checks that new pods can start, and that the old ones can save or stage their keys.
-fn may_stop(
-    view: &View<'_>,
-    staging: &View<'_>,
-    observed: &Observed,
-) -> Result<(), RefusalMessage> {
+/// Checks that the staging pod and the new pods can start.
+fn may_start(view: &View<'_>, staging: &View<'_>) -> Result<(), RefusalMessage> {
     may_create_pods(view, view.wanted())?;
     if view.pool.ignores_blockers {
         return Ok(());
@@ -97,29 +159,10 @@ fn may_stop(
         may_create_pods(staging, 1)?;
         error_budget_allows(view)?;
     }
-    if let Some(problem) = view.certificate_problem.filter(|it| it.is_fatal) {
-        return refuse(Refusal::BadCertificates, problem.message.clone());
+    match view.certificate_problem.filter(|it| it.is_fatal) {
+        Some(problem) => refuse(Refusal::BadCertificates, problem.message.clone()),
+        None => Ok(()),
     }
-    let is_persistent = is_persistent(view.pool, observed) == Some(true);
-    for member in view.members.values() {
-        let pod = view.pod_name(member.ordinal);
-        if member.missed_poll() {
-            let message = format!("cannot tell whether {pod} would lose keys");
-            return refuse(Refusal::MemberSilent, message);
-        }
-        let mut problems = member.status.into_iter().flat_map(|it| &it.problems);
-        let saves = is_persistent && !problems.any(|it| it.code == SNAPSHOT_FAILED);
-        let own = member.kind_status::<CacheMemberStatus>();
-        if !saves && UploadStatus::of(member).is_none() && own.is_some_and(|own| own.keys > 0) {
-            let message = format!(
-                "{pod} must restart, and has keys that are only in its memory. Copy them elsewhere \
-                 if you need them. Then run FLUSHALL, or set the annotation \
-                 {IGNORE_BLOCKERS}: \"true\" until the cache is Ready"
-            );
-            return refuse(Refusal::RestartBlocked, message);
-        }
-    }
-    Ok(())
 }
 
 /// Whether the old pods save their keys. The ConfigMap is still theirs.

@@ -17,6 +17,9 @@ mod scale;
 mod staging;
 mod validate;
 
+#[cfg(test)]
+mod exhaustive_tests;
+
 use jiff::Timestamp;
 use quorate_api::{Cache, CacheMember, CacheMode, CacheStatus, MemberSummary, Status};
 use quorate_wire::cache::{CacheMemberStatus, Reshard};

@@ -1,14 +1,23 @@
-//! When the operator may restart a member of a Cache cluster. Keys may exist only in memory, so a member restarts only while another
-//! copy of its shard responds.
+//! When the operator may restart a member of a Cache, or delete its volume: only while its keys are
+//! on that volume, or on another member that responds and is in sync.
 //!
-//! The operator checks this itself because members of earlier releases count a silent replica as a copy.
+//! The members' own restart blockers are not enough. A silent member reports none, a replica does
+//! not know that its primary is gone, and earlier releases count a silent replica as a copy.
 
 use std::collections::BTreeMap;
 
-use quorate_api::{Acknowledge, Cache};
+use quorate_api::{Acknowledge, Cache, CacheSpec};
+use quorate_wire::MemberStatus;
+use quorate_wire::cache::{CacheMemberStatus, SNAPSHOT_FAILED};
 
+use super::staging::UploadStatus;
+use crate::Refusal;
 use crate::group::RestartRules;
-use crate::pool::{Member, View};
+use crate::pool::{DataRisks, Member, ProcessState, RefusalMessage, View};
+use crate::reason::Reason;
+
+/// Every shard has a slot, so this bounds a reported shard count.
+const SLOTS: u32 = 16384;
 
 /// Which members must not restart now, and what clients notice of a restart.
 pub(super) fn rules(resource: &Cache, view: &View<'_>) -> RestartRules {
@@ -24,44 +33,157 @@ pub(super) fn rules(resource: &Cache, view: &View<'_>) -> RestartRules {
         _ => None,
     };
     RestartRules {
-        sole_copies: match spec.replicas {
-            0 => BTreeMap::new(),
-            _ => sole_copies(view),
-        },
+        risks: risks(spec, view),
         impact: impact.map(str::to_owned),
+        ..RestartRules::default()
     }
 }
 
-/// The members whose shard has no other copy that answers. While all members answer, their own restart blockers are accurate.
-fn sole_copies(view: &View<'_>) -> BTreeMap<i32, String> {
-    let members = (0..view.replicas().unwrap_or(0)).map(|ordinal| view.member(ordinal));
-    let (answering, silent): (Vec<_>, Vec<_>) =
-        members.partition(|member| member.status.is_some() && !member.is_terminating());
-    if silent.is_empty() {
-        return BTreeMap::new();
+fn risks(spec: &CacheSpec, view: &View<'_>) -> DataRisks {
+    let mut risks = DataRisks::default();
+    let is_persistent = spec.persistence.is_some();
+    let has_replicas = spec.mode.has_controller() && spec.replicas > 0;
+    // Such a spec asks for keys that last only as long as the process.
+    if !is_persistent && !has_replicas {
+        return risks;
     }
-    let silent: Vec<_> = silent.iter().map(|it| view.pod_name(it.ordinal)).collect();
-    let silent = silent.join(", ");
-    let mut copies: BTreeMap<&str, Vec<i32>> = BTreeMap::new();
-    for member in &answering {
-        if let Some(shard) = shard_held_by(member) {
-            copies.entry(shard).or_default().push(member.ordinal);
+    let copies = Copies::of(spec, view);
+    for member in view.members.values() {
+        let pod = || view.pod_name(member.ordinal);
+        let in_memory = match member.process() {
+            ProcessState::NotRunning | ProcessState::Deleted => None,
+            ProcessState::Silent { why, .. } => copies.risk_of_unknown(member, why),
+            ProcessState::Responding(status) => match copies.reports.get(&member.ordinal) {
+                None => copies.risk_of_unknown(member, "its status has no key count"),
+                Some(own) if spec.mode.has_controller() => {
+                    copies.risk_in_cluster(member, status, own, has_replicas)
+                }
+                Some(own) => {
+                    let saves =
+                        UploadStatus::of(member).is_none() && !has_problem(status, SNAPSHOT_FAILED);
+                    (own.keys > 0 && !saves).then(|| {
+                        blocked(format!(
+                            "{} has keys that it cannot save before a restart",
+                            pod()
+                        ))
+                    })
+                }
+            },
+        };
+        risks
+            .in_memory
+            .extend(in_memory.map(|it| (member.ordinal, it)));
+        if is_persistent && !copies.cover_all_shards_without(member) {
+            let message = format!(
+                "the volume of {} is kept, because it may have the only copy of a shard",
+                pod()
+            );
+            risks.on_volume.insert(member.ordinal, blocked(message));
         }
     }
-    let sole = copies.into_iter().filter_map(|(shard, holders)| {
-        let [ordinal] = holders[..] else { return None };
-        let reason = format!(
-            "it has the only reachable copy of shard {shard}, and restarts once another member is in sync (no response from {silent})"
-        );
-        Some((ordinal, reason))
-    });
-    sole.collect()
+    risks
 }
 
-/// The shard of which a member has a full copy. A replica is ready only while it is in sync.
-fn shard_held_by<'a>(member: &Member<'a>) -> Option<&'a str> {
-    let status = member.status?;
-    let role = status.kind_status.as_ref()?.get("role")?.as_str()?;
-    let replica = || role.strip_prefix("Replica of ").filter(|_| status.ready);
-    role.strip_prefix("Primary of ").or_else(replica)
+/// The complete copies of each shard.
+struct Copies<'v, 'a> {
+    view: &'v View<'a>,
+    /// The kind-specific status of the members that respond, by ordinal.
+    reports: BTreeMap<i32, CacheMemberStatus>,
+    /// The ordinals by shard. `None` for standalone members, and if no member reports the shards.
+    holders: Option<Vec<Vec<i32>>>,
+}
+
+impl<'v, 'a> Copies<'v, 'a> {
+    fn of(spec: &CacheSpec, view: &'v View<'a>) -> Self {
+        let members = view.members.values();
+        let reports: BTreeMap<i32, CacheMemberStatus> = members
+            .filter_map(|member| Some((member.ordinal, member.kind_status()?)))
+            .collect();
+        let layouts = reports.values().filter_map(|own| own.layout.as_ref());
+        let shards = layouts.map(|layout| layout.shards).max();
+        let holders = shards.filter(|_| spec.mode.has_controller()).map(|shards| {
+            let mut holders = vec![Vec::new(); shards.min(SLOTS) as usize];
+            for (ordinal, own) in &reports {
+                // A replica is ready only while it is in sync, and a primary while it has its lease.
+                if view.member(*ordinal).status.is_some_and(|it| it.ready)
+                    && let Some(ordinals) = shard_of(own).and_then(|shard| holders.get_mut(shard))
+                {
+                    ordinals.push(*ordinal);
+                }
+            }
+            holders
+        });
+        Self {
+            view,
+            reports,
+            holders,
+        }
+    }
+
+    fn cover_all_shards_without(&self, member: &Member<'_>) -> bool {
+        let holders = self.holders.as_ref();
+        holders.is_some_and(|holders| holders.iter().all(|it| has_other(it, member)))
+    }
+
+    /// The member may hold any shard, so each of them needs a copy elsewhere.
+    fn risk_of_unknown(&self, member: &Member<'_>, why: &str) -> Option<RefusalMessage> {
+        (!self.cover_all_shards_without(member)).then(|| {
+            let pod = self.view.pod_name(member.ordinal);
+            let message = format!("cannot tell whether {pod} would lose keys: {why}");
+            (Refusal::MemberSilent, message)
+        })
+    }
+
+    fn risk_in_cluster(
+        &self,
+        member: &Member<'_>,
+        status: &MemberStatus,
+        own: &CacheMemberStatus,
+        has_replicas: bool,
+    ) -> Option<RefusalMessage> {
+        let shard = shard_of(own)?;
+        let holders = self.holders.as_ref().and_then(|it| it.get(shard));
+        let is_needed = status.restart_blockers.iter().any(|it| it.blocks_rollback);
+        if !is_needed && holders.is_some_and(|it| has_other(it, member)) {
+            return None;
+        }
+        let view = self.view;
+        let absent: Vec<_> = (0..view.replicas().unwrap_or(0))
+            .filter(|ordinal| view.member(*ordinal).status.is_none())
+            .map(|ordinal| view.pod_name(ordinal))
+            .collect();
+        // The spec may be adding persistence, so only the member can say that it has a log.
+        let has_log = own.data_id.is_some() && !has_problem(status, Reason::LOG_FAILED.name());
+        let loses_keys = own.keys > 0 && !has_log;
+        // A shard that should have replicas also keeps its last serving member while they are down.
+        let is_last_serving = has_replicas && status.ready && !absent.is_empty();
+        (loses_keys || is_last_serving).then(|| {
+            let mut message = format!(
+                "{} has the only reachable copy of shard {shard}, and restarts once another \
+                 member is in sync",
+                view.pod_name(member.ordinal)
+            );
+            if !absent.is_empty() {
+                message += &format!(" (no response from {})", absent.join(", "));
+            }
+            blocked(message)
+        })
+    }
+}
+
+fn has_other(holders: &[i32], member: &Member<'_>) -> bool {
+    holders.iter().any(|ordinal| *ordinal != member.ordinal)
+}
+
+/// The shard in a role such as `Replica of 2`.
+fn shard_of(own: &CacheMemberStatus) -> Option<usize> {
+    own.role.as_ref()?.split_once(" of ")?.1.parse().ok()
+}
+
+pub(super) fn has_problem(status: &MemberStatus, code: &str) -> bool {
+    status.problems.iter().any(|problem| problem.code == code)
+}
+
+fn blocked(message: String) -> RefusalMessage {
+    (Refusal::RestartBlocked, message)
 }

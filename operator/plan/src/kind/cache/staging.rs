@@ -6,9 +6,10 @@
 
 use std::collections::BTreeMap;
 
+use k8s_openapi::api::apps::v1::StatefulSetPersistentVolumeClaimRetentionPolicy;
 use k8s_openapi::api::core::v1::ConfigMap;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
-use quorate_api::{RetentionPolicy, Storage, quantity};
+use quorate_api::quantity;
 use quorate_wire::cache::CacheMemberStatus;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -19,7 +20,9 @@ use crate::common::hosts::pod_host;
 use crate::common::memory::MIB;
 use crate::fake::merge_patch;
 use crate::pool::repair::restart;
-use crate::pool::{self, Member, Pool, PoolName, Port, Program, Step, VOLUME, View, claims};
+use crate::pool::{
+    self, Member, Pool, PoolName, Port, Program, Step, VOLUME, View, with_consent_hint,
+};
 use crate::reason::Reason;
 use crate::{Env, Object, Objects, Observed, PoolStage, Prepared, Stage};
 
@@ -33,13 +36,18 @@ const MEMORY: &str = "256Mi";
 pub(super) struct UploadStatus {
     /// The UID of the staging claim that has all its keys. The member then takes no more writes.
     volume: Option<String>,
-    error: Option<String>,
+    pub error: Option<String>,
 }
 
 impl UploadStatus {
-    /// `None` if the member has persistence, or is of release 0.4 or earlier.
+    /// `None` if the member has persistence, is still loading, or is of release 0.4 or earlier.
     pub fn of(member: &Member<'_>) -> Option<Self> {
         Self::deserialize(member.status?.kind_status.as_ref()?.get("staging")?).ok()
+    }
+
+    /// Whether this [`volume`] has all the member's keys.
+    pub fn is_on(&self, volume: Option<&str>) -> bool {
+        volume.is_some() && self.volume.as_deref() == volume
     }
 }
 
@@ -55,11 +63,6 @@ pub(super) fn pool_for(members: &Pool) -> Pool {
     };
     let mut common = members.common.clone();
     common.backup = BackupPlan::default();
-    common.storage = common.storage.map(|storage| {
-        let mut storage = Storage::clone(&storage);
-        storage.retention.when_deleted = RetentionPolicy::Delete;
-        Checked::new(storage)
-    });
     let mut resources = (*common.resources).clone();
     for amounts in [&mut resources.requests, &mut resources.limits] {
         amounts.insert("memory".into(), Quantity(MEMORY.into()));
@@ -71,34 +74,34 @@ pub(super) fn pool_for(members: &Pool) -> Pool {
     }
 }
 
-/// The step that waits for an upload. `None` once all keys that can be staged are.
-pub(super) fn await_uploads(members: &View<'_>, staging: &View<'_>) -> Option<Step> {
-    let target = staging.member(0);
-    let volume = target.claim.and_then(|claim| claim.metadata.uid.as_ref());
-    let (ordinal, upload) = members.members.values().find_map(|member| {
-        let upload = UploadStatus::of(member)?;
-        let is_done = staging.set.is_some() && volume.is_some() && upload.volume.as_ref() == volume;
-        (!is_done).then_some((member.ordinal, upload))
-    })?;
+/// The UID of the staging pod's claim, unless it or its StatefulSet is being deleted.
+pub(super) fn volume<'a>(staging: &View<'a>) -> Option<&'a str> {
+    let (set, claim) = (&staging.set?.metadata, &staging.member(0).claim?.metadata);
+    let stays = set.deletion_timestamp.is_none() && claim.deletion_timestamp.is_none();
+    claim.uid.as_deref().filter(|_| stays)
+}
+
+/// The step that waits for the upload of a member, which may have reported an error.
+pub(super) fn await_upload(member: &str, error: Option<String>, staging: &View<'_>) -> Step {
     let pod = staging.pod_name(0);
-    let (mut message, error) = match target.status {
+    let (mut message, error) = match staging.member(0).status {
         Some(status) => (
-            format!("copying the keys of {} to {pod}", members.pod_name(ordinal)),
+            format!("copying the keys of {member} to {pod}"),
             status
                 .problems
                 .first()
                 .map(|it| it.message.clone())
-                .or(upload.error),
+                .or(error),
         ),
         None => (
-            format!("waiting for {pod}, which holds the keys while the members are replaced"),
+            format!("waiting for {pod}, which holds the keys while {member} is replaced"),
             staging.denial.map(str::to_owned),
         ),
     };
     if let Some(error) = error {
-        message += &format!("; the latest attempt failed: {error}");
+        message = with_consent_hint(&format!("{message}; the latest attempt failed: {error}"));
     }
-    Some(Step::waits(Reason::UPGRADING, message).and(claims::update(staging, |_| BTreeMap::new())))
+    Step::waits(Reason::UPGRADING, message)
 }
 
 /// The stage that runs the staging pod, and leaves the old members alone.
@@ -138,6 +141,7 @@ pub(super) fn build(
     let (mut objects, direction) = if let Some(stage) = stage.pools.get(&*POOL.name) {
         let peers = std::slice::from_ref(members);
         let mut objects = pool::build::build(&pool_for(members), peers, stage, env);
+        objects.iter_mut().for_each(delete_claim_with_set);
         // An old member that restarts needs its old configuration.
         objects.extend(live_config(members, observed).map(|files| {
             Object::ConfigMap(ConfigMap {
@@ -166,6 +170,20 @@ pub(super) fn build(
         }
     }
     Objects::prepared(objects)
+}
+
+/// Makes the claim a dependent of the StatefulSet from its creation. An owner reference that the
+/// operator added later would be missing if the Cache were paused or deleted first.
+fn delete_claim_with_set(object: &mut Object) {
+    if let Object::StatefulSet(set) = object
+        && let Some(spec) = &mut set.spec
+    {
+        spec.persistent_volume_claim_retention_policy =
+            Some(StatefulSetPersistentVolumeClaimRetentionPolicy {
+                when_deleted: Some("Delete".into()),
+                when_scaled: Some("Retain".into()),
+            });
+    }
 }
 
 /// The files in the members' ConfigMap.

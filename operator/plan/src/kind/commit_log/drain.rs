@@ -41,6 +41,7 @@ pub(super) fn pool(resource: &CommitLog, pool: &Pool, view: &View<'_>) -> Pool {
     if let Some(members) = first_pending_broker(resource, view.replicas()) {
         return Pool {
             members,
+            drained_from: None,
             ..pool.clone()
         };
     }

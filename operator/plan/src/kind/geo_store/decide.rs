@@ -133,7 +133,7 @@ fn roll(member_sets: &[&dyn MemberSet<'_>]) -> Step {
 }
 
 /// Scales one region: out all at once, and in one drained member at a time.
-fn scale<'a>(view: &View<'a>, views: &[View<'a>], has_remote_regions: bool) -> Step {
+pub(super) fn scale<'a>(view: &View<'a>, views: &[View<'a>], has_remote_regions: bool) -> Step {
     let replicas = view.replicas().unwrap_or(view.wanted());
     let drained = match replicas > view.wanted() {
         true => may_remove_last(view, views, has_remote_regions),

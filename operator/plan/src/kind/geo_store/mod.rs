@@ -6,6 +6,8 @@ mod constants;
 mod decide;
 #[cfg(feature = "testing")]
 mod example;
+#[cfg(test)]
+mod exhaustive_tests;
 mod isolation;
 mod monitoring;
 mod pools;

@@ -3,7 +3,7 @@
 use quorate_wire::geo_store::GeoStoreMemberStatus;
 
 use crate::Refusal;
-use crate::pool::{IGNORE_BLOCKERS, Member, RefusalMessage, View, refuse};
+use crate::pool::{IGNORE_BLOCKERS, Member, ProcessState, RefusalMessage, View, refuse};
 
 /// The first member that stays in its region and does not serve.
 pub(super) fn missing_member(view: &View<'_>) -> Option<String> {
@@ -63,12 +63,19 @@ pub(super) fn may_remove_last<'a>(
         has_successor(view, all)?;
     }
     let last = view.member(view.replicas().unwrap_or(0) - 1);
-    if view.pool.ignores_blockers || has_never_run(&last) {
+    if view.pool.ignores_blockers {
         return Ok(());
     }
     let pod = view.pod_name(last.ordinal);
-    let Some(status) = last.kind_status::<GeoStoreMemberStatus>() else {
-        let why = last.status_error.unwrap_or("it reports no ring");
+    let (status, why): (Option<GeoStoreMemberStatus>, _) = match last.process() {
+        ProcessState::Responding(_) => (last.kind_status(), "it reports no ring"),
+        ProcessState::NotRunning if has_no_volume(&last) => return Ok(()),
+        // Its volume may have writes that no other member has.
+        ProcessState::NotRunning => (None, "it is not running"),
+        ProcessState::Deleted => (None, "its pod was deleted"),
+        ProcessState::Silent { why, .. } => (None, why),
+    };
+    let Some(status) = status else {
         let message = format!(
             "cannot tell whether {pod} has handed off its data: {why}. If it is lost for good, give up its unreplicated writes \
              with the annotation {IGNORE_BLOCKERS}: \"true\""
@@ -125,10 +132,10 @@ fn has_successor<'a>(view: &View<'a>, all: &[View<'a>]) -> Result<(), RefusalMes
     refuse(Refusal::MembersMissing, message)
 }
 
-/// Whether the member cannot hold data, because its pod is pending and never had a volume.
-fn has_never_run(member: &Member<'_>) -> bool {
+/// Whether the member's claim never had a volume.
+fn has_no_volume(member: &Member<'_>) -> bool {
     let status = member.claim.and_then(|claim| claim.status.as_ref());
-    member.cannot_run() && status.is_some_and(|status| status.phase.as_deref() == Some("Pending"))
+    status.is_some_and(|status| status.phase.as_deref() == Some("Pending"))
 }
 
 /// The first selected member with partitions that have not caught up.

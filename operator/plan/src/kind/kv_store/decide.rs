@@ -103,3 +103,22 @@ fn restart_rules(resource: &KvStore, view: &View<'_>) -> RestartRules {
     }
     rules
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::enumeration::{Fixture, desired};
+    use crate::group::exhaustive_tests::check_restart_rules;
+
+    #[test]
+    fn a_member_that_a_range_needs_never_restarts() {
+        let desired = desired::<KvStores>(json!({}));
+        check_restart_rules(
+            &Fixture::new(&desired.pools[0], &desired.env),
+            |view| restart_rules(&desired.resource, view),
+            Some(|pod| json!({ "requiredMembers": [pod] })),
+        );
+    }
+}

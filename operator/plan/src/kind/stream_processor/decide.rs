@@ -186,3 +186,22 @@ fn restart_rules(desired: &Desired, view: &View<'_>) -> RestartRules {
     }
     rules
 }
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::enumeration::{Fixture, desired};
+    use crate::group::exhaustive_tests::check_restart_rules;
+
+    #[test]
+    fn a_member_with_the_only_copy_of_a_checkpoint_file_never_restarts() {
+        let desired = desired::<StreamProcessors>(json!({}));
+        check_restart_rules(
+            &Fixture::new(&desired.pools[0], &desired.env),
+            |view| restart_rules(&desired, view),
+            Some(|pod| json!({ "job": { "requiredMembers": [pod] } })),
+        );
+    }
+}
