@@ -256,7 +256,7 @@ def silent_then_killed() -> None:
     pid = client.info()["process_id"]
     # A file in the place of the shard's folder fails the uploads until the operator is paused.
     obstacle = Path("state/volumes/default/data-demo-che-staging-0/shard-0")
-    obstacle.parent.mkdir()
+    obstacle.parent.mkdir(parents=True)
     obstacle.touch()
 
     os.kill(pid, signal.SIGSTOP)

@@ -98,9 +98,8 @@ impl StatusSource for CacheStatusSource {
         status.ready = ready;
         status.summary = summary(&own);
         status.kind_status = serde_json::to_value(&own).ok();
-        // A member that has yet to download its keys must not be asked to upload over them.
-        let upload = self.upload.as_ref().filter(|_| !*self.is_loading.borrow());
-        if let (Some(own), Some(upload)) = (&mut status.kind_status, upload) {
+        // Also while it loads: it takes writes right afterwards, so the operator must not skip it.
+        if let (Some(own), Some(upload)) = (&mut status.kind_status, &self.upload) {
             own["staging"] = serde_json::json!(*upload.borrow());
         }
         status

@@ -76,8 +76,6 @@ impl<'a> KeyState<'a> {
                 error: upload.error,
             },
             None if is_persistent && !has_problem(status, SNAPSHOT_FAILED) => Self::Safe,
-            // It has restarted, and takes writes as soon as it has loaded the staged keys.
-            None if !is_persistent && !status.ready => Self::NotStaged { error: None },
             None => match member.kind_status::<CacheMemberStatus>() {
                 Some(own) if own.keys == 0 => Self::Safe,
                 Some(_) => Self::OnlyInMemory,

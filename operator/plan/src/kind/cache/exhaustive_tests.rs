@@ -139,8 +139,8 @@ fn a_quarantined_member_restarts_only_while_another_has_its_keys() {
     }
 }
 
-/// With persistence, a damaged member cannot save a snapshot. Without, it is too old to upload, a
-/// healthy one has uploaded, a stale one has done so to another volume, and an empty one is loading.
+/// With persistence, a damaged member cannot save a snapshot. Without, a damaged or empty one is too
+/// old to upload, a healthy one has uploaded, and a stale one has done so to another volume.
 fn standalone_statuses(
     fixture: &Fixture,
     states: &[State],
@@ -155,7 +155,6 @@ fn standalone_statuses(
                 code: SNAPSHOT_FAILED.into(),
                 message: String::new(),
             }),
-            (Damaged, Some(_)) => status.ready = true,
             (Healthy, Some(volume)) => own["staging"] = json!({ "volume": volume }),
             (Stale, Some(_)) => own["staging"] = json!({ "volume": "earlier" }),
             (Unready, Some(_)) => own["staging"] = json!({}),
@@ -226,9 +225,9 @@ fn a_conversion_replaces_the_pods_only_once_all_keys_are_on_a_volume() {
             staging_fixture.view(1, Rollout::Settled, &staging_states, &staging_statuses);
         staging.set = staging.set.filter(|_| staging_pod.is_some());
         let is_safe = |state: &State| match state {
-            Restarting | Terminating => true,
+            Empty | Restarting | Terminating => true,
             Healthy => is_persistent || staging_pod.is_some(),
-            Unready | Stale | Empty => is_persistent,
+            Unready | Stale => is_persistent,
             Damaged | Silent | SilentUnready => false,
         };
         let consenting = fixture.with_consent(MAX_MEMBERS);

@@ -147,9 +147,9 @@ mod tests {
         // As release 0.5.0 sends it.
         let mut request: Request =
             serde_json::from_str(r#"{"cluster":"a","direction":"Upload","shard":0}"#)?;
-        open_for_upload(path.clone(), &request)?.replace(&CancellationToken::new(), |sink| {
-            Record::Header { tier_bytes: 0 }.write(sink)
-        })?;
+        open_for_upload(path.clone(), &request)?;
+        // The first snapshot.
+        std::fs::create_dir(path.join("1"))?;
         assert!(open_for_upload(path.clone(), &request).is_err());
         request.downloads_at_start = true;
         open_for_upload(path, &request).map(drop)
