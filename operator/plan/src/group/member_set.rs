@@ -62,12 +62,20 @@ impl<'a> MemberSet<'a> for Group<'a> {
         (is_in_place || self.is_outside(member)) && self.is_healthy(member)
     }
 
+    fn keeps_data(
+        &self,
+        member: &Member<'a>,
+        disruption: Disruption,
+    ) -> Result<(), RefusalMessage> {
+        self.restarts.risks.check(&self.view, member, disruption)
+    }
+
     fn may_disrupt(
         &self,
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
-        self.restarts.risks.check(&self.view, member, disruption)?;
+        self.keeps_data(member, disruption)?;
         match disruption {
             Disruption::Restart => predicates::may_restart(self, member),
             Disruption::Wipe => predicates::may_wipe(self, member),

@@ -50,8 +50,7 @@ impl<'a> Group<'a> {
             Some(MemberState::Removed) => {
                 let message =
                     format!("restarting {pod} as an empty member; its old data is quarantined");
-                let risks = &self.restarts.risks;
-                let allowed = risks.check(&self.view, member, Disruption::Restart);
+                let allowed = self.keeps_data(member, Disruption::Restart);
                 Step::attempt(Reason::REPAIRING, allowed, message, restart(member))
             }
             Some(MemberState::Empty) if self.is_retired(member) => {

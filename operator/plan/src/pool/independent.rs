@@ -127,7 +127,7 @@ impl<'a> Independent<'a> {
                 Some(MemberState::Removed) => {
                     let message =
                         format!("restarting {pod} as an empty member; its old data is quarantined");
-                    let allowed = self.risks.check(&self.view, member, Disruption::Restart);
+                    let allowed = self.keeps_data(member, Disruption::Restart);
                     Step::attempt(Reason::REPAIRING, allowed, message, restart(member))
                 }
                 _ => replace_if_stuck(self, member),
@@ -254,13 +254,21 @@ impl<'a> MemberSet<'a> for Independent<'a> {
         self.serves(member)
     }
 
-    /// A member that is down may always restart, or two of them would wait for each other forever. Its data is still protected.
+    fn keeps_data(
+        &self,
+        member: &Member<'a>,
+        disruption: Disruption,
+    ) -> Result<(), RefusalMessage> {
+        self.risks.check(&self.view, member, disruption)
+    }
+
+    /// A member that is down waits for no other, or two of them would wait for each other forever. Its data is still protected.
     fn may_disrupt(
         &self,
         member: &Member<'a>,
         disruption: Disruption,
     ) -> Result<(), RefusalMessage> {
-        self.risks.check(&self.view, member, disruption)?;
+        self.keeps_data(member, disruption)?;
         let is_up = self.is_up(member);
         if is_up || matches!(disruption, Disruption::Wipe | Disruption::Leave) {
             self.precondition.clone()?;

@@ -47,6 +47,10 @@ pub trait MemberSet<'a> {
     /// Whether the member is healthy and in its final role, for the rollout status.
     fn is_active(&self, member: &Member<'a>) -> bool;
 
+    /// Whether a complete copy of its data is known to remain, or the user has accepted the loss.
+    fn keeps_data(&self, member: &Member<'a>, disruption: Disruption)
+    -> Result<(), RefusalMessage>;
+
     /// Whether its data survives, and the other members can continue without it. The caller checks
     /// the member's own restart blockers.
     fn may_disrupt(

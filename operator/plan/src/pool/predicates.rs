@@ -67,6 +67,8 @@ pub fn may_restart<'a>(
     member: &Member<'a>,
 ) -> Result<(), RefusalMessage> {
     has_usable_certificates(member_set.view(), member)?;
+    // Before the member's own blockers, whose messages name neither a silent member nor the consent.
+    member_set.keeps_data(member, Disruption::Restart)?;
     let view = member_set.view();
     let mut is_rolled_back = !view.is_between_revisions() || view.is_rolled_back();
     if planted!(BudgetBlocksRollback) {
@@ -115,7 +117,7 @@ pub fn may_replace<'a>(
 
 /// Checks the blockers of a member on an abandoned revision. A serving one gets [`REVERT_GRACE_PERIOD`] to finish its work,
 /// and stays while it is needed. One that does not serve might never finish, so only its data can keep it, in
-/// [`MemberSet::may_disrupt`].
+/// [`MemberSet::keeps_data`].
 fn is_unblocked_for_revert<'a>(
     member_set: &dyn MemberSet<'a>,
     member: &Member<'a>,
@@ -167,7 +169,7 @@ fn is_unblocked<'a>(
             );
             return refuse(Refusal::MemberSilent, message);
         }
-        // It may still hold data in memory, which `MemberSet::may_disrupt` protects.
+        // It may still hold data in memory, which `MemberSet::keeps_data` protects.
         ProcessState::Silent { .. } => &[],
         ProcessState::NotRunning | ProcessState::Deleted => &[],
     };

@@ -2,7 +2,7 @@
 
 use k8s_openapi::api::core::v1::ConfigMap;
 use quorate_wire::cache::SNAPSHOT_FAILED;
-use quorate_wire::{MemberProblem, MemberState, MemberStatus};
+use quorate_wire::{MemberProblem, MemberState, MemberStatus, RestartBlocker};
 use serde_json::{Value, json};
 
 use super::constants::GROUP;
@@ -125,6 +125,20 @@ fn a_shard_without_replicas_loses_its_keys_only_if_the_spec_has_no_persistence()
         let group = group(&desired, fixture.view(2, Rollout::Upgrade, &all, &statuses));
         assert_eq!(roll(&group).is_ok(), may_restart, "{persistence} {has_log}");
     }
+}
+
+#[test]
+fn a_primary_that_reports_the_only_copy_waits_for_its_silent_replica_by_name() {
+    let (desired, fixture) = cache(json!({ "mode": "Cluster", "shards": 2, "replicas": 1 }));
+    let all = [Healthy, SilentUnready, Healthy];
+    let mut statuses = cluster_statuses(&fixture, &all, false);
+    statuses[2].as_mut().unwrap().restart_blockers = vec![RestartBlocker {
+        code: "OnlyCopy".into(),
+        message: String::new(),
+        blocks_rollback: true,
+    }];
+    let group = group(&desired, fixture.view(3, Rollout::Upgrade, &all, &statuses));
+    assert_explains_wait(&roll(&group).unwrap_err(), &fixture.pod_name(1));
 }
 
 #[test]
