@@ -222,18 +222,28 @@ def replicas_alone() -> None:
     convert(REPLICATED)
 
 
+def block_upload(shard: int) -> Path:
+    """Returns a file in the place of the shard's staging folder. Uploads fail while it exists."""
+    obstacle = Path(f"state/volumes/default/data-demo-che-staging-0/shard-{shard}")
+    obstacle.parent.mkdir(parents=True, exist_ok=True)
+    obstacle.touch()
+    return obstacle
+
+
 def secured_shards() -> None:
-    """Each shard keeps its own keys, and the old pods serve while no staging pod can run."""
+    """Each shard keeps its own keys, and the old pods serve while their uploads fail."""
 
     def shards() -> list[Any]:
         options = OPTIONS | {"ssl": True, "ssl_cert_reqs": "none", "ssl_check_hostname": False}
         return [redis.Redis(host, **options) for host in hosts()]
 
-    change(persistence={}, image="quorate.invalid/missing:1")
-    eventually(lambda: "waiting for demo-che-staging-0" in str(resource()["status"]))
+    obstacles = [block_upload(shard) for shard in range(2)]
+    change(persistence={})
+    eventually(lambda: "the latest attempt failed" in str(resource()["status"]))
     for number, client in enumerate(shards()):
         assert client.set("shard", number)
-    apply({name: value for name, value in resource()["spec"].items() if name != "image"})
+    for obstacle in obstacles:
+        obstacle.unlink()
     wait_ready()
     assert [client.get("shard") for client in shards()] == ["0", "1"]
 
@@ -254,10 +264,7 @@ def silent_then_killed() -> None:
     client = redis.Redis(host, **OPTIONS)
     client.mset(keys)
     pid = client.info()["process_id"]
-    # A file in the place of the shard's folder fails the uploads until the operator is paused.
-    obstacle = Path("state/volumes/default/data-demo-che-staging-0/shard-0")
-    obstacle.parent.mkdir(parents=True)
-    obstacle.touch()
+    obstacle = block_upload(0)
 
     os.kill(pid, signal.SIGSTOP)
     try:
