@@ -6,7 +6,7 @@ use Layer::{
     Api, Backup, Certificates, Check, Cli, Client, Console, Core, DryRun, Engine, EtcdProto, Files,
     Formats, H2Authority, History, KafkaDriver, Lab, LabPlan, Local, Manager, NetAgent, NetClient,
     NetPolicy, Plan, Planted, Requirements, ResourceClient, Sans, Server, SharedClient, Shell, Sim,
-    StatefulSetModel, StreamSql, Telemetry, Tooling, Wire, Xtask,
+    StatefulSetModel, StreamSql, Telemetry, Tooling, TopicConfigs, Wire, Xtask,
 };
 
 /// A crate's layer, derived from its folder as in docs/internals/architecture.md.
@@ -28,6 +28,8 @@ pub enum Layer {
     H2Authority,
     /// `libs/stream-sql`
     StreamSql,
+    /// `libs/topic-configs`
+    TopicConfigs,
     /// `workloads/common/kafka-driver`: the sockets of the Kafka client, for servers and the CLI.
     KafkaDriver,
     /// `operator/api`
@@ -127,6 +129,7 @@ impl Layer {
             ["libs", "etcd-proto"] => EtcdProto,
             ["libs", "h2-authority"] => H2Authority,
             ["libs", "stream-sql"] => StreamSql,
+            ["libs", "topic-configs"] => TopicConfigs,
             ["workloads", "common", "kafka-driver"] => KafkaDriver,
             ["operator", "api"] => Api,
             ["operator", "plan"] => Plan,
@@ -175,14 +178,14 @@ impl Layer {
             _ if *used == H2Authority => {
                 matches!(self, Shell(_) | Server(_) | Cli)
             }
-            Planted | Wire | StreamSql | EtcdProto | H2Authority | StatefulSetModel | History
-            | NetPolicy | Requirements | Formats(_) => false,
+            Planted | Wire | StreamSql | TopicConfigs | EtcdProto | H2Authority
+            | StatefulSetModel | History | NetPolicy | Requirements | Formats(_) => false,
             NetAgent => matches!(used, NetPolicy) || reaches(&Telemetry, used),
             Api | Backup | Certificates => matches!(used, Wire),
             Telemetry => matches!(used, Wire | Certificates),
             NetClient => matches!(used, Wire | Certificates) || *used == Sans("resp".into()),
             Client => reaches(&Telemetry, used),
-            Plan => matches!(used, Api | Wire | StreamSql),
+            Plan => matches!(used, Api | Wire | StreamSql | TopicConfigs),
             Engine => reaches(&Plan, used),
             DryRun => matches!(used, StatefulSetModel) || reaches(&Engine, used),
             Manager => reaches(&Client, used) || reaches(&Engine, used),
@@ -199,7 +202,7 @@ impl Layer {
             Core(kind) => {
                 used == self
                     || *used == Formats(kind.clone())
-                    || matches!(used, Sans(_) | Wire | StreamSql)
+                    || matches!(used, Sans(_) | Wire | StreamSql | TopicConfigs)
             }
             KafkaDriver => matches!(used, Sans(_)) || reaches(&Certificates, used),
             Shell(_) => matches!(used, Shell(_) | Sans(_) | Backup) || reaches(&Telemetry, used),
@@ -251,6 +254,7 @@ impl Layer {
                 | EtcdProto
                 | Wire
                 | StreamSql
+                | TopicConfigs
                 | Api
                 | Plan
                 | StatefulSetModel
@@ -291,6 +295,7 @@ impl fmt::Display for Layer {
             EtcdProto => f.write_str("libs/etcd-proto"),
             H2Authority => f.write_str("libs/h2-authority"),
             StreamSql => f.write_str("libs/stream-sql"),
+            TopicConfigs => f.write_str("libs/topic-configs"),
             KafkaDriver => f.write_str("workloads/common/kafka-driver"),
             Api => f.write_str("operator/api"),
             Plan => f.write_str("operator/plan"),

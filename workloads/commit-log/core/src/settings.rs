@@ -3,10 +3,11 @@
 use std::collections::BTreeMap;
 
 use quorate_kafka::apis::ConfigEntry;
+use quorate_topic_configs::{OTHER_CONFIGS, has_policy, validate, validate_together};
 
 use crate::Millis;
 use crate::log::{Compaction, Retention};
-use crate::topic_configs::{self, APPEND_TIME, CONFIGS, UNFLUSHED};
+use crate::topic_configs::{self, APPEND_TIME, UNFLUSHED};
 
 /// The default replication factor, reached once there are enough brokers.
 pub const DEFAULT_REPLICATION_FACTOR: i32 = 3;
@@ -83,7 +84,7 @@ pub struct TopicSettings {
     pub is_unflushed: bool,
     /// Whether `message.timestamp.type` is `LogAppendTime`.
     pub has_append_time: bool,
-    /// The values of all other topic configs that are set, by name. They were validated against `topic_configs::CONFIGS`.
+    /// The values of all other topic configs that are set, by name. They are valid.
     pub others: BTreeMap<&'static str, String>,
 }
 
@@ -166,7 +167,9 @@ impl TopicSettings {
             ("retention.ms", or_all(self.retention.age)),
             ("segment.bytes", self.segment_bytes.to_string()),
         ];
-        let defaults = CONFIGS.iter().map(|one| (one.name, one.default.to_owned()));
+        let defaults = OTHER_CONFIGS
+            .iter()
+            .map(|one| (one.name, one.default.to_owned()));
         let all: BTreeMap<_, _> = defaults.chain(own).chain(self.others.clone()).collect();
         all.into_iter().collect()
     }
@@ -181,53 +184,44 @@ impl TopicSettings {
             let Some(value) = value else {
                 continue;
             };
-            let number = |min: i64| {
-                let number = value.parse().ok().filter(|number| *number >= min);
-                number.ok_or_else(|| format!("{name}={value}: must be a number of at least {min}"))
+            let name = validate(name, value)?.name;
+            let number = || {
+                value
+                    .parse::<i64>()
+                    .map_err(|error| format!("{name}={value}: {error}"))
             };
             let or_all = |number: i64| (number >= 0).then_some(number);
-            match name.as_str() {
-                "retention.ms" => with.retention.age = or_all(number(-1)?),
+            match name {
+                "retention.ms" => with.retention.age = or_all(number()?),
                 "retention.bytes" => {
-                    with.retention.bytes = or_all(number(-1)?).map(|bytes| bytes as u64);
+                    with.retention.bytes = or_all(number()?).map(|bytes| bytes as u64);
                 }
-                "segment.bytes" => with.segment_bytes = number(1024)? as u64,
-                "min.insync.replicas" => with.min_isr = number(1)?.try_into().unwrap_or(i32::MAX),
-                "max.message.bytes" => with.max_message_bytes = number(0)? as usize,
-                "delete.retention.ms" => with.delete_retention = number(0)?,
+                "segment.bytes" => with.segment_bytes = number()? as u64,
+                "min.insync.replicas" => with.min_isr = number()?.try_into().unwrap_or(i32::MAX),
+                "max.message.bytes" => with.max_message_bytes = number()? as usize,
+                "delete.retention.ms" => with.delete_retention = number()?,
                 "cleanup.policy" => {
-                    let policies: Vec<_> = value.split(',').map(str::trim).collect();
-                    let is_one = |policy: &&str| ["delete", "compact"].contains(policy);
-                    if !policies.iter().all(is_one) {
-                        return Err(format!("{name}={value}: must be delete, compact or both"));
-                    }
-                    with.deletes = policies.contains(&"delete");
-                    with.compacts = policies.contains(&"compact");
+                    with.deletes = has_policy(value, "delete");
+                    with.compacts = has_policy(value, "compact");
                 }
                 // Syncing every record also satisfies "at least every N records".
                 name if name == UNFLUSHED.name => {
-                    number(1)?;
                     with.is_unflushed = value == UNFLUSHED.alternative;
-                    with.others.insert(UNFLUSHED.name, value.clone());
+                    with.others.insert(name, value.clone());
                 }
                 name if name == APPEND_TIME.name => {
-                    with.has_append_time = APPEND_TIME.read(value)?
+                    with.has_append_time = value == APPEND_TIME.alternative;
                 }
                 other => {
-                    let config = topic_configs::validate(other, value)?;
-                    with.others.insert(config.name, value.clone());
+                    with.others.insert(other, value.clone());
                 }
             }
         }
-        if with.is_unflushed && with.number("flush.ms").is_some_and(|ms: i64| ms < i64::MAX) {
-            return Err("flush.ms: timed flushes are not supported; remove flush.messages to sync every record".into());
-        }
-        if with
-            .compaction()
-            .is_some_and(|one| one.max_lag < one.min_lag)
-        {
-            return Err("max.compaction.lag.ms must not be less than min.compaction.lag.ms".into());
-        }
+        validate_together(|name| match name {
+            "cleanup.policy" => with.compacts.then_some("compact"),
+            name if name == UNFLUSHED.name => with.is_unflushed.then_some(UNFLUSHED.alternative),
+            name => with.others.get(name).map(String::as_str),
+        })?;
         Ok(with)
     }
 }
@@ -242,6 +236,15 @@ mod tests {
             value: Some(value.into()),
         };
         TopicSettings::default().with_overrides(&[setting])
+    }
+
+    #[test]
+    fn the_shared_table_has_the_same_defaults() {
+        let shared = quorate_topic_configs::BASIC_CONFIGS
+            .iter()
+            .chain(&OTHER_CONFIGS);
+        let shared: BTreeMap<_, _> = shared.map(|it| (it.name, it.default.to_owned())).collect();
+        assert_eq!(TopicSettings::default().entries(), Vec::from_iter(shared));
     }
 
     #[test]

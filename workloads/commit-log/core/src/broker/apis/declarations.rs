@@ -7,13 +7,14 @@ use quorate_kafka::apis::{
     Acl, ConfigEntry, CreatePartitionsTopic, NewTopic, QuotaAlteration, QuotaComponent,
     QuotaOperation,
 };
+use quorate_topic_configs::reset_risk;
 
 use super::configs::validate_alter;
 use super::partitions::validate_add_partitions;
 use super::topics::{TopicSpec, create_topic_command, validate_new_topic};
 use crate::broker::Broker;
 use crate::cluster::quotas::{self, CONSUMER_BYTE_RATE, PRODUCER_BYTE_RATE, Quotas, USER};
-use crate::cluster::{Command, Delete, acls};
+use crate::cluster::{Command, Delete, Topic, acls};
 use crate::declarations::{Declarations, DeclaredTopic, DeclaredUser, Difference, Subject};
 
 impl Broker {
@@ -122,8 +123,34 @@ fn compare_topic(
         && settings.iter().all(|it| topic.settings.contains(it));
     if declared.configs.is_some() && !is_same {
         let change = validate_alter(broker, topic, settings, true).map_err(|(_, reason)| reason);
+        let change = change.and_then(|it| check_resets(broker, topic, &it.settings).map(|()| it));
         add("the configs of", change.map(Command::AlterTopic));
     }
+}
+
+/// Refuses to reset a config that the declaration omits if that could delete records. The named
+/// configs wait too, because their author chose them without knowing the omitted ones.
+fn check_resets(broker: &Broker, topic: &Topic, declared: &[ConfigEntry]) -> Result<(), String> {
+    let defaults = broker.settings.topic.entries();
+    let is_omitted = |it: &&ConfigEntry| declared.iter().all(|named| named.name != it.name);
+    let refusals: Vec<_> = topic
+        .settings
+        .iter()
+        .filter(is_omitted)
+        .filter_map(|ConfigEntry { name, value }| {
+            let value = value.as_ref()?;
+            let (_, default) = defaults.iter().find(|it| it.0 == name)?;
+            let risk = reset_risk(name, value, default)?;
+            Some(format!(
+                "{name} is omitted, so it would be reset and {risk}. Add {name}: \"{value}\" to the \
+                 declared configs to keep it, or \"{default}\" to accept that"
+            ))
+        })
+        .collect();
+    if refusals.is_empty() {
+        return Ok(());
+    }
+    Err(refusals.join("; "))
 }
 
 /// New ACLs come first, so that replacing a rule interrupts no client.

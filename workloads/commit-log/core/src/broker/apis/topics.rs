@@ -54,9 +54,22 @@ fn new_topic(broker: &mut Broker, mut spec: TopicSpec) -> CreateTopic {
             });
         }
     }
-    // A client may create a declared topic first, and surplus partitions cannot be removed.
+    // A client may create a declared topic first. Surplus partitions cannot be removed, and the
+    // default retention could delete its first records.
     if let Some(declared) = broker.declarations.topics.get(&spec.name) {
         spec.partitions = spec.partitions.or(declared.partitions);
+        for (name, value) in declared.configs.iter().flatten() {
+            let mut settings = spec.settings.clone();
+            settings.retain(|it| it.name != *name);
+            settings.push(ConfigEntry {
+                name: name.clone(),
+                value: Some(value.clone()),
+            });
+            // An invalid config is reported in the status. It must not cost the topic the others.
+            if validate_settings(broker, &settings).is_ok() {
+                spec.settings = settings;
+            }
+        }
     }
     let own = &broker.settings;
     let settings = own.topic.with_overrides(&spec.settings);
@@ -132,9 +145,13 @@ pub fn validate_new_topic(broker: &Broker, topic: &NewTopic) -> Result<(), (Erro
         let reason = "assigned partitions must be numbered from 0, without gaps";
         return Err((ErrorCode::INVALID_REPLICA_ASSIGNMENT, reason.into()));
     }
-    check_lengths(&topic.settings)?;
-    check_max_message_bytes(broker, &topic.settings)?;
-    let known = broker.settings.topic.with_overrides(&topic.settings);
+    validate_settings(broker, &topic.settings)
+}
+
+fn validate_settings(broker: &Broker, settings: &[ConfigEntry]) -> Result<(), (ErrorCode, String)> {
+    check_lengths(settings)?;
+    check_max_message_bytes(broker, settings)?;
+    let known = broker.settings.topic.with_overrides(settings);
     known.map_err(|reason| (ErrorCode::INVALID_CONFIG, reason))?;
     Ok(())
 }

@@ -85,6 +85,100 @@ fn a_topic_follows_its_declaration_and_is_deleted_only_by_name() {
     );
 }
 
+fn with_configs(name: &str, configs: &[(&str, &str)]) -> Declarations {
+    let configs = configs.iter().map(|it| (it.0.to_owned(), it.1.to_owned()));
+    let topic = DeclaredTopic {
+        partitions: None,
+        configs: Some(configs.collect()),
+    };
+    Declarations {
+        topics: [(name.into(), topic)].into(),
+        ..Declarations::default()
+    }
+}
+
+fn configs_of(lab: &Harness, topic: &str) -> Vec<String> {
+    let settings = lab.broker.cluster_metadata().topics[topic].settings.iter();
+    let mut configs: Vec<_> = settings
+        .map(|it| format!("{}={}", it.name, it.value.as_deref().unwrap()))
+        .collect();
+    configs.sort();
+    configs
+}
+
+#[test]
+fn a_reset_that_could_delete_records_waits_until_the_config_is_named() {
+    let other = ("max.message.bytes", "2000");
+    for (name, value, refused_default) in [
+        ("retention.ms", "-1", Some("604800000")),
+        ("retention.ms", "604800001", Some("604800000")),
+        ("retention.ms", "604800000", None),
+        ("retention.bytes", "5000", None),
+        ("cleanup.policy", "compact", Some("delete")),
+        ("cleanup.policy", "compact,delete", Some("delete")),
+        ("cleanup.policy", "delete", None),
+        ("delete.retention.ms", "86400001", Some("86400000")),
+        ("min.compaction.lag.ms", "1", Some("0")),
+        ("segment.ms", "5000", None),
+    ] {
+        let (mut lab, _) = Harness::with_topic();
+        lab.broker.settings.topic.retention.age = Some(604_800_000);
+        assert!(converge(&mut lab, &with_configs("t", &[(name, value)])).is_empty());
+        let pending = converge(&mut lab, &with_configs("t", &[other]));
+        let Some(default) = refused_default else {
+            assert!(pending.is_empty(), "{name}={value}");
+            assert_eq!(configs_of(&lab, "t"), ["max.message.bytes=2000"]);
+            continue;
+        };
+        assert_eq!(pending, ["the configs of topic t"], "{name}={value}");
+        assert_eq!(configs_of(&lab, "t"), [format!("{name}={value}")]);
+        let reason = lab.broker.differences().remove(0).repair.unwrap_err();
+        let advice = format!(
+            "Add {name}: \"{value}\" to the declared configs to keep it, or \"{default}\" to accept"
+        );
+        assert!(reason.contains(&advice), "{reason}");
+        for named in [value, default] {
+            assert!(converge(&mut lab, &with_configs("t", &[other, (name, named)])).is_empty());
+            assert!(configs_of(&lab, "t").contains(&format!("{name}={named}")));
+        }
+    }
+}
+
+#[test]
+fn a_declared_topic_that_a_client_creates_gets_the_valid_declared_configs() {
+    let (mut lab, client) = Harness::with_topic();
+    let configs = [("retention.ms", "-1"), ("segment.mss", "1000")];
+    lab.broker.declare(with_configs("produced", &configs));
+    let auto_create = MetadataRequest {
+        topics: Some(vec![MetadataRequestTopic::named("produced")]),
+        ..MetadataRequest::default()
+    };
+    lab.request(client, 9, &auto_create);
+    assert_eq!(configs_of(&lab, "produced"), ["retention.ms=-1"]);
+
+    lab.broker.declare(with_configs("created", &configs));
+    let own = [("retention.ms", "5"), ("cleanup.policy", "compact")];
+    let own = own.map(|(name, value)| ConfigEntry {
+        name: name.into(),
+        value: Some(value.into()),
+    });
+    let create = CreateTopicsRequest {
+        topics: vec![NewTopic {
+            name: "created".into(),
+            partitions: -1,
+            replicas: -1,
+            settings: own.into(),
+            ..NewTopic::default()
+        }],
+        ..CreateTopicsRequest::default()
+    };
+    lab.request(client, 5, &create);
+    assert_eq!(
+        configs_of(&lab, "created"),
+        ["cleanup.policy=compact", "retention.ms=-1"]
+    );
+}
+
 #[test]
 fn a_declared_user_has_exactly_its_rights_and_others_keep_theirs() {
     let read = |user: &str, topic: &str| Acl {
