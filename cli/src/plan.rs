@@ -25,6 +25,9 @@ pub(crate) async fn plan(client: Option<&ResourceClient>, args: &PlanArgs) -> an
                     None => object_lines(&result, args.whole),
                 };
                 print_line(printable(&lines.join("\n")));
+                for warning in &result.warnings {
+                    eprintln!("Warning: {}", printable(warning));
+                }
             }
             Err(error)
                 if error
@@ -58,7 +61,12 @@ async fn plan_document(
 }
 
 fn object_lines(result: &DryRunResult, whole: bool) -> Vec<String> {
-    let mut lines = vec!["  objects:".to_owned()];
+    let mut lines = Vec::new();
+    if !result.fields.is_empty() {
+        lines.push("  fields:".to_owned());
+        lines.extend(result.fields.iter().map(|field| format!("    {field}")));
+    }
+    lines.push("  objects:".to_owned());
     for changed in &result.objects {
         lines.extend(object_diff(changed, whole));
     }
@@ -130,6 +138,8 @@ mod tests {
             lines: "-a\n+b\n".to_owned(),
         };
         let result = DryRunResult {
+            fields: vec!["image a -> b".to_owned()],
+            warnings: Vec::new(),
             objects: vec![changed("Service a", true), changed("StatefulSet a", false)],
             actions: vec![
                 act(
@@ -149,7 +159,9 @@ mod tests {
             },
         };
         let reported = lines(&result, false).join("\n");
-        let expected = "  objects:
+        let expected = "  fields:
+    image a -> b
+  objects:
     Service a is created
     StatefulSet a changes
       -a
@@ -159,6 +171,6 @@ mod tests {
       refused by NoLeader: no leader is known
   then it is blocked before it matches the spec: no leader is known";
         assert_eq!(reported, expected);
-        assert_eq!(lines(&result, true).len(), 11);
+        assert_eq!(lines(&result, true).len(), 13);
     }
 }

@@ -168,12 +168,17 @@ impl ResourceClient {
         } = manifest;
         let document = normalized(resource, document)?;
         let (method, path, content_type, body) = match live {
-            Some(live) => (
-                Method::PATCH,
-                path.clone(),
-                MERGE_PATCH,
-                merge_patch(resource, &document, live),
-            ),
+            Some(live) => {
+                let patch = merge_patch(resource, &document, live);
+                // The API server would accept it, and leave the refusal to the operator.
+                if let Some(kind) = resource.custom {
+                    let mut patched = live.clone();
+                    quorate_local::merge_patch(&mut patched, &patch);
+                    quorate_plan::check_consent(kind, live, &patched, &document)
+                        .map_err(|rejected| ClientError::invalid(rejected.to_string()))?;
+                }
+                (Method::PATCH, path.clone(), MERGE_PATCH, patch)
+            }
             None => {
                 let path = Query::new(resource, Some(&key.namespace)).collection_path()?;
                 (Method::POST, path, JSON, recorded(&document))

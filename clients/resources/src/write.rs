@@ -124,9 +124,10 @@ impl ResourceClient {
     }
 
     async fn merge(&self, path: &str, patch: &Value) -> Result<Value, ClientError> {
+        // The operator takes a field of the apply's manager that the manifest omits for a default.
         self.request(
             Method::PATCH,
-            &format!("{path}?{STRICT}"),
+            &format!("{path}?{STRICT}&fieldManager=quorate-patch"),
             Some((MERGE_PATCH, patch)),
         )
         .await

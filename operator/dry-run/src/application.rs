@@ -43,6 +43,8 @@ pub(crate) fn dry_run(
             reason: "the spec no longer needs it".into(),
         });
     Ok(DryRunResult {
+        fields: Vec::new(),
+        warnings: Vec::new(),
         objects: diff_objects(&old, &new),
         actions: deleted.collect(),
         final_state: FinalState {

@@ -42,6 +42,13 @@ fn text(object: &Object) -> String {
         return String::new();
     };
     fields.retain(|name, _| !["apiVersion", "kind", "metadata", "status"].contains(&name.as_str()));
+    // A JSON file would be one long line of escapes.
+    let files = fields.get_mut("data").and_then(Value::as_object_mut);
+    for file in files.into_iter().flat_map(Map::values_mut) {
+        if let Some(Ok(content)) = file.as_str().map(serde_json::from_str) {
+            *file = Value::Object(content);
+        }
+    }
     let metadata = object.metadata();
     let mut kept = Map::new();
     for (name, marks) in [

@@ -49,6 +49,8 @@ pub fn dry_run(
         },
     };
     Ok(DryRunResult {
+        fields: Vec::new(),
+        warnings: Vec::new(),
         objects: diff_objects(&old, &cluster.objects()),
         actions: cluster.actions,
         final_state: ending,

@@ -9,6 +9,12 @@ use crate::planned_action::PlannedAction;
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct DryRunResult {
+    /// The changed fields of an existing resource, one line each. The host fills it in.
+    #[serde(default)]
+    pub fields: Vec<String>,
+    /// The members and data that the edit removes. The host fills it in.
+    #[serde(default)]
+    pub warnings: Vec<String>,
     /// The objects that are created or changed, in apply order.
     pub objects: Vec<ObjectDiff>,
     /// The actions, in order.

@@ -48,6 +48,10 @@ impl AnyKind for Deletes {
         kinds()[0].names()
     }
 
+    fn deletions(&self, _: &Value, _: &Value) -> Vec<quorate_plan::Deletion> {
+        Vec::new()
+    }
+
     fn crd(&self) -> CustomResourceDefinition {
         kinds()[0].crd()
     }

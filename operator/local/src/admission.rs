@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quorate_plan::{AnyDesired, Stage};
+use quorate_plan::{AnyDesired, Stage, check_consent};
 use serde_json::{Value, json};
 
 use crate::difference::Difference;
@@ -75,7 +75,7 @@ pub(crate) fn apply(node: &Node, document: &Value) -> Result<Outcome, StoreError
     let any_version = metadata["resourceVersion"].is_null() && metadata["uid"].is_null();
     retry_on_conflict(any_version, || {
         let old = node.store.get(&key);
-        let admitted = admit(resource, &merged(&document, old.as_ref()), old.as_ref())?;
+        let admitted = admit_manifest(resource, &document, old.as_ref())?;
         let Some(old) = old else {
             return Ok(Outcome {
                 applied: Applied::Created,
@@ -108,7 +108,20 @@ pub fn desired_object(
 ) -> Result<Value, StoreError> {
     let resource = types.writable_type(document)?;
     let document = normalized(resource, document)?;
-    admit(resource, &merged(&document, old), old)
+    admit_manifest(resource, &document, old)
+}
+
+fn admit_manifest(
+    resource: &ResourceType,
+    document: &Value,
+    old: Option<&Value>,
+) -> Result<Value, StoreError> {
+    let object = admit(resource, &merged(document, old), old)?;
+    if let Some((kind, old)) = resource.custom.zip(old) {
+        check_consent(kind, old, &object, document)
+            .map_err(|rejected| StoreError::Invalid(rejected.to_string()))?;
+    }
+    Ok(object)
 }
 
 /// A user's document without its status, and with `stringData` encoded.

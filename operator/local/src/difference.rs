@@ -1,18 +1,18 @@
 //! A human-readable diff of two versions of a Kubernetes object, which `quorate apply` prints.
 
-use std::collections::BTreeSet;
+mod lines;
+mod sql;
 
-use serde_json::{Value, json};
+use quorate_dry_run::DryRunResult;
+use serde_json::Value;
 
+use self::lines::{Lines, keys};
 use crate::resources::ResourceType;
-
-/// Longer values are truncated.
-const MAX_VALUE_CHARS: usize = 60;
 
 /// The changes to an object.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Difference {
-    /// One entry per changed field, such as `members 5 -> 3`.
+    /// One entry per changed field, list item or SQL statement, such as `members 5 -> 3`.
     pub fields: Vec<String>,
     /// Warnings about members or data that will be removed.
     pub warnings: Vec<String>,
@@ -22,19 +22,33 @@ impl Difference {
     /// Compares two versions of an object.
     #[must_use]
     pub fn between(resource: &ResourceType, before: &Value, after: &Value) -> Self {
-        let mut difference = Self::default();
+        let mut lines = Lines {
+            hides_values: resource.kind == "Secret",
+            lines: Vec::new(),
+        };
         let mut names = keys(before, after);
         names.retain(|name| !["apiVersion", "kind", "metadata", "status"].contains(&name.as_str()));
         for name in names {
             // Paths omit the `spec.` prefix.
             let path = if name == "spec" { "" } else { name };
-            difference.compare(resource, path, &before[name], &after[name]);
+            lines.compare(path, &before[name], &after[name]);
         }
         for part in ["labels", "annotations"] {
             let (before, after) = (&before["metadata"][part], &after["metadata"][part]);
-            difference.compare(resource, part, before, after);
+            lines.compare(part, before, after);
         }
+        let mut difference = Self {
+            fields: lines.lines,
+            warnings: Vec::new(),
+        };
         difference.warn_on_scale_in(resource, before, after);
+        let deletions = resource
+            .custom
+            .iter()
+            .flat_map(|it| it.deletions(before, after));
+        difference
+            .warnings
+            .extend(deletions.map(|it| it.to_string()));
         difference
     }
 
@@ -44,33 +58,13 @@ impl Difference {
         self.fields.is_empty()
     }
 
-    fn compare(&mut self, resource: &ResourceType, path: &str, before: &Value, after: &Value) {
-        if before == after {
-            return;
-        }
-        if (before.is_object() || before.is_null()) && (after.is_object() || after.is_null()) {
-            for name in keys(before, after) {
-                let child_path = match path {
-                    "" => name.clone(),
-                    path => format!("{path}.{name}"),
-                };
-                self.compare(resource, &child_path, &before[name], &after[name]);
-            }
-            return;
-        }
-        self.fields.push(match resource.kind.as_str() {
-            "Secret" => format!("{path} changed"),
-            _ => format!("{path} {} -> {}", format_value(before), format_value(after)),
-        });
-        if path.contains("retention.") && *after == json!("Delete") {
-            let when = path.rsplit('.').next().unwrap_or_default();
-            self.warnings.push(format!(
-                "{path} is now Delete: the members' data is deleted {}",
-                match when {
-                    "whenScaled" => "when they are scaled in",
-                    _ => "with the resource",
-                }
-            ));
+    /// The plan with these changes.
+    #[must_use]
+    pub fn added_to(self, plan: DryRunResult) -> DryRunResult {
+        DryRunResult {
+            fields: self.fields,
+            warnings: self.warnings,
+            ..plan
         }
     }
 
@@ -97,31 +91,10 @@ impl Difference {
     }
 }
 
-/// The field names of both objects.
-fn keys<'a>(before: &'a Value, after: &'a Value) -> BTreeSet<&'a String> {
-    let objects = [before, after].into_iter().filter_map(Value::as_object);
-    objects.flat_map(|fields| fields.keys()).collect()
-}
-
-fn format_value(value: &Value) -> String {
-    if value.is_null() {
-        return "unset".to_owned();
-    }
-    let text = match value {
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    if text.chars().count() <= MAX_VALUE_CHARS {
-        return text;
-    }
-    text.chars()
-        .take(MAX_VALUE_CHARS)
-        .chain("...".chars())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use super::*;
     use crate::resources::resource_types;
 
@@ -131,7 +104,7 @@ mod tests {
             .iter()
             .find(|resource_type| resource_type.custom.is_some())
             .unwrap();
-        let object = |members: u8, policy: &str| json!({ "spec": { "members": members, "storage": { "retention": { "whenScaled": policy } } } });
+        let object = |members: u8, policy: &str| json!({ "apiVersion": resource_type.api_version, "kind": resource_type.kind, "metadata": {}, "spec": { "members": members, "storage": { "retention": { "whenScaled": policy } } } });
         let between =
             |before: &Value, after: &Value| Difference::between(resource_type, before, after);
         let less = between(&object(5, "Retain"), &object(3, "Retain"));

@@ -74,15 +74,17 @@ pub(crate) async fn predict_on_node(
     };
     let mut resource =
         with_server_fields(desired_object(types, document, old.as_ref())?, old.as_ref());
+    let difference = old.map(|old| Difference::between(resource_type, &old, &resource));
     // A resource that is missing may be in the same manifest.
     if let Some((reference, Some(other))) = LocalHost::new(node).referenced(kind, &resource) {
         (reference.resolve)(&mut resource, Some(&other));
     }
     // This takes as long as hundreds of reconciles, and must not block the operator.
     let prediction = tokio::task::spawn_blocking(move || predict(kind, resource, before));
-    prediction
+    let result = prediction
         .await
-        .map_err(|error| StoreError::Invalid(format!("the dry run failed: {error}")))?
+        .map_err(|error| StoreError::Invalid(format!("the dry run failed: {error}")))??;
+    Ok(difference.unwrap_or_default().added_to(result))
 }
 
 fn predict(
@@ -119,6 +121,8 @@ pub fn predict_data_change(
         lines: difference.fields.join("\n"),
     });
     DryRunResult {
+        fields: Vec::new(),
+        warnings: Vec::new(),
         objects: changed.into_iter().collect(),
         actions: Vec::new(),
         final_state: FinalState {

@@ -339,6 +339,13 @@ fn strip_managed_fields<K: Resource>(object: &mut K) {
     object.meta_mut().managed_fields = None;
 }
 
+/// Keeps only the `managedFields` of the spec, which tell a stated value from a default.
+fn strip_status_fields(resource: &mut DynamicObject) {
+    if let Some(managers) = &mut resource.metadata.managed_fields {
+        managers.retain(|it| it.subresource.as_deref() != Some("status"));
+    }
+}
+
 fn cache<K>(
     client: &Client,
     namespace: Option<&str>,
@@ -392,7 +399,7 @@ pub(crate) fn resources(
     let writer = Writer::new(resource.clone());
     let store = writer.as_reader();
     let events = watcher(api, watcher_config()).default_backoff();
-    let events = events.modify(strip_managed_fields).reflect(writer);
+    let events = events.modify(strip_status_fields).reflect(writer);
     let keys = changed(events, store.clone(), |object| {
         Some(Key {
             namespace: object.metadata.namespace.clone()?,

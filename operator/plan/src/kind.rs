@@ -33,6 +33,7 @@ use crate::binding::{self, Binding, BindingSpec, Login};
 use crate::common::claim_owner::restore_adoption;
 use crate::common::names::set_name;
 use crate::common::rules::Rules;
+use crate::deletion::{self, Deletion};
 use crate::history;
 use crate::kstatus::with_default_status;
 use crate::maintenance::{self, Maintenance};
@@ -114,6 +115,9 @@ pub trait StatefulKind: Send + Sync + 'static {
     fn validate_update(_old: &Self::Resource, _new: &Self::Resource) -> Result<(), Invalid> {
         Ok(())
     }
+    /// The stored data that an edit deletes, apart from backups and retained volumes. `old` has the
+    /// spec that the members run, and the status. `new` may be invalid.
+    fn deletions(old: &Self::Resource, new: &Self::Resource) -> Vec<Deletion>;
     /// The pools that a spec asks for, in the order of [`StatefulKind::pool_names`].
     fn pools(valid: &Self::Valid) -> Vec<Pool>;
     /// Which members of the first pool vote. `None` if they form no Raft group.
@@ -467,6 +471,8 @@ pub trait AnyKind: Send + Sync {
     fn warnings(&self, _resource: &Value) -> Vec<String> {
         Vec::new()
     }
+    /// The stored data that is deleted if `new` replaces `old`, the stored resource with its status.
+    fn deletions(&self, old: &Value, new: &Value) -> Vec<Deletion>;
     /// See [`StatefulKind::BINDING`].
     fn binding_spec(&self) -> Option<&'static BindingSpec> {
         None
@@ -691,6 +697,16 @@ where
         read::<K>(resource).map_or_else(Vec::new, |resource| K::warnings(&resource))
     }
 
+    fn deletions(&self, old: &Value, new: &Value) -> Vec<Deletion> {
+        let Some((old, new)) = read::<K>(&deletion::in_effect(old)).zip(read::<K>(new)) else {
+            return Vec::new();
+        };
+        let [old_spec, new_spec] = [&old, &new].map(|it| serde_json::json!(it.spec()));
+        let mut found = K::deletions(&old, &new);
+        found.extend(deletion::of_common_fields(&old_spec, &new_spec));
+        found
+    }
+
     fn binding_spec(&self) -> Option<&'static BindingSpec> {
         Some(K::BINDING)
     }
@@ -723,9 +739,16 @@ where
     }
 
     fn validate(&self, resource: &Value, env: &Env) -> Result<Box<dyn AnyDesired>, Rejected> {
-        let resource: K::Resource = serde_path_to_error::deserialize(resource)
+        let parsed: K::Resource = serde_path_to_error::deserialize(resource)
             .map_err(|error| Rejected::Schema(error.to_string()))?;
-        let desired = Desired::<K>::of(resource, env).map_err(Rejected::Invalid)?;
+        let desired = Desired::<K>::of(parsed, env).map_err(Rejected::Invalid)?;
+        let spec = || serde_json::json!(desired.resource.spec()).to_string();
+        let is_edited = maintenance::applied_spec(resource).is_some_and(|it| it != spec());
+        if is_edited {
+            deletion::refuse_unstated(self.deletions(resource, resource), |pointer| {
+                deletion::is_stated(resource, pointer, env.platform)
+            })?;
+        }
         Ok(Box::new(desired))
     }
 

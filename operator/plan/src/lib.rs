@@ -8,6 +8,7 @@ mod binding;
 mod common;
 mod decision;
 mod defaults;
+mod deletion;
 mod dependencies;
 mod digest;
 #[cfg(test)]
@@ -54,6 +55,7 @@ pub use common::rules::Rules;
 pub use common::short_name::ShortName;
 pub use decision::*;
 pub use defaults::{ConditionalDefault, conditional_defaults};
+pub use deletion::{Deletion, check_consent};
 pub use dependencies::{Dependencies, DependencyKey, DependencyReader, SecretChanges};
 pub use group::{
     FOUNDER, GROUP_MARK, Group, GroupSpec, INCARNATION, LEFT, LeaderView, QUARANTINED,

@@ -88,12 +88,17 @@ pub(crate) fn running_spec(resource: &Value) -> Value {
         .unwrap_or_else(|| running(resource)["spec"].take())
 }
 
+/// The spec that the members run, as JSON text.
+pub(crate) fn applied_spec(resource: &Value) -> Option<&str> {
+    let status = &resource["status"];
+    status["appliedSpec"]
+        .as_str()
+        .or(status["stableSpec"].as_str())
+}
+
 /// The resource with the spec that its members run.
 pub(crate) fn last_applied<R: DeserializeOwned>(resource: &Value) -> Option<R> {
-    let status = &resource["status"];
-    let spec = status["appliedSpec"]
-        .as_str()
-        .or(status["stableSpec"].as_str())?;
+    let spec = applied_spec(resource)?;
     let mut resource = resource.clone();
     resource["spec"] = serde_json::from_str(spec).ok()?;
     // This annotation is validated too, and may be what is invalid.

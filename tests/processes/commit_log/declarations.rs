@@ -1,8 +1,9 @@
 //! Declared topics and users, and the generated users of applications.
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
+use serde_json::{Value, json};
 
-use crate::local_host::LocalHost;
+use crate::local_host::{DEADLINE, LocalHost};
 
 #[test]
 #[ignore = "takes a minute: make soak PART=processes/commit-log"]
@@ -11,4 +12,82 @@ fn topics_and_rights_follow_the_manifests() -> Result<()> {
     let script = std::fs::canonicalize("../tests/processes/commit_log/declarations.sh")?;
     let host = LocalHost::start("CommitLog")?;
     host.sh(&format!("bash '{}'", script.display())).map(drop)
+}
+
+#[test]
+fn no_declaration_shortens_retention_without_naming_it() -> Result<()> {
+    quorate_requirements::require!(KCAT);
+    let host = LocalHost::start("CommitLog")?;
+    let has = |command: &str, text: &str| -> Result<()> {
+        let printed = host.sh(&format!("{command} 2>&1"))?;
+        let words = Vec::from_iter(printed.split_whitespace()).join(" ");
+        ensure!(words.contains(text), "{command}: {printed}");
+        Ok(())
+    };
+    let write = |retention_ms: Option<i64>, configs: Value| {
+        let topics = json!([{ "name": "history", "configs": configs }]);
+        let manifest = json!({
+            "apiVersion": "quorate.dev/v1alpha1", "kind": "CommitLog", "metadata": { "name": "demo" },
+            "spec": { "topics": { "retentionMs": retention_ms }, "declaredTopics": topics },
+        });
+        std::fs::write(host.folder.path().join("log.json"), manifest.to_string())
+    };
+    let wait_pending = |text: &str| {
+        host.up
+            .wait("the brokers report the declaration", DEADLINE, || {
+                let conditions = host.resource()?["status"]["conditions"].to_string();
+                Ok(conditions.contains(text))
+            })
+    };
+    let (plan, apply) = ("quorate plan -f log.json", "quorate apply -f log.json");
+    let month = Some(2_592_000_000);
+    host.create(json!({ "topics": { "retentionMs": month } }))?;
+    let kcat = format!(
+        "kcat -t history -b {}",
+        host.endpoints()?[0].replace("kafka://", "")
+    );
+    host.sh("quorate kafka create-topic history -p 1 -c retention.ms=-1")?;
+    host.sh(&format!("seq 100 | {kcat} -P"))?;
+
+    for (retention_ms, configs, cause) in [
+        (month, json!({ "segment.mss": "1000" }), "`segment.ms`?"),
+        (
+            month,
+            json!({ "retention.ms": "7d" }),
+            "write \"604800000\"",
+        ),
+        (None, Value::Null, "Set it to 2592000000 to keep the data"),
+    ] {
+        write(retention_ms, configs)?;
+        host.fails(plan, cause)?;
+        host.fails(apply, cause)?;
+    }
+
+    write(month, json!({ "max.message.bytes": "2000000" }))?;
+    has(
+        plan,
+        "Warning: spec.declaredTopics[history].configs: if the topic exists",
+    )?;
+    has(
+        apply,
+        "declaredTopics[history].configs.max.message.bytes unset -> 2000000",
+    )?;
+    wait_pending("topic history: retention.ms is omitted")?;
+    has("quorate kafka configs history", "retention.ms -1")?;
+
+    write(
+        month,
+        json!({ "max.message.bytes": "2000000", "retention.ms": "-1" }),
+    )?;
+    has(
+        plan,
+        "declaredTopics[history].configs.retention.ms unset -> -1",
+    )?;
+    host.sh(apply)?;
+    host.up.wait("the configs are applied", DEADLINE, || {
+        Ok(has("quorate kafka configs history", "max.message.bytes 2000000").is_ok())
+    })?;
+    has("quorate kafka configs history", "retention.ms -1")?;
+    ensure!(host.sh(&format!("{kcat} -C -e -q | wc -l"))? == "100");
+    Ok(())
 }

@@ -78,9 +78,9 @@ app=webapp/shop:rotated
 
 step "a removed entry loses its rights, and keeps its records"
 shop "write: [audit]"
-log "declaredTopics: [{name: bad, configs: {typo: '1'}}, {name: good}]"
+log "declaredTopics: [{name: orders, partitions: 1}, {name: good}]"
 ready commitlog/demo webapp/shop
-expect 'unknown topic config typo' field commitlog demo .status.conditions
+expect 'partitions cannot be removed' field commitlog demo .status.conditions
 expect written produce "$app" audit
 eventually 'HTTP 200' http admin:a topics/good
 eventually 'authorization failed' produce "$app" orders

@@ -46,6 +46,12 @@ pub(super) async fn predict(
     if old.is_some() {
         warn_of_kept_fields(client, resource_type, document, &new).await;
     }
+    let difference = old
+        .as_ref()
+        .map(|old| Difference::between(resource_type, old, &new));
+    // The preview has checked the manifest for consent, and has dropped the record that the
+    // operator would read together with these.
+    new["metadata"]["managedFields"] = json!([]);
     let text = |field: &str| new["metadata"][field].as_str().unwrap_or_default();
     let namespace = text("namespace");
     let labels = format!(
@@ -72,6 +78,7 @@ pub(super) async fn predict(
     live.state.observed.members = poll_members(client, &live).await?;
     resolve_reference(client, kind, &mut new).await?;
     dry_run_on_kubernetes(kind, new, live, &env, rules_format, Timestamp::now())
+        .map(|result| difference.unwrap_or_default().added_to(result))
         .map_err(|rejected| anyhow!("{rejected}"))
 }
 
@@ -124,7 +131,11 @@ async fn warn_of_kept_fields(
     };
     let spec = |object: &Value| json!({ "spec": object["spec"] });
     let kept = Difference::between(resource_type, &spec(merged), &spec(&replaced)).fields;
-    let kept: Vec<_> = kept.iter().filter_map(|it| it.split(' ').next()).collect();
+    let mut kept: Vec<_> = kept
+        .iter()
+        .filter_map(|it| it.split([' ', '[']).next())
+        .collect();
+    kept.dedup();
     if !kept.is_empty() {
         client.warn(&format!(
             "like an apply, the plan of {name} keeps fields that the manifest omits: {}; set them to null to plan their removal",

@@ -178,6 +178,10 @@ impl StatefulKind for Duos {
         errors.into_result(valid)
     }
 
+    fn deletions(_: &Duo, _: &Duo) -> Vec<crate::Deletion> {
+        Vec::new()
+    }
+
     fn pools(valid: &ValidDuo) -> Vec<Pool> {
         let pool = |name: PoolName, members| {
             let program = Program {

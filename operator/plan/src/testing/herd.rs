@@ -128,6 +128,10 @@ impl StatefulKind for Herds {
         errors.into_result(valid)
     }
 
+    fn deletions(_: &Herd, _: &Herd) -> Vec<crate::Deletion> {
+        Vec::new()
+    }
+
     fn pools(valid: &ValidHerd) -> Vec<Pool> {
         let program = Program {
             binary: Self::BINARY,

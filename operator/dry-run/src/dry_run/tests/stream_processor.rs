@@ -57,6 +57,21 @@ fn an_edit_is_one_request_that_says_what_happens_to_the_state() {
 }
 
 #[test]
+fn a_plan_has_the_note_on_every_new_insert() {
+    let (mut next, state) = edited("SUM(n)");
+    let mut sql = next["spec"]["sql"].as_str().unwrap().to_owned();
+    for table in 0..6 {
+        sql += &format!(
+            "CREATE TABLE t{table} (k INT) WITH ('connector' = 'blackhole'); INSERT INTO t{table} SELECT k FROM a;"
+        );
+    }
+    next["spec"]["sql"] = json!(sql);
+    let result = of(kind(), next, state);
+    let reason = &result.actions[0].reason;
+    assert_eq!(reason.matches("from this edit on").count(), 6, "{reason}");
+}
+
+#[test]
 fn an_incompatible_edit_needs_a_new_reset_value() {
     // The field is removed in between.
     let (next, state) = edited("SUM(n)");

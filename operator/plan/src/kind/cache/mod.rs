@@ -6,6 +6,7 @@ mod config;
 mod constants;
 mod conversion;
 mod dashboard;
+mod deletions;
 #[cfg(feature = "testing")]
 mod example;
 #[cfg(test)]
@@ -75,6 +76,10 @@ impl StatefulKind for Caches {
 
     fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>> {
         validate(resource, env)
+    }
+
+    fn deletions(old: &Cache, new: &Cache) -> Vec<crate::Deletion> {
+        deletions::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidCache) -> Vec<Pool> {

@@ -6,6 +6,7 @@ mod config;
 mod constants;
 mod dashboard;
 mod declarations;
+mod deletions;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
@@ -109,6 +110,10 @@ impl StatefulKind for CommitLogs {
             "spec.deletedTopics permanently deletes these topics and all their records: {}",
             topics.join(", ")
         )]
+    }
+
+    fn deletions(old: &CommitLog, new: &CommitLog) -> Vec<crate::Deletion> {
+        deletions::of(old, &new.spec)
     }
 
     fn pools(valid: &ValidCommitLog) -> Vec<Pool> {

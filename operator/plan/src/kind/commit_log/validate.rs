@@ -69,7 +69,7 @@ pub fn validate(resource: &CommitLog, env: &Env) -> Result<ValidCommitLog, Vec<I
     if let Some(listener) = &external_listener {
         errors.annotations("spec.listeners.external.annotations", &listener.annotations);
     }
-    declarations::validate::check(spec, &mut errors);
+    declarations::validate::check(resource, &mut errors);
     let valid = ValidCommitLog {
         declarations: DeclarationsFile::of(resource),
         external_listener,

@@ -75,6 +75,16 @@ impl StatefulKind for GeoStores {
         isolation::warnings(resource)
     }
 
+    /// Members hand off their data before they leave.
+    fn deletions(old: &GeoStore, new: &GeoStore) -> Vec<crate::Deletion> {
+        let [old, new] = [old, new].map(|it| it.spec.regions.iter().map(|it| &it.name));
+        let regions = crate::deletion::removed(old, new).map(|names| {
+            let effect = format!("the volumes of these regions are deleted: {names}");
+            crate::Deletion::of_defaulted("spec.regions", effect)
+        });
+        Vec::from_iter(regions)
+    }
+
     fn pools(valid: &ValidGeoStore) -> Vec<Pool> {
         pools::pools(valid)
     }

@@ -44,7 +44,7 @@ fn tenant_names(tenant: &JobQueueTenant) -> impl Iterator<Item = String> {
 }
 
 /// It omits the endpoint, under which another cluster may know the same store.
-fn file_location(spec: &JobQueueSpec) -> Option<String> {
+pub(super) fn file_location(spec: &JobQueueSpec) -> Option<String> {
     let files = spec.files.as_ref()?;
     let s3 = files
         .s3

@@ -4,6 +4,7 @@ mod backup;
 mod binding;
 mod constants;
 mod decide;
+mod deletions;
 mod drain;
 #[cfg(feature = "testing")]
 mod example;
@@ -72,6 +73,10 @@ impl StatefulKind for JobQueues {
 
     fn validate(resource: &JobQueue, env: &Env) -> Result<ValidJobQueue, Vec<Invalid>> {
         validate(resource, env)
+    }
+
+    fn deletions(old: &JobQueue, new: &JobQueue) -> Vec<crate::Deletion> {
+        deletions::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidJobQueue) -> Vec<Pool> {

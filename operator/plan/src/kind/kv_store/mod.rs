@@ -61,6 +61,11 @@ impl StatefulKind for KvStores {
         validate(resource, env)
     }
 
+    /// Tables cannot be removed, and ranges move before their member leaves.
+    fn deletions(_: &KvStore, _: &KvStore) -> Vec<crate::Deletion> {
+        Vec::new()
+    }
+
     fn pools(valid: &ValidKvStore) -> Vec<Pool> {
         let program = Program {
             binary: Self::BINARY,

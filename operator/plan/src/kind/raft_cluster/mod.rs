@@ -5,6 +5,7 @@ mod config;
 mod constants;
 mod dashboard;
 mod decide;
+mod deletions;
 #[cfg(feature = "testing")]
 mod example;
 mod legacy;
@@ -57,6 +58,10 @@ impl StatefulKind for RaftClusters {
 
     fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, Vec<Invalid>> {
         validate(resource, env)
+    }
+
+    fn deletions(old: &RaftCluster, new: &RaftCluster) -> Vec<crate::Deletion> {
+        deletions::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidRaftCluster) -> Vec<Pool> {

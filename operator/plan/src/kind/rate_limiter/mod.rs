@@ -4,6 +4,7 @@ mod binding;
 mod config;
 mod constants;
 mod dashboard;
+mod deletions;
 #[cfg(feature = "testing")]
 mod example;
 mod validate;
@@ -56,6 +57,10 @@ impl StatefulKind for RateLimiters {
 
     fn validate(resource: &RateLimiter, env: &Env) -> Result<ValidRateLimiter, Vec<Invalid>> {
         validate(resource, env)
+    }
+
+    fn deletions(old: &RateLimiter, new: &RateLimiter) -> Vec<crate::Deletion> {
+        deletions::of(&old.spec, &new.spec)
     }
 
     fn pools(valid: &ValidRateLimiter) -> Vec<Pool> {

@@ -29,7 +29,7 @@ pub(super) fn check(
     let Some(old) = accepted.filter(|old| !old.sql.trim().is_empty()) else {
         return Ok((!spec.sql.trim().is_empty()).then(|| "starting the job".into()));
     };
-    if !spec.reset.is_empty() && spec.reset != old.reset {
+    if resets(old, spec) {
         return Ok(Some(
             "resetting the job: all state and source offsets are discarded".into(),
         ));
@@ -64,36 +64,21 @@ pub(super) fn check(
     let new = compile(&spec.sql).map_err(|_| refuse("spec.sql", "it removes the script"))?;
     let compatibility = compare(&old, &new);
     if !compatibility.is_compatible() {
-        return Err(refuse(
-            "spec.sql",
-            &abbreviated(&compatibility.conflicts, "; "),
-        ));
+        return Err(refuse("spec.sql", &compatibility.conflicts.join("; ")));
     }
-    let mut message = "the edit is compatible with the job's state".to_owned();
-    for (label, nodes) in [
-        ("kept", compatibility.kept),
-        ("new", compatibility.added),
-        ("discarded", compatibility.dropped),
-    ] {
-        if !nodes.is_empty() {
-            message += &format!("; {label}: {}", abbreviated(&nodes, ", "));
-        }
-    }
-    if !compatibility.notes.is_empty() {
-        message += &format!("; {}", abbreviated(&compatibility.notes, "; "));
-    }
-    Ok(Some(message))
+    // An event keeps only the first KiB, so the least important part comes last.
+    let listed = |label: &str, nodes: Vec<String>| {
+        (!nodes.is_empty()).then(|| format!("{label}: {}", nodes.join(", ")))
+    };
+    let mut parts = vec!["the edit is compatible with the job's state".to_owned()];
+    parts.extend(listed("discarded", compatibility.dropped));
+    parts.extend(compatibility.notes);
+    parts.extend(listed("new", compatibility.added));
+    parts.extend(listed("kept", compatibility.kept));
+    Ok(Some(parts.join("; ")))
 }
 
-/// Kubernetes limits an event's message to 1 KiB.
-fn abbreviated(items: &[String], separator: &str) -> String {
-    const SHOWN: usize = 4;
-    if items.len() <= SHOWN {
-        return items.join(separator);
-    }
-    format!(
-        "{} and {} more",
-        items[..SHOWN].join(separator),
-        items.len() - SHOWN
-    )
+/// Whether the spec has a new value of `reset`.
+pub(super) fn resets(accepted: &AcceptedJob, spec: &StreamProcessorSpec) -> bool {
+    !spec.reset.is_empty() && spec.reset != accepted.reset
 }

@@ -6,6 +6,7 @@ mod commit_log;
 mod connections;
 mod constants;
 mod decide;
+mod deletions;
 mod edit;
 #[cfg(feature = "testing")]
 mod example;
@@ -111,6 +112,10 @@ impl StatefulKind for StreamProcessors {
 
     fn validate_update(old: &StreamProcessor, new: &StreamProcessor) -> Result<(), Invalid> {
         edit::check(edit::accepted(old), &new.spec).map(drop)
+    }
+
+    fn deletions(old: &StreamProcessor, new: &StreamProcessor) -> Vec<crate::Deletion> {
+        deletions::of(old, &new.spec)
     }
 
     fn pools(valid: &ValidStreamProcessor) -> Vec<Pool> {

@@ -52,6 +52,11 @@ impl AnyKind for WebApps {
         false
     }
 
+    /// Its pods have no volume that stores data.
+    fn deletions(&self, _: &Value, _: &Value) -> Vec<crate::Deletion> {
+        Vec::new()
+    }
+
     fn crd(&self) -> CustomResourceDefinition {
         static CRD: LazyLock<CustomResourceDefinition> =
             LazyLock::new(|| with_default_status(WebApp::crd()));

@@ -1,11 +1,13 @@
-//! Validates `spec.declaredTopics`, `spec.deletedTopics` and `spec.users`. The brokers validate
-//! topic configs, which depend on their version.
+//! Validates `spec.declaredTopics`, `spec.deletedTopics` and `spec.users`.
 
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use quorate_api::CommitLogSpec;
-use quorate_api::commit_log::{AclResource, AclRule};
+use jiff::{Span, SpanRelativeTo};
+use quorate_api::commit_log::{AclResource, AclRule, DeclaredTopic};
+use quorate_api::{CommitLog, CommitLogSpec};
+use quorate_topic_configs::{validate, validate_together};
 use serde_json::json;
 
 use crate::common::check::ValidationErrors;
@@ -15,8 +17,10 @@ use crate::common::kafka_names::{check_pattern, is_topic_name};
 const MAX_BYTES: usize = 200 << 10;
 const INTERNAL_TOPICS: [&str; 3] = ["__consumer_offsets", "__transaction_state", "_schemas"];
 
-pub fn check(spec: &CommitLogSpec, errors: &mut ValidationErrors) {
+pub fn check(resource: &CommitLog, errors: &mut ValidationErrors) {
+    let spec = &resource.spec;
     check_topics(spec, errors);
+    check_configs(resource, errors);
     check_users(spec, errors);
     if json!([spec.declared_topics, spec.deleted_topics, spec.users])
         .to_string()
@@ -49,6 +53,70 @@ fn check_topics(spec: &CommitLogSpec, errors: &mut ValidationErrors) {
             );
         }
     }
+}
+
+/// Release 0.5.0 accepted any config. A defect that the brokers already run with must not stop the
+/// reconcile; they report it as `DeclarationFailed`.
+fn check_configs(resource: &CommitLog, errors: &mut ValidationErrors) {
+    let recorded = LazyCell::new(|| {
+        let status = resource.status.iter().map(|it| &it.common);
+        let specs = status.flat_map(|it| it.applied_spec.iter().chain(&it.stable_spec));
+        Vec::from_iter(specs.flat_map(|it| serde_json::from_str::<CommitLogSpec>(it)))
+    });
+    for (index, topic) in resource.spec.declared_topics.iter().enumerate() {
+        for defect in config_defects(&resource.spec, topic) {
+            let is_inherited = recorded.iter().any(|spec| {
+                let mut earlier = spec.declared_topics.iter();
+                earlier
+                    .any(|it| it.name == topic.name && config_defects(spec, it).contains(&defect))
+            });
+            if !is_inherited {
+                errors.add(format!("spec.declaredTopics[{index}].configs"), defect);
+            }
+        }
+    }
+}
+
+/// What the brokers would refuse.
+fn config_defects(spec: &CommitLogSpec, topic: &DeclaredTopic) -> Vec<String> {
+    let Some(configs) = &topic.configs else {
+        return Vec::new();
+    };
+    let invalid = configs.iter().filter_map(|(name, value)| {
+        let reason = validate(name, value).err()?;
+        let number = without_unit(name, value).filter(|it| validate(name, it).is_ok());
+        Some(match number {
+            Some(number) => format!("{reason}; write \"{number}\""),
+            None => reason,
+        })
+    });
+    let mut defects: Vec<_> = invalid.collect();
+    let get = |name: &str| configs.get(name).map(String::as_str);
+    defects.extend(validate_together(get).err());
+    if let Some(bytes) = get("max.message.bytes").and_then(|it| it.parse::<i64>().ok())
+        && bytes > spec.limits.max_request_bytes
+    {
+        defects.push(format!(
+            "max.message.bytes={bytes} exceeds the largest request: raise spec.limits.maxRequestBytes"
+        ));
+    }
+    defects
+}
+
+/// The number that a value such as `7d` or `1Gi` stands for.
+fn without_unit(name: &str, value: &str) -> Option<String> {
+    let (nanos, unit) = match name.rsplit('.').next()? {
+        "bytes" => (quorate_wire::quantity::nanos(value)?, 1_000_000_000),
+        "ms" => {
+            let span: Span = value.parse().ok()?;
+            let duration = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+            (duration.as_nanos().try_into().ok()?, 1_000_000)
+        }
+        _ => return None,
+    };
+    nanos
+        .is_multiple_of(unit)
+        .then(|| (nanos / unit).to_string())
 }
 
 fn check_users(spec: &CommitLogSpec, errors: &mut ValidationErrors) {

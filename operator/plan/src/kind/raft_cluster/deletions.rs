@@ -1,0 +1,26 @@
+//! The edits of a RaftCluster that delete data. `spec.snapshots` compacts only the Raft log.
+
+use quorate_api::RaftClusterSpec;
+
+use crate::Deletion;
+
+pub(super) fn of(old: &RaftClusterSpec, new: &RaftClusterSpec) -> Vec<Deletion> {
+    let [old, new] = [old, new].map(|it| it.history.clone().unwrap_or_default());
+    let limits = [
+        (
+            "spec.history.retentionMs",
+            old.retention_ms,
+            new.retention_ms,
+        ),
+        ("spec.history.maxBytes", old.max_bytes, new.max_bytes),
+    ];
+    // 0 is unlimited.
+    let lowered = limits
+        .into_iter()
+        .filter(|&(_, old, new)| new != 0 && (old == 0 || new < old));
+    lowered
+        .map(|(field, old, new)| {
+            Deletion::of_defaulted(field, "older revisions are compacted").with_values(old, new)
+        })
+        .collect()
+}

@@ -1,0 +1,164 @@
+# The cases of deletions.rs.
+
+# --- fields that several kinds have
+- kind: KvStore
+  old: { backup: { keep: 30, volume: { claimName: b } } }
+  new: { backup: { volume: { claimName: b } } }
+  warns: ["spec.backup.keep 30 -> 7: the oldest backups"]
+  refused: Set it to 30 to keep the data, or to 7 to accept that
+- kind: KvStore
+  old: { backup: { keep: 30, volume: { claimName: b } } }
+  new: { backup: { keep: 7, volume: { claimName: b } } }
+  warns: ["spec.backup.keep 30 -> 7"]
+- { kind: KvStore, old: { backup: { keep: 2, volume: { claimName: b } } }, new: { backup: { volume: { claimName: b } } } }
+- { kind: KvStore, old: { backup: { keep: 30, volume: { claimName: b } } }, new: {} }
+- kind: KvStore
+  old: { replicas: 5 }
+  new: { storage: { retention: { whenDeleted: Delete, whenScaled: Delete } } }
+  warns: [spec.storage.retention.whenDeleted Retain -> Delete, spec.storage.retention.whenScaled Retain -> Delete]
+- kind: Cache
+  old: { storage: { size: 1Gi, retention: { whenDeleted: Retain, whenScaled: Delete } } }
+  new: {}
+  warns: [spec.storage.retention.whenDeleted Retain -> Delete]
+  refused: Set it to Retain
+
+- kind: RaftCluster
+  old: { history: { retentionMs: 0, maxBytes: 999000000 } }
+  new: {}
+  warns: [spec.history.retentionMs 0 -> 3600000, spec.history.maxBytes 999000000 -> 268435456]
+  refused: Set it to 0 to keep the data
+- { kind: RaftCluster, old: {}, new: { history: { retentionMs: 1000 } }, warns: [spec.history.retentionMs 3600000 -> 1000] }
+- { kind: RaftCluster, old: {}, new: { history: { retentionMs: 0 }, snapshots: { keepEntries: 0 } } }
+- { kind: RaftCluster, old: { history: { retentionMs: 1000 } }, new: {} }
+
+- kind: Cache
+  old: { mode: Replicated, replicas: 2, memory: 1Gi, eviction: NoEviction }
+  new: { mode: Replicated, replicas: 2 }
+  warns: [spec.memory 1Gi -> 256Mi, spec.eviction NoEviction -> S3Fifo]
+  refused: Set it to 1Gi to keep the data
+- kind: Cache
+  old: { mode: Replicated, replicas: 2, memory: 1Gi, eviction: NoEviction }
+  new: { mode: Replicated, replicas: 2, memory: 256Mi, eviction: Lru }
+  warns: [spec.memory 1Gi -> 256Mi, spec.eviction NoEviction -> Lru]
+- { kind: Cache, old: { persistence: {}, memory: 128Mi, eviction: Lru }, new: { persistence: {} } }
+- { kind: Cache, old: { shards: 3 }, new: {}, warns: ["spec.shards 3 -> 1: the keys of the removed"], refused: Set it to 3 }
+- { kind: Cache, old: {}, new: { shards: 2, hotKeyRequests: 5 } }
+- { kind: Cache, old: {}, new: { memory: 1Gi }, warns: ["spec.persistence: is not set"] }
+- { kind: Cache, old: {}, new: { persistence: {}, memory: 128Mi }, warns: [spec.memory] }
+- { kind: Cache, old: {}, new: { mode: Replicated, replicas: 2, memory: 1Gi } }
+- kind: Cache
+  old: { mode: Cluster, shards: 3, replicas: 0 }
+  new: { mode: Cluster, shards: 3, replicas: 0, image: b }
+  warns: ["spec.persistence: is not set"]
+- kind: Cache
+  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
+  new: { memory: 64Mi, tier: { size: 64Mi } }
+  warns: ["spec.tier: loses its values", "spec.persistence: is removed"]
+- kind: Cache
+  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
+  new: { memory: 64Mi, persistence: {} }
+  warns: ["spec.tier: is removed or resized"]
+- kind: Cache
+  old: { memory: 64Mi, persistence: {}, tier: { size: 64Mi } }
+  new: { memory: 64Mi, persistence: {}, tier: { size: 64Mi }, image: b }
+
+- kind: RateLimiter
+  old: { rules: [{ name: a, limit: 5 }] }
+  new: {}
+  warns: ["spec.rules: the counted usage of these rules is discarded: a"]
+  refused: "spec.rules: is omitted"
+- kind: RateLimiter
+  old: { rules: [{ name: a, limit: 5 }, { name: b, limit: 5 }, { name: c, limit: 5 }, { name: d, limit: 5 }] }
+  new: { rules: [{ name: a, limit: 9 }, { name: b, limit: 5, by: [k] }, { name: c, limit: 5, unit: Day }] }
+  warns: ["spec.rules: the counted usage of these rules is discarded: b, c, d"]
+- kind: RateLimiter
+  old: { rules: [{ name: a, limit: 5, unit: Day }] }
+  new: { rules: [{ name: a, limit: 5, unit: Day }], image: b }
+  warns: ["spec.mode: is not Cluster"]
+- { kind: RateLimiter, old: {}, new: { image: b } }
+
+- { kind: CommitLog, old: {}, new: { deletedTopics: [a] }, warns: [spec.deletedTopics permanently deletes] }
+- kind: CommitLog
+  old: { topics: { retentionMs: 2592000000 } }
+  new: {}
+  warns: [spec.topics.retentionMs 2592000000 -> 604800000]
+  refused: Set it to 2592000000 to keep the data, or to 604800000 to accept that
+- kind: CommitLog
+  old: { topics: { retentionMs: 2592000000 } }
+  new: { topics: { retentionMs: 604800000 } }
+  warns: [spec.topics.retentionMs 2592000000 -> 604800000]
+- kind: CommitLog
+  old: {}
+  new: { declaredTopics: [{ name: history, configs: { max.message.bytes: "2000000" } }, { name: b }] }
+  warns: ["spec.declaredTopics[history].configs: if the topic exists, omitted configs are reset"]
+- kind: CommitLog
+  old: { declaredTopics: [{ name: a }] }
+  new: { declaredTopics: [{ name: a, configs: { retention.ms: "5" } }] }
+  warns: ["spec.declaredTopics[a].configs: if the topic exists, records older than retention.ms are deleted"]
+- kind: CommitLog
+  old: { declaredTopics: [{ name: a, configs: { retention.ms: "-1", cleanup.policy: compact, segment.ms: "5" } }] }
+  new: { declaredTopics: [{ name: a, configs: {} }] }
+  warns: ["spec.declaredTopics[a].configs.cleanup.policy", "spec.declaredTopics[a].configs.retention.ms"]
+  refused: Set it to "-1" to keep the data, or to "604800000" to accept that
+- kind: CommitLog
+  old: { declaredTopics: [{ name: a, configs: { retention.ms: "700000000" } }] }
+  new: { declaredTopics: [{ name: a, configs: {} }], topics: { retentionMs: 800000000 } }
+  warns: ["spec.declaredTopics[a].configs.retention.ms"]
+  refused: Set it to "700000000"
+- kind: CommitLog
+  old: { declaredTopics: [{ name: a, configs: { retention.ms: "-1" } }] }
+  new: { declaredTopics: [{ name: a, configs: { retention.ms: "604800000", retention.bytes: "9", cleanup.policy: compact } }] }
+  warns:
+    - spec.declaredTopics[a].configs.cleanup.policy delete -> compact
+    - spec.declaredTopics[a].configs.retention.bytes -1 -> 9
+    - spec.declaredTopics[a].configs.retention.ms -1 -> 604800000
+- kind: CommitLog
+  old: { declaredTopics: [{ name: a, configs: { retention.ms: "5" } }, { name: b, configs: { retention.ms: "-1" } }, { name: c, configs: { retention.ms: "-1" } }] }
+  new: { declaredTopics: [{ name: a, configs: {} }, { name: b }] }
+
+- kind: GeoStore
+  old: { regions: [{ name: eu }, { name: sa, members: 0 }] }
+  new: { regions: [{ name: eu }] }
+  warns: ["spec.regions: the volumes of these regions are deleted: sa"]
+- kind: GeoStore
+  old: { regions: [{ name: eu }, { name: sa, members: 0 }] }
+  new: {}
+  warns: [spec.regions]
+  refused: "spec.regions: is omitted"
+- { kind: GeoStore, old: { regions: [{ name: eu }, { name: sa }] }, new: { regions: [{ name: eu }, { name: sa, members: 0 }] } }
+
+- kind: JobQueue
+  old: { limits: { maxFinishedJobs: 20000, maxRecords: 2000000, maxLogBytes: 300000000, maxFileBytes: 5000000000 } }
+  new: {}
+  warns: [spec.limits.maxFinishedJobs 20000 -> 10000, spec.limits.maxRecords, spec.limits.maxLogBytes, spec.limits.maxFileBytes]
+  refused: Set it to 20000 to keep the data
+- { kind: JobQueue, old: {}, new: { limits: { maxFinishedJobs: 5, maxJobs: 5 } }, warns: [spec.limits.maxFinishedJobs 10000 -> 5] }
+- { kind: JobQueue, old: { tenants: [{ name: a }] }, new: {}, warns: [spec.tenants], refused: "used again: a" }
+- { kind: JobQueue, old: { tenants: [{ name: a }, { name: b }] }, new: { tenants: [{ name: b }] }, warns: [spec.tenants] }
+- { kind: JobQueue, old: { files: { volume: { claimName: f } } }, new: {}, warns: ["spec.files: the files in claim f/"] }
+- { kind: JobQueue, old: {}, new: { files: { volume: { claimName: f } } } }
+
+- kind: StreamProcessor
+  old: &counts
+    sql: &sql |
+      CREATE TABLE a (k INT) WITH ('connector' = 'datagen');
+      CREATE TABLE b (k INT, n BIGINT) WITH ('connector' = 'blackhole');
+      CREATE TABLE c (k INT, n BIGINT) WITH ('connector' = 'blackhole');
+      INSERT INTO b SELECT k, COUNT(*) FROM a GROUP BY k;
+      INSERT INTO c SELECT k + 1, COUNT(*) FROM a GROUP BY k + 1;
+  new: { sql: *sql, reset: now }
+  warns: ["spec.reset: all state"]
+- { kind: StreamProcessor, old: { sql: *sql, reset: now }, new: *counts }
+- { kind: StreamProcessor, old: *counts, new: { sql: *sql, stateTtlSeconds: 60 }, warns: [spec.stateTtlSeconds unset -> 60] }
+- { kind: StreamProcessor, old: { sql: *sql, stateTtlSeconds: 60 }, new: *counts }
+- kind: StreamProcessor
+  old: *counts
+  new:
+    sql: |
+      CREATE TABLE a (k INT) WITH ('connector' = 'datagen');
+      CREATE TABLE b (k INT, n BIGINT) WITH ('connector' = 'blackhole');
+      SET 'table.exec.state.ttl' = '1 h';
+      INSERT INTO b SELECT k, COUNT(*) FROM a GROUP BY k;
+  warns: ["spec.sql: the state of c.aggregate is discarded", "spec.sql: the state of b.aggregate expires sooner"]
+
+- { kind: WebApp, old: { image: a, replicas: 3 }, new: { image: b } }
