@@ -1774,10 +1774,55 @@ spec:
                         items:
                           type: string
                         type: array
+                      shards:
+                        description: >-
+                          The shards that lost data, if the members report them. `shardLosses` has the
+                          causes.
+                        items:
+                          format: int32
+                          type: integer
+                        type: array
                     required:
                     - id
                     - members
                     type: object
+                  shardLosses:
+                    description: The latest loss of each shard that has had one.
+                    items:
+                      description: >-
+                        A shard gave up data in order to serve again, because no in-sync member had
+                        kept it.
+                      properties:
+                        epoch:
+                          description: The shard's epoch that started without the data.
+                          format: int64
+                          type: integer
+                        members:
+                          description: The pods that were in sync, and restarted without the data.
+                          items:
+                            type: string
+                          type: array
+                        shard:
+                          description: The shard's number.
+                          format: int32
+                          type: integer
+                        source:
+                          description: >-
+                            The pod whose out-of-sync copy the shard continues from. Absent if it restarted
+                            empty.
+                          nullable: true
+                          type: string
+                        time:
+                          description: When the operator noticed it.
+                          format: date-time
+                          type: string
+                      required:
+                      - epoch
+                      - members
+                      - shard
+                      - time
+                      type: object
+                    type: array
                   volumes:
                     additionalProperties:
                       description: What tells a volume from its replacement.

@@ -19,8 +19,8 @@ pub struct DeclaredTopic {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 65535))]
     pub partitions: Option<i32>,
-    /// Topic configs, such as `retention.ms: "60000"`. All others are reset to their defaults. If
-    /// absent, clients may change them.
+    /// Topic configs, such as `retention.ms: "60000"`. All others are reset to their defaults,
+    /// unless that could delete records. If absent, clients may change them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(extend("maxProperties" = 64))]
     pub configs: Option<BTreeMap<String, String>>,
