@@ -2,7 +2,7 @@
 
 use std::cell::Cell;
 use std::io::ErrorKind;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 use bytes::Bytes;
@@ -13,11 +13,15 @@ use quorate_net_client::retry::RetryTimer;
 use serde_json::Value as Json;
 use url::{Position, Url};
 
-use crate::transport::Transport;
+use crate::rotation::Rotation;
+use crate::transport::{RESPONSE_TIMEOUT, Transport};
 
 const RETRY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Applies until the endpoint has responded, so that a wrong URL is reported soon.
 const FIRST_RETRY_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a read waits at first, if there is another URL to try. It doubles with each timeout.
+const FIRST_READ_TIMEOUT: Duration = Duration::from_secs(5);
+const READ_PREFIXES: [&str; 5] = ["BatchGet", "Describe", "Get", "List", "Scan"];
 const THROTTLING_CODES: [&str; 4] = [
     "ThrottlingException",
     "ProvisionedThroughputExceededException",
@@ -119,7 +123,7 @@ pub struct Client {
     credentials: Credentials,
     transport: Transport,
     pub(crate) warn: fn(&str),
-    requests: Cell<usize>,
+    rotation: Rotation,
     has_responded: Cell<bool>,
 }
 
@@ -146,7 +150,7 @@ impl Client {
             credentials,
             transport,
             warn,
-            requests: Cell::new(0),
+            rotation: Rotation::new(urls.len()),
             has_responded: Cell::new(false),
         })
     }
@@ -170,12 +174,29 @@ impl Client {
             FIRST_RETRY_TIMEOUT
         };
         let mut timer = RetryTimer::new(limit, Some(self.warn));
-        let first = self.requests.replace(self.requests.get() + 1);
+        let is_read = READ_PREFIXES.iter().any(|it| operation.starts_with(it));
+        let mut read_timeout = FIRST_READ_TIMEOUT;
         let mut attempt = 0;
         loop {
-            let url = &self.urls[(first + attempt as usize) % self.urls.len()];
+            let index = self.rotation.next(is_read, Instant::now());
+            let url = &self.urls[index];
             let request = sign(url, service, operation, body.clone(), &self.credentials)?;
-            let error = match self.exchange(request).await {
+            let exchange = self.exchange(index, request);
+            // A write is not abandoned early: a paused member could apply it after newer ones.
+            let result = if is_read && self.urls.len() > 1 && read_timeout < RESPONSE_TIMEOUT {
+                tokio::time::timeout(read_timeout, exchange).await
+            } else {
+                Ok(exchange.await)
+            };
+            let Ok(result) = result else {
+                (self.warn)(&format!(
+                    "{url} has not responded to {operation} within {read_timeout:?}; trying another member"
+                ));
+                self.rotation.on_timeout(index, Instant::now());
+                read_timeout *= 2;
+                continue;
+            };
+            let error = match result {
                 Ok(response) => return Ok(response),
                 Err(error) => error.context(format!("{operation} failed at {}", self.name)),
             };
@@ -191,9 +212,10 @@ impl Client {
         }
     }
 
-    async fn exchange(&self, request: Request<Bytes>) -> Result<Json> {
+    async fn exchange(&self, index: usize, request: Request<Bytes>) -> Result<Json> {
         let response = self.transport.send(request).await?;
         self.has_responded.set(true);
+        self.rotation.on_response(index);
         let status = response.status();
         let body = serde_json::from_slice(response.body()).map_or(Json::Null, Json::Object);
         if status.is_success() && body.is_object() {

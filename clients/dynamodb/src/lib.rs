@@ -13,6 +13,7 @@ mod follower;
 mod items;
 mod join;
 mod location;
+mod rotation;
 #[cfg(test)]
 mod tests;
 mod transport;

@@ -17,7 +17,7 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
+pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How a client reaches its endpoint.
 pub struct Transport {

@@ -193,9 +193,14 @@ impl Endpoint {
     }
 
     pub fn location(&self, warn: fn(&str)) -> Location {
+        self.location_after(&[], warn)
+    }
+
+    /// A client that tries the other URLs first.
+    pub fn location_after(&self, others: &[String], warn: fn(&str)) -> Location {
         let client = Client::new(
             self.name.into(),
-            std::slice::from_ref(&self.url),
+            &[others, std::slice::from_ref(&self.url)].concat(),
             Credentials::new("id", "secret"),
             Transport::new(None).unwrap(),
             warn,

@@ -315,3 +315,17 @@ async fn an_item_that_violates_an_index_key_is_stored_or_else_named() {
         LINES.take();
     }
 }
+
+#[tokio::test]
+async fn a_copy_passes_over_a_paused_member() {
+    let fixture = Fixture::new().await;
+    // It accepts connections and never responds.
+    let paused = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let paused_url = format!("http://{}", paused.local_addr().unwrap());
+    let source = fixture.source.location(print);
+    let target = fixture
+        .target
+        .location_after(std::slice::from_ref(&paused_url), print);
+    fixture.run(source, target).await.unwrap();
+    assert_printed(&format!("{paused_url}/ has not responded"));
+}
