@@ -12,6 +12,7 @@ use crate::cluster::{RunningCluster, external_loader, lock_machine, skipped};
 use crate::command_table;
 use crate::commit_log;
 use crate::contract_table;
+use crate::deleting_edits;
 use crate::experiments::check_missing_chaos_mesh;
 use crate::geo_store;
 use crate::gitops;
@@ -127,6 +128,10 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
             Box::new(|| recovery::check(&cluster)),
         ),
         (
+            "an edit that deletes data by a default is held",
+            Box::new(|| deleting_edits::check(&cluster)),
+        ),
+        (
             "a WebApp uses a Cache",
             Box::new(|| web_app::check(&cluster)),
         ),
@@ -172,6 +177,7 @@ fn one_cluster_serves_every_scenario() -> Result<()> {
         stream_processor::NAMESPACE,
         recovery::NAMESPACE,
         web_app::NAMESPACE,
+        deleting_edits::NAMESPACE,
         "mistakes",
     ];
     uninstall_all(&cluster, &namespaces)?;
