@@ -227,6 +227,8 @@ fn check_reverted_issuer_change(resource: &Resource) -> Result<()> {
 }
 
 fn check_rebuild(cluster: &Cluster) -> Result<()> {
+    // A member refuses to start on a volume of the old cluster.
+    crate::crashes::expect_fatal_errors(&cluster.namespace);
     let resource = apply(cluster, "lost", json!({ "tls": { "issuer": "Operator" } }))?;
     kv(&resource, "put key value")?;
     cluster.kubectl(&[

@@ -10,6 +10,8 @@ const REBUILD: &str = "quorate rebuild raftcluster/demo --from demo-rcl-2";
 #[test]
 fn a_survivor_starts_a_new_cluster_that_refuses_the_old_members() -> Result<()> {
     let host = LocalHost::start("RaftCluster")?;
+    // A member refuses to start on a volume of the old cluster.
+    host.up.expect_fatal_errors();
     host.create(json!({}))?;
     let revision = host.sh("quorate kv put key before")?;
     ensure!(host.sh(&format!("quorate kv get key --at {}", host.endpoints()?[2]))? == "before");
