@@ -7,8 +7,6 @@ mod claim_annotations;
 mod dashboard;
 mod decide;
 mod drain;
-#[cfg(test)]
-pub(crate) mod exhaustive_tests;
 mod feature_level;
 mod founder;
 mod join;
@@ -22,6 +20,8 @@ mod repair;
 mod restarts;
 mod scale;
 mod status;
+#[cfg(test)]
+pub(crate) mod tests;
 mod view;
 
 pub(crate) use alerts::{alerts, no_leader};

@@ -3,7 +3,7 @@
 use quorate_wire::MemberState;
 
 use super::{Group, marks};
-use crate::pool::{Member, Outage, Reason, ReasonMessage, unresponsive_members};
+use crate::pool::{Member, Outage, ProcessState, Reason, ReasonMessage, unresponsive_members};
 
 pub(super) fn outage(group: &Group<'_>) -> Option<Outage> {
     let formed = group.is_formed();
@@ -84,11 +84,24 @@ fn without_leader(group: &Group<'_>) -> String {
             None => text,
         };
     }
-    text = format!(
-        "{text}, and the disk of {} is empty. Lost members cannot be replaced without a quorum: restore the \
-         volumes of enough members, or delete the resource and its claims and start again",
-        names.join(", ")
-    );
+    text = format!("{text}, and the disk of {} is empty", names.join(", "));
+    // These may only be slow, and still complete a quorum. Starting again would discard their data.
+    let silent = view.members.values().filter(|member| {
+        marks::incarnation(member).is_some()
+            && !matches!(member.process(), ProcessState::Responding(_))
+    });
+    let silent: Vec<_> = silent.map(|member| view.pod_name(member.ordinal)).collect();
+    text += &if silent.is_empty() {
+        ". Lost members".to_owned()
+    } else {
+        format!(
+            ". There is no response from {}, which may still have the data: bring it back first, and the group recovers \
+             by itself if a majority has its disks. Only if it is gone for good: lost members",
+            silent.join(", ")
+        )
+    };
+    text += " cannot be replaced without a quorum: restore the volumes of enough members, or delete the resource and its \
+             claims and start again";
     if let Some(survivor) = left.first() {
         let hint = group.spec.salvage_hint.replace("$POD", survivor);
         let hint = hint.replace("$RESOURCE", &view.pool.owner.qualified_name());

@@ -8,7 +8,9 @@ use crate::deletion::restarts_members;
 pub(super) fn of(old: &CacheSpec, new: &CacheSpec) -> Vec<Deletion> {
     let mut found = Vec::new();
     let overflow = match new.eviction {
-        Eviction::NoEviction => "keys that no longer fit cannot be loaded",
+        Eviction::NoEviction => {
+            "a member whose keys no longer fit does not start, or refuses writes"
+        }
         _ => "keys that no longer fit are evicted",
     };
     if quantity::whole(&new.memory) < quantity::whole(&old.memory) {

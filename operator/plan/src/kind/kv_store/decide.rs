@@ -110,7 +110,7 @@ mod tests {
 
     use super::*;
     use crate::enumeration::{Fixture, desired};
-    use crate::group::exhaustive_tests::check_restart_rules;
+    use crate::group::tests::check_restart_rules;
 
     #[test]
     fn a_member_that_a_range_needs_never_restarts() {

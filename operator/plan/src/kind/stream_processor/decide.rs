@@ -193,7 +193,7 @@ mod tests {
 
     use super::*;
     use crate::enumeration::{Fixture, desired};
-    use crate::group::exhaustive_tests::check_restart_rules;
+    use crate::group::tests::check_restart_rules;
 
     #[test]
     fn a_member_with_the_only_copy_of_a_checkpoint_file_never_restarts() {

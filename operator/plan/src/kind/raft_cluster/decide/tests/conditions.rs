@@ -200,6 +200,21 @@ fn a_group_that_lost_its_volumes_says_what_is_left_and_how_to_save_it() {
 }
 
 #[test]
+fn a_group_with_a_lost_volume_asks_for_its_silent_member_before_anything_is_deleted() {
+    let mut lost = Scenario::formed(3);
+    lost.lose_leader();
+    lost.empty(0, "new-0");
+    lost.silence(2);
+    let text = lost.message("Degraded");
+    let (first, last_resort) = text.split_once("Only if it is gone for good").unwrap();
+    assert!(
+        first.contains("no response from demo-rcl-2") && !first.contains("delete"),
+        "{text}"
+    );
+    assert!(last_resort.contains("delete the resource"), "{text}");
+}
+
+#[test]
 fn every_claim_in_the_way_is_named_at_once() {
     let mut new = Scenario::nothing();
     new.make_leftover_claim(1);
