@@ -19,7 +19,10 @@ fn a_planned_restart_keeps_the_keys_and_the_tier() -> Result<()> {
 fn crashes_and_restores_return_to_one_point_in_time() -> Result<()> {
     let _lock = lock_machine();
     let spec = json!({ "persistence": { "intervalSeconds": 1 }, "backup": { "volume": { "claimName": "backups" } } });
-    Cache::of(&spec, tempfile::tempdir()?)?.run_python("persistence.py crashes")
+    let cache = Cache::of(&spec, tempfile::tempdir()?)?;
+    // A member refuses to start from a corrupt snapshot.
+    cache.up.expect_fatal_errors();
+    cache.run_python("persistence.py crashes")
 }
 
 #[test]

@@ -138,14 +138,15 @@ impl Up {
         self.expects_fatal_errors.store(true, Ordering::Relaxed);
     }
 
-    /// Describes the crashes that the test did not cause.
-    fn unexpected_crashes(&mut self) -> Result<Vec<String>> {
+    /// Describes the unexpected crashes in the output since the last call.
+    fn read_crashes(&mut self, expects_fatal_errors: bool) -> Vec<String> {
         let mut output = Vec::new();
-        self.output.read_to_end(&mut output)?;
+        if let Err(error) = self.output.read_to_end(&mut output) {
+            return vec![format!("cannot read {}: {error}", self.log.display())];
+        }
         let output = String::from_utf8_lossy(&output);
-        let exits = crashes::in_output(&output, *self.expects_fatal_errors.get_mut());
-        let exits = exits.into_iter().map(crashes::with_cause);
-        Ok(exits.chain(crashes::panics_in_logs(&self.state)).collect())
+        let exits = crashes::in_output(&output, expects_fatal_errors);
+        exits.into_iter().map(crashes::with_cause).collect()
     }
 
     /// Fails, with the end of its log, if any pod's process has exited.
@@ -324,13 +325,16 @@ fn conditions(resource: &Value) -> String {
 
 impl Drop for Up {
     fn drop(&mut self) {
+        let expects_fatal_errors = *self.expects_fatal_errors.get_mut();
+        let mut crashes = self.read_crashes(expects_fatal_errors);
         if self.child.is_some()
             && let Err(error) = self.stop(Signal::TERM, Duration::from_secs(30))
         {
             eprintln!("{error:#}");
         }
-        let crashes = self.unexpected_crashes();
-        let crashes = crashes.unwrap_or_else(|error| vec![format!("{error:#}")]);
+        // The test may have unmounted or deleted the volumes by now, so only a panic counts.
+        crashes.extend(self.read_crashes(true));
+        crashes.extend(crashes::panics_in_logs(&self.state));
         if crashes.is_empty() {
             return;
         }
