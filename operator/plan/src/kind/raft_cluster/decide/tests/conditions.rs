@@ -204,6 +204,7 @@ fn a_group_with_a_lost_volume_asks_for_its_silent_member_before_anything_is_dele
     let mut lost = Scenario::formed(3);
     lost.lose_leader();
     lost.empty(0, "new-0");
+    lost.unready(2);
     lost.silence(2);
     let text = lost.message("Degraded");
     let (first, last_resort) = text.split_once("Only if it is gone for good").unwrap();
