@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{BackupProgress, GroupStatus, LeadershipDeficit, SummaryPair};
+use crate::{BackupProgress, GroupStatus, LeadershipDeficit, RecoveryProgress, SummaryPair};
 
 /// The version of [`MemberStatus`] that this code writes.
 pub const STATUS_VERSION: &str = "quorate.dev/member-status/v1";
@@ -54,6 +54,9 @@ pub struct MemberStatus {
     /// The latest backup operation. Absent if the member has no backup settings.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupProgress>,
+    /// Recovery work in progress, such as a snapshot transfer. Absent before release 0.6.0.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery: Vec<RecoveryProgress>,
     /// The revision of the loaded [`Overlap`](crate::Overlap). Absent before release 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap_revision: Option<i64>,

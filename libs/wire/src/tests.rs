@@ -26,6 +26,7 @@ fn status() -> MemberStatus {
         }],
         leadership_deficit: None,
         overlap_revision: None,
+        recovery: vec![],
         backup: None,
         restart_blockers: vec![RestartBlocker {
             code: "Leader".into(),

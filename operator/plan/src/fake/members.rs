@@ -408,6 +408,7 @@ pub fn healthy_member() -> MemberStatus {
         problems: Vec::new(),
         leadership_deficit: None,
         overlap_revision: None,
+        recovery: vec![],
         backup: None,
         restart_blockers: Vec::new(),
         summary: Vec::new(),

@@ -8,6 +8,7 @@ use std::time::Duration;
 use quorate_server_base::address::{bind_address_error, name_error, own_names, peer_address_error};
 use quorate_server_base::config::ConfigErrors;
 use quorate_server_base::http::origin_policy::OriginPolicy;
+use quorate_server_base::memory_budget::MemoryBudget;
 use quorate_server_base::patterns::Patterns;
 use quorate_server_base::resolve::split;
 use quorate_server_base::telemetry::{LogFilter, LogFormat};
@@ -60,6 +61,9 @@ pub struct CommonSettings {
     /// Time in milliseconds that in-flight requests get to finish after SIGTERM
     #[arg(long, default_value_t = 10_000)]
     pub drain_timeout_ms: u64,
+    /// Memory in bytes that the member may use; it sizes the caches and buffers that no other setting sizes
+    #[arg(long, default_value_t = MemoryBudget::DEFAULT_BYTES)]
+    pub memory_budget_bytes: u64,
     /// Log format
     #[arg(long, value_enum, default_value_t = LogFormat::Human)]
     pub log_format: LogFormat,
@@ -81,6 +85,10 @@ pub struct RaftSettings {
 }
 
 impl CommonSettings {
+    pub fn memory_budget(&self) -> MemoryBudget {
+        MemoryBudget::new(self.memory_budget_bytes)
+    }
+
     /// Reports invalid names, an unusable bind address, and ports that are 0 or used twice. `ports` are the member's other
     /// ports, by field name.
     pub fn check(&self, ports: &[(&str, u16)], errors: &mut ConfigErrors) {

@@ -16,6 +16,7 @@ pub mod http;
 pub mod http_listeners;
 pub mod listen;
 pub mod member_info;
+pub mod memory_budget;
 pub mod metrics;
 pub mod patterns;
 pub mod program;

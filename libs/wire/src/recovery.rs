@@ -1,0 +1,63 @@
+//! The progress of a member's recovery work, which the operator shows in the resource's status.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Work that grows with the data and that a member is doing now, such as receiving a snapshot or replaying a log.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RecoveryProgress {
+    /// A phrase that follows "the member is", such as "receiving a snapshot".
+    pub activity: String,
+    /// What `done` and `total` count, as a plural noun, such as "keys". See [`RecoveryProgress::BYTES`].
+    pub unit: String,
+    /// How much is done. It changes whenever the work advances.
+    pub done: u64,
+    /// How much there is in all, if the member knows. It may grow while clients write.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub total: Option<u64>,
+}
+
+impl RecoveryProgress {
+    /// The unit of work that is measured in bytes. It is shown in MiB.
+    pub const BYTES: &str = "bytes";
+
+    pub fn new(activity: &str, unit: &str, done: u64, total: Option<u64>) -> Self {
+        RecoveryProgress {
+            activity: activity.into(),
+            unit: unit.into(),
+            done,
+            total,
+        }
+    }
+}
+
+impl fmt::Display for RecoveryProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (unit, scale) = if self.unit == Self::BYTES {
+            ("MiB", 1 << 20)
+        } else {
+            (self.unit.as_str(), 1)
+        };
+        write!(f, "{} ({}", self.activity, self.done / scale)?;
+        if let Some(total) = self.total {
+            write!(f, " of {}", total.div_ceil(scale))?;
+        }
+        write!(f, " {unit})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn bytes_are_shown_in_mebibytes_and_other_units_as_they_are() {
+        let bytes = RecoveryProgress::new("receiving", "bytes", 3 << 19, Some(5 << 19));
+        assert_eq!(bytes.to_string(), "receiving (1 of 3 MiB)");
+        let keys = RecoveryProgress::new("loading", "keys", 12, None);
+        assert_eq!(keys.to_string(), "loading (12 keys)");
+    }
+}
