@@ -16,6 +16,7 @@ const MAX_ROWS: usize = 20;
 pub(crate) fn render(snapshot: &Snapshot) -> String {
     let (resource, now) = (&snapshot.resource, snapshot.time);
     let mut facts = conditions(resource, now);
+    facts.extend(recovery(&resource["status"]));
     facts.extend([
         ("Rollout", status_line(&resource["status"])),
         ("Last backup", backup(resource, now)),
@@ -86,6 +87,14 @@ fn conditions(resource: &Value, now: Timestamp) -> Vec<(&str, String)> {
         facts.push((kind, line));
     }
     facts
+}
+
+/// One line for each member that is copying, replaying or restoring data.
+fn recovery(status: &Value) -> impl Iterator<Item = (&str, String)> {
+    items(&status["recovery"]).iter().map(|work| {
+        let [pod, activity, amount] = ["pod", "activity", "amountDone"].map(|it| text(&work[it]));
+        ("Recovery", format!("{pod} is {activity}: {amount}"))
+    })
 }
 
 fn budget(snapshot: &Snapshot) -> String {

@@ -57,6 +57,9 @@ pub struct MemberStatus {
     /// Recovery work in progress, such as a snapshot transfer. Absent before release 0.6.0.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery: Vec<RecoveryProgress>,
+    /// Whether recovery work is advancing, or ended moments ago. The operator's start timeout does not run meanwhile.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_recovering: bool,
     /// The revision of the loaded [`Overlap`](crate::Overlap). Absent before release 0.5.0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub overlap_revision: Option<i64>,

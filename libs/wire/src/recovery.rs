@@ -5,6 +5,9 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The [`MemberProblem::code`](crate::MemberProblem::code) of a member whose recovery work has made no progress for a minute.
+pub const RECOVERY_STALLED: &str = "RecoveryStalled";
+
 /// Work that grows with the data and that a member is doing now, such as receiving a snapshot or replaying a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
@@ -32,20 +35,25 @@ impl RecoveryProgress {
             total,
         }
     }
-}
 
-impl fmt::Display for RecoveryProgress {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// How far the work is, such as "3 of 20 MiB".
+    pub fn amount(&self) -> String {
         let (unit, scale) = if self.unit == Self::BYTES {
             ("MiB", 1 << 20)
         } else {
             (self.unit.as_str(), 1)
         };
-        write!(f, "{} ({}", self.activity, self.done / scale)?;
-        if let Some(total) = self.total {
-            write!(f, " of {}", total.div_ceil(scale))?;
+        let done = self.done / scale;
+        match self.total {
+            Some(total) => format!("{done} of {} {unit}", total.div_ceil(scale)),
+            None => format!("{done} {unit}"),
         }
-        write!(f, " {unit})")
+    }
+}
+
+impl fmt::Display for RecoveryProgress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} ({})", self.activity, self.amount())
     }
 }
 

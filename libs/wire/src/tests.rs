@@ -27,6 +27,7 @@ fn status() -> MemberStatus {
         leadership_deficit: None,
         overlap_revision: None,
         recovery: vec![],
+        is_recovering: false,
         backup: None,
         restart_blockers: vec![RestartBlocker {
             code: "Leader".into(),

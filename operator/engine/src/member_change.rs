@@ -9,7 +9,7 @@ use crate::volatile::is_equivalent;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MemberChange {
     None,
-    /// Only log indices and the kind's counters, which an idle resource merely reports.
+    /// Only log indices, recovery progress and the kind's counters, which an idle resource merely reports.
     Counters,
     /// Also other kind-specific fields, which only the kind's decision reads.
     KindStatus,
@@ -46,6 +46,10 @@ fn common_state(status: &MemberStatus) -> MemberStatus {
     let mut status = status.clone();
     status.kind_status = None;
     status.summary.retain(|pair| !pair.is_volatile);
+    for work in &mut status.recovery {
+        // The member itself reports work that has stalled.
+        (work.done, work.total) = (0, None);
+    }
     for group in &mut status.groups {
         // A rebuild asks whether the log is empty.
         group.last = group.last.min(1);

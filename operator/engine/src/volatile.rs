@@ -3,12 +3,19 @@
 
 use serde_json::Value;
 
+/// The volatile field that every kind has, in `status.recovery`.
+const RECOVERY_AMOUNT: &str = "amountDone";
+
+fn is_volatile(name: &str, volatile: &[&str]) -> bool {
+    name == RECOVERY_AMOUNT || volatile.contains(&name)
+}
+
 /// A status without its volatile fields.
 pub(crate) fn without_volatile(status: &Value, volatile: &[&str]) -> Value {
     match status {
         Value::Object(fields) => fields
             .iter()
-            .filter(|(name, _)| !volatile.contains(&name.as_str()))
+            .filter(|(name, _)| !is_volatile(name, volatile))
             .map(|(name, value)| (name.clone(), without_volatile(value, volatile)))
             .collect(),
         Value::Array(items) => items
@@ -23,7 +30,7 @@ pub(crate) fn without_volatile(status: &Value, volatile: &[&str]) -> Value {
 pub(crate) fn is_equivalent(old: &Value, new: &Value, volatile: &[&str]) -> bool {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
-            let is_stable = |name: &&String| !volatile.contains(&name.as_str());
+            let is_stable = |name: &&String| !is_volatile(name, volatile);
             old.keys().filter(is_stable).count() == new.keys().filter(is_stable).count()
                 && old
                     .iter()

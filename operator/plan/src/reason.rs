@@ -106,6 +106,7 @@ reasons! {
     pub(crate) RANGES_UNAVAILABLE = wire::kv_store::RANGES_UNAVAILABLE,
     pub(crate) REBUILDING = "Rebuilding",
     pub(crate) RECOVERY_BLOCKED = wire::cache::RECOVERY_BLOCKED,
+    pub(crate) RECOVERY_STALLED = wire::RECOVERY_STALLED,
     pub(crate) REGION_UNREACHABLE = "RegionUnreachable",
     pub REPAIRING = "Repairing",
     pub REQUEST_DENIED = "RequestDenied",

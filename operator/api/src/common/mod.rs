@@ -37,8 +37,8 @@ pub use rollout::{
 pub use service::{Service, ServiceType};
 pub use slo::{ClassSlo, Share, Slo};
 pub use status::{
-    BindingReference, ConditionType, Endpoints, GroupBootstrap, MemberMove, MemberSummary, Status,
-    UNOBSERVED_GENERATION, condition, remove_condition, set_condition,
+    BindingReference, ConditionType, Endpoints, GroupBootstrap, MemberMove, MemberRecovery,
+    MemberSummary, Status, UNOBSERVED_GENERATION, condition, remove_condition, set_condition,
 };
 pub use storage::{Retention, RetentionPolicy, Storage};
 pub use tls::{CertManager, IssuerRef, Tls, TlsIssuer, TlsPhase, TlsSource, TlsStatus};

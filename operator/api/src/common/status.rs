@@ -130,6 +130,9 @@ pub struct Status {
     /// at most one.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub moves: Vec<MemberMove>,
+    /// What members are copying, replaying or restoring now. The amounts are updated every 30 s.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recovery: Vec<MemberRecovery>,
     /// The identity of the data, for members that store it without a Raft group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataStatus>,
@@ -186,6 +189,18 @@ pub struct MemberMove {
     pub uid: String,
     /// The earliest time of the deletion.
     pub not_before: Time,
+}
+
+/// Recovery work of one member.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct MemberRecovery {
+    /// The pod name.
+    pub pod: String,
+    /// What the member does, such as `receiving a snapshot`.
+    pub activity: String,
+    /// How far it is, such as `312 of 2048 MiB`.
+    pub amount_done: String,
 }
 
 /// The Secret of a Provisioned Service, as servicebinding.io defines it.

@@ -409,6 +409,7 @@ pub fn healthy_member() -> MemberStatus {
         leadership_deficit: None,
         overlap_revision: None,
         recovery: vec![],
+        is_recovering: false,
         backup: None,
         restart_blockers: Vec::new(),
         summary: Vec::new(),

@@ -7,7 +7,7 @@ use quorate_api::{
 };
 use quorate_wire::{
     BAD_CERTIFICATES, DISK_FULL, DISK_SLOW, DISK_STALLED, EXPIRED_CERTIFICATES, MemberState,
-    RESTORE_FAILED, WAITING_FOR_SPACE,
+    RECOVERY_STALLED, RESTORE_FAILED, WAITING_FOR_SPACE,
 };
 
 use super::availability::{Unconfirmed, unresponsive_members};
@@ -268,6 +268,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     let found = rolled_back(view)
         .or_else(|| unresponsive_members(view))
         .or_else(|| dependency.filter(|(reason, _)| *reason == Reason::DEPENDENCY_UNAVAILABLE))
+        .or_else(|| problem(view, RECOVERY_STALLED, Reason::RECOVERY_STALLED))
         .or_else(|| problem(view, DISK_SLOW, Reason::DISK_SLOW));
     if found.is_some() {
         return found;

@@ -2,12 +2,15 @@
 //! members.
 
 use k8s_openapi::api::core::v1::Pod;
-use quorate_api::{Endpoints, MemberSummary, Status};
+use quorate_api::{Endpoints, MemberRecovery, MemberSummary, Status};
 
 use super::observed_members::{Member, ObservedMembers, is_ready};
 use crate::pod::named_port;
 
-/// Writes endpoints, replica counts and version. The first pool is the one that scales. `scheme` is the clients' URL scheme.
+/// Keeps the status of a resource with many members small.
+const MAX_RECOVERY_ENTRIES: usize = 32;
+
+/// Writes endpoints, replica counts, version and recovery progress. The first pool is the one that scales. `scheme` is the clients' URL scheme.
 pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut Status) {
     let statuses = || pools.iter().flat_map(|pool| pool.statuses());
     status.endpoints = Endpoints {
@@ -23,6 +26,14 @@ pub fn report_status(pools: &[&ObservedMembers<'_>], scheme: &str, status: &mut 
         .map(|document| document.version.clone())
         .min_by_key(|version| version_numbers(version));
     status.insecure = statuses().any(|document| document.insecure);
+    let recovery = statuses().flat_map(|document| {
+        document.recovery.iter().map(|work| MemberRecovery {
+            pod: document.name.clone(),
+            activity: work.activity.clone(),
+            amount_done: work.amount(),
+        })
+    });
+    status.recovery = recovery.take(MAX_RECOVERY_ENTRIES).collect();
 }
 
 /// Writes the remaining error budget in whole percents, to avoid constant status writes.

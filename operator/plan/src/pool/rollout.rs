@@ -278,9 +278,11 @@ pub(super) fn late_members_have_served(member_set: &dyn MemberSet<'_>) -> bool {
 }
 
 /// Whether a pod has had its time to start. The startup probe limits a process that still opens its
-/// data, which takes long on a slow disk.
+/// data, which takes long on a slow disk. Loading or copying data takes as long as it advances.
 pub(super) fn is_overdue(view: &View<'_>, member: &Member<'_>) -> bool {
-    member.age(view.now).is_some_and(|age| age > START_TIMEOUT) && !member.is_in_startup()
+    member.age(view.now).is_some_and(|age| age > START_TIMEOUT)
+        && !member.is_in_startup()
+        && !member.status.is_some_and(|status| status.is_recovering)
 }
 
 /// A binary of another version than the one specified.

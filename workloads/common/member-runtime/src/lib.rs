@@ -20,6 +20,7 @@ mod lifecycle;
 pub mod link;
 pub mod metadata;
 pub mod peer;
+mod recovery_watch;
 pub mod resp;
 mod settings;
 pub mod volume;

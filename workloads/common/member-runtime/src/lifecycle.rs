@@ -10,8 +10,8 @@
 //! The health listener serves until the process exits.
 
 use std::pin::pin;
-use std::sync::{Arc, OnceLock};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use axum::Router;
@@ -35,6 +35,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use crate::peer::PeerConfig;
+use crate::recovery_watch::RecoveryWatch;
 use crate::settings::CommonSettings;
 use crate::volume::Volume;
 
@@ -148,7 +149,11 @@ impl Member {
     /// Serves `/livez`, `/readyz`, `/metrics` and `/status`.
     pub fn serve_health(&self, listener: TcpListener, status: impl StatusSource) {
         let health = Health {
-            member: WithOverlap(status, self.overlap.clone()),
+            member: CommonStatus {
+                kind: status,
+                overlap: self.overlap.clone(),
+                recovery: Mutex::default(),
+            },
             heartbeat: self.heartbeat.clone(),
             stalled_after: self.stalled_after,
             registry: self.registry.clone(),
@@ -234,16 +239,23 @@ impl Member {
     }
 }
 
-struct WithOverlap<S>(S, OverlapFile);
+/// Adds what all kinds report in the same way to a kind's status.
+struct CommonStatus<S> {
+    kind: S,
+    overlap: OverlapFile,
+    recovery: Mutex<RecoveryWatch>,
+}
 
-impl<S: StatusSource> StatusSource for WithOverlap<S> {
+impl<S: StatusSource> StatusSource for CommonStatus<S> {
     fn status(&self) -> MemberStatus {
-        let mut status = self.0.status();
-        status.overlap_revision = Some(self.1.current().revision);
+        let mut status = self.kind.status();
+        status.overlap_revision = Some(self.overlap.current().revision);
+        let mut recovery = self.recovery.lock().expect("a panic ends the process");
+        recovery.observe(&mut status, Instant::now());
         status
     }
 
     fn readiness(&self) -> Result<(), String> {
-        self.0.readiness()
+        self.kind.readiness()
     }
 }

@@ -42,6 +42,7 @@ impl MemberInfo {
             leadership_deficit: None,
             overlap_revision: None,
             recovery: vec![],
+            is_recovering: false,
             backup: None,
             restart_blockers: vec![],
             summary: vec![],

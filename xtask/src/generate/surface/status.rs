@@ -15,6 +15,7 @@ const CODES: &[&str] = &[
     wire::DISK_SLOW,
     wire::DISK_STALLED,
     wire::EXPIRED_CERTIFICATES,
+    wire::RECOVERY_STALLED,
     wire::RESTORE_FAILED,
     quorate_plan::Reason::LOG_FAILED.name(),
     wire::cache::RECOVERY_BLOCKED,

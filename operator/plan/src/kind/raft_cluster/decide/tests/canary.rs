@@ -1,7 +1,7 @@
 //! Tests of a RaftCluster's canary rollouts: steps, analysis and rollback.
 
 use jiff::{SignedDuration, Timestamp};
-use quorate_wire::LeadershipDeficit;
+use quorate_wire::{LeadershipDeficit, RECOVERY_STALLED, RecoveryProgress};
 use serde_json::{Value, json};
 
 use super::scenario::Scenario;
@@ -317,6 +317,40 @@ fn a_canary_that_fails_to_start_is_rolled_back() {
     stays.advance_time(30);
     assert_eq!(stays.phase(), "Updating");
     assert_eq!(stays.condition("Degraded").1, "UpgradeStopped");
+}
+
+#[test]
+fn a_canary_is_rolled_back_only_once_its_recovery_stalls() {
+    let mut slow = upgraded(r#"{ "rollout": {} }"#);
+    slow.start(2, 600);
+    slow.lag(2);
+    slow.unready(2);
+    let work = RecoveryProgress::new("receiving a snapshot", "bytes", 3 << 20, Some(9 << 20));
+    slow.status(2).recovery = vec![work];
+    slow.status(2).is_recovering = true;
+    slow.write_status();
+    slow.advance_time(60);
+    assert_eq!(
+        slow.write_status()["recovery"],
+        json!([{
+            "pod": "demo-rcl-2", "activity": "receiving a snapshot", "amountDone": "3 of 9 MiB",
+        }])
+    );
+    assert_eq!(slow.phase(), "Updating");
+    assert_eq!(slow.condition("Degraded").0, "False");
+
+    slow.status(2).is_recovering = false;
+    slow.report_problem(2, RECOVERY_STALLED);
+    slow.write_status();
+    slow.advance_time(30);
+    slow.advance_to("RolledBack");
+}
+
+#[test]
+fn a_stalled_recovery_degrades_the_resource() {
+    let mut stalled = Scenario::formed(3);
+    stalled.report_problem(2, RECOVERY_STALLED);
+    assert_eq!(stalled.condition("Degraded").1, "RecoveryStalled");
 }
 
 /// The repair may be waiting for the quorum that the canary breaks.
