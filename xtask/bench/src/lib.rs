@@ -16,6 +16,7 @@ mod probe;
 mod process;
 mod raft_cluster;
 mod rate_limiter;
+mod recovery;
 mod rules;
 mod statistics;
 mod stream_processor;
@@ -38,6 +39,7 @@ pub enum Bench {
     Net(net::Bench),
     RaftCluster(raft_cluster::Bench),
     RateLimiter(rate_limiter::Bench),
+    Recovery(recovery::Bench),
     Rules(rules::Bench),
     StreamProcessor(stream_processor::Bench),
 }
@@ -55,6 +57,7 @@ impl Bench {
             Self::Net(bench) => bench.run(root),
             Self::RaftCluster(bench) => bench.run(root),
             Self::RateLimiter(bench) => bench.run(root),
+            Self::Recovery(bench) => bench.run(root),
             Self::Rules(bench) => bench.run(root),
             Self::StreamProcessor(bench) => bench.run(),
         }

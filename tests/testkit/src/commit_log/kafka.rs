@@ -75,7 +75,7 @@ impl Kafka {
         properties: &str,
         format: &[&str],
     ) -> Result<Brokers> {
-        let host = |number: usize| format!("127.0.78.{}", 10 + number);
+        let host = Self::host;
         let voters = (0..brokers).map(|number| format!("{number}@{}:9093", host(number)));
         let voters = voters.collect::<Vec<_>>().join(",");
         let mut commands = Vec::new();
@@ -91,14 +91,39 @@ impl Kafka {
             );
             let file = folder.join(format!("{host}.properties"));
             std::fs::write(&file, settings + &properties.replace("{host}", &host))?;
-            let file = file.to_str().context("the path is not UTF-8")?;
-            self.run(
-                "kafka.tools.StorageTool",
-                &[&["format", "-t", CLUSTER, "-c", file], format].concat(),
-            )?;
-            commands.push((format!("{host}:9092"), self.java("kafka.Kafka", &[file])));
+            commands.push((format!("{host}:9092"), self.format(&file, format)?));
         }
         Brokers::start(commands)
+    }
+
+    /// The address of the broker with this number.
+    pub fn host(number: usize) -> String {
+        format!("127.0.78.{}", 10 + number)
+    }
+
+    /// Kills a broker, and starts it again on an empty disk.
+    ///
+    /// # Errors
+    /// It does not start serving.
+    pub fn replace(&self, folder: &Path, brokers: &mut Brokers, number: usize) -> Result<()> {
+        let host = Self::host(number);
+        brokers.processes[number].kill()?;
+        brokers.processes[number].wait()?;
+        std::fs::remove_dir_all(folder.join(&host))?;
+        let command = self.format(&folder.join(format!("{host}.properties")), &[])?;
+        let mut new = Brokers::start(vec![(format!("{host}:9092"), command)])?;
+        std::mem::swap(&mut brokers.processes[number], &mut new.processes[0]);
+        Ok(())
+    }
+
+    /// Formats the storage that a properties file names, and returns the command that starts its broker.
+    fn format(&self, properties: &Path, arguments: &[&str]) -> Result<Command> {
+        let file = properties.to_str().context("the path is not UTF-8")?;
+        self.run(
+            "kafka.tools.StorageTool",
+            &[&["format", "-t", CLUSTER, "-c", file], arguments].concat(),
+        )?;
+        Ok(self.java("kafka.Kafka", &[file]))
     }
 }
 

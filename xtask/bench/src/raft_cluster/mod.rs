@@ -2,7 +2,7 @@
 
 mod client;
 mod cluster;
-mod etcd;
+pub(crate) mod etcd;
 mod etcd_api;
 mod large;
 

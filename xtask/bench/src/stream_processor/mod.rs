@@ -6,7 +6,7 @@ mod flink;
 mod latency;
 mod nexmark;
 mod queries;
-mod state;
+pub(crate) mod state;
 
 use std::path::PathBuf;
 

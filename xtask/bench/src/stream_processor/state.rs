@@ -53,7 +53,7 @@ impl StateOptions {
 }
 
 /// The sink receives one row per key of the table `initial`, which shows when that has been read.
-fn script(keys: u64) -> String {
+pub fn script(keys: u64) -> String {
     let table = format!(
         "(k BIGINT, v STRING) WITH ('connector' = 'datagen', 'fields.v.length' = '{VALUE_BYTES}'"
     );
