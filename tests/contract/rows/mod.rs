@@ -8,6 +8,7 @@ mod lost_volume;
 mod orphan;
 mod outage;
 mod password;
+mod recovery;
 mod restore;
 mod slow;
 mod tls;
@@ -20,6 +21,9 @@ pub static ROWS: &[Row] = &[
     restore::ROW,
     full_disk::RESERVE,
     full_disk::NO_SPACE,
+    recovery::REPLACEMENT,
+    recovery::ABSENCE,
+    recovery::RESTART,
     outage::ROW,
     slow::CPU,
     slow::DISK,
