@@ -18,6 +18,7 @@ spec:
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1" } # the operator derives the memory
+    limits: { memory: 3Gi }
   storage:
     size: 10Gi
     storageClassName: encrypted-ssd

@@ -23,6 +23,7 @@ spec:
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 4Gi }
+    limits: { memory: 5Gi }
   storage: { size: 200Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 

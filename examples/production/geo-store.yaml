@@ -17,7 +17,8 @@ spec:
 
   image: registry.example.com/quorate:0.6.0
   resources:
-    requests: { cpu: "1" } # the operator derives the memory
+    requests: { cpu: "1", memory: 2Gi }
+    limits: { memory: 2560Mi }
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 

@@ -17,19 +17,20 @@ spec:
       minReplicas: 1
       maxReplicas: 4
       capacity: { cpu: "4", memory: 8Gi }
-      resources: { requests: { cpu: "4", memory: 8Gi } }
+      resources: { requests: { cpu: "4", memory: 8Gi }, limits: { memory: 9Gi } }
     - name: reports
       tenant: reports
       minReplicas: 1
       maxReplicas: 2
       capacity: { cpu: "4", memory: 8Gi }
-      resources: { requests: { cpu: "4", memory: 8Gi } }
+      resources: { requests: { cpu: "4", memory: 8Gi }, limits: { memory: 9Gi } }
   files:
     s3: { bucket: my-job-files, region: eu-central-1, secretName: s3-credentials }
 
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 1Gi }
+    limits: { memory: 1280Mi }
   storage: { size: 20Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 

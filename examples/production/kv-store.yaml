@@ -18,6 +18,7 @@ spec:
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "2", memory: 2Gi }
+    limits: { memory: 2560Mi }
   storage: { size: 100Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 

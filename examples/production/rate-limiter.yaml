@@ -23,6 +23,7 @@ spec:
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1" } # the operator derives the memory
+    limits: { memory: 512Mi }
   storage:
     size: 1Gi
     storageClassName: encrypted-ssd

@@ -34,6 +34,7 @@ spec:
   image: registry.example.com/quorate:0.6.0
   resources:
     requests: { cpu: "1", memory: 1Gi }
+    limits: { memory: 1280Mi }
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member
 

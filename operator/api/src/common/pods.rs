@@ -93,7 +93,7 @@ pub struct Toleration {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields, default)]
 pub struct Resources {
-    /// Resource requests (`cpu`, `memory`).
+    /// Resource requests (`cpu`, `memory`). A member sizes its caches and buffers from the memory request.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(schema_with = "crate::quantity::map_schema")]
     pub requests: BTreeMap<String, Quantity>,

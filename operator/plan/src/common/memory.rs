@@ -1,4 +1,5 @@
-//! Derives a pod's memory request from the known peak usage of its server.
+//! Derives a pod's memory request from the known peak usage of its server, and a member's memory
+//! budget from that request.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +21,6 @@ pub(crate) fn with_memory(
     errors: &mut ValidationErrors,
 ) -> Resources {
     let mut resources = resources.clone();
-    let amount =
-        |amounts: &BTreeMap<String, Quantity>| amounts.get(MEMORY).and_then(quantity::whole);
     let mebibytes = format!("{}Mi", needed / MIB);
     if amount(&resources.limits).is_some_and(|limit| limit < needed) {
         let message = format!(
@@ -33,4 +32,40 @@ pub(crate) fn with_memory(
         requests.insert(MEMORY.to_owned(), Quantity(mebibytes));
     }
     resources
+}
+
+/// The bytes from which a member sizes its caches and buffers: its request, or else its limit.
+pub(crate) fn memory_budget(resources: &Resources) -> Option<u128> {
+    // A request of 0 reserves nothing, so it says nothing about the size.
+    let request = amount(&resources.requests).filter(|bytes| *bytes > 0);
+    request.or_else(|| amount(&resources.limits).filter(|bytes| *bytes > 0))
+}
+
+fn amount(amounts: &BTreeMap<String, Quantity>) -> Option<u128> {
+    amounts.get(MEMORY).and_then(quantity::whole)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_budget_is_the_request_or_else_the_limit() {
+        for (yaml, mebibytes) in [
+            (
+                "{requests: {memory: 1Gi}, limits: {memory: 2Gi}}",
+                Some(1024),
+            ),
+            ("{requests: {cpu: '1'}, limits: {memory: 2Gi}}", Some(2048)),
+            (
+                "{requests: {memory: '0'}, limits: {memory: 2Gi}}",
+                Some(2048),
+            ),
+            ("{requests: {cpu: '1'}}", None),
+        ] {
+            let resources: Resources = serde_saphyr::from_str(yaml).unwrap();
+            let expected = mebibytes.map(|it: u128| it * MIB);
+            assert_eq!(memory_budget(&resources), expected, "{yaml}");
+        }
+    }
 }

@@ -86,7 +86,7 @@ pub struct RaftSettings {
 
 impl CommonSettings {
     pub fn memory_budget(&self) -> MemoryBudget {
-        MemoryBudget::new(self.memory_budget_bytes)
+        MemoryBudget::new(self.memory_budget_bytes).within_container_limit()
     }
 
     /// Reports invalid names, an unusable bind address, and ports that are 0 or used twice. `ports` are the member's other

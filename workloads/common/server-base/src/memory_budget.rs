@@ -1,5 +1,12 @@
 //! The memory that a member may use, from which it sizes its caches and buffers.
 
+use std::path::Path;
+use std::sync::LazyLock;
+
+/// The memory limit of the container, if it has one.
+static CONTAINER_LIMIT: LazyLock<Option<u64>> =
+    LazyLock::new(|| cgroup_limit(Path::new("/sys/fs/cgroup")));
+
 /// A member's memory request or limit. Each cache or buffer takes a share of it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryBudget {
@@ -16,6 +23,13 @@ impl MemoryBudget {
 
     pub const fn new(bytes: u64) -> Self {
         MemoryBudget { bytes }
+    }
+
+    /// The budget, lowered to the container's memory limit. All pods of a StatefulSet read one
+    /// file, so a container that restarts during a rollout finds the budget of the next revision.
+    #[must_use]
+    pub fn within_container_limit(self) -> Self {
+        MemoryBudget::new(CONTAINER_LIMIT.map_or(self.bytes, |limit| limit.min(self.bytes)))
     }
 
     /// The whole budget.
@@ -38,9 +52,26 @@ impl Default for MemoryBudget {
     }
 }
 
+/// Reads the limit of cgroup v2 or v1. Without a limit, v2 has the word `max`.
+fn cgroup_limit(root: &Path) -> Option<u64> {
+    let read = |file| std::fs::read_to_string(root.join(file)).ok();
+    let text = read("memory.max").or_else(|| read("memory/memory.limit_in_bytes"))?;
+    text.trim().parse().ok()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cgroup_has_a_limit_only_if_its_file_has_a_number() {
+        let root = tempfile::tempdir().unwrap();
+        assert_eq!(cgroup_limit(root.path()), None);
+        for (text, limit) in [("max\n", None), ("4096\n", Some(4096))] {
+            std::fs::write(root.path().join("memory.max"), text).unwrap();
+            assert_eq!(cgroup_limit(root.path()), limit);
+        }
+    }
 
     #[test]
     fn shares_leave_room_for_the_program() {

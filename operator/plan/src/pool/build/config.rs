@@ -6,11 +6,14 @@ use sha2::{Digest, Sha256};
 
 use super::backup;
 use crate::Object;
+use crate::common::memory::memory_budget;
 use crate::digest::short;
 use crate::pool::Pool;
 
 /// The file's name in the ConfigMap.
 pub(super) const FILE: &str = "config.yaml";
+/// The file beside it with the settings that an older image must ignore.
+const DEFAULTS_FILE: &str = "config.defaults.yaml";
 
 /// One ConfigMap for all revisions: a member that restarts in the middle of a roll may read the new file early, which
 /// is harmless, since any two valid files can serve in one group.
@@ -31,6 +34,7 @@ pub(super) fn config_map(pool: &Pool) -> ConfigMap {
         metadata: pool.meta("-config"),
         data: Some(
             live.chain(backup)
+                .chain(defaults(pool))
                 .chain(pool.optional_files.iter().cloned())
                 .chain([(FILE.to_owned(), yaml(pool) + &survivor.unwrap_or_default())])
                 .collect(),
@@ -68,6 +72,21 @@ fn yaml(pool: &Pool) -> String {
         drain_timeout_ms(pool),
         pool.logging.filter
     )
+}
+
+/// The file with the memory budget. An older image would refuse a flag or a key in [`FILE`], and a
+/// variable would change the pod template, so that an upgrade of the operator restarts all members.
+/// The hash omits the file, because the template already has the resources.
+fn defaults(pool: &Pool) -> Option<(String, String)> {
+    // The memory of a pod that runs users' commands is for those.
+    if pool.credentials.runs_user_code {
+        return None;
+    }
+    let bytes = u64::try_from(memory_budget(&pool.resources)?).unwrap_or(u64::MAX);
+    Some((
+        DEFAULTS_FILE.into(),
+        format!("memoryBudgetBytes: {bytes}\n"),
+    ))
 }
 
 /// In-flight requests get a third of the grace period. The rest is for the leadership transfer and closing files.
