@@ -32,6 +32,7 @@ spec:
   #    whenDeleted: Retain
   #    whenScaled: Retain
 
+  # The default grows with a memory request above 256Mi.
   #cacheSize: 32Mi
   #maxHintSize: 16Mi
   #requestTimeoutMs: 3000

@@ -13,11 +13,10 @@ spec:
     - { name: eu, members: 3, nodeSelector: { topology.kubernetes.io/region: eu-central-1 } }
     - { name: us, members: 3, nodeSelector: { topology.kubernetes.io/region: us-east-1 } }
   strictIsolation: true
-  cacheSize: 1Gi
 
   image: registry.example.com/quorate:0.6.0
   resources:
-    requests: { cpu: "1", memory: 2Gi }
+    requests: { cpu: "1", memory: 2Gi } # over half of it is cache
     limits: { memory: 2560Mi }
   storage: { size: 50Gi, storageClassName: encrypted-ssd }
   pods: { spread: Required } # one node per member

@@ -30,6 +30,7 @@ pub struct Parameters {
     pub batch_bytes: usize,
     pub min_tombstone_run: usize,
     pub chunk_rows: usize,
+    pub change_log_bytes: usize,
     pub maintenance_rows: usize,
     /// The delay of every link, in a seed where nothing fails.
     pub slowness: Time,
@@ -105,6 +106,7 @@ impl Parameters {
             batch_bytes: 16 << 10,
             min_tombstone_run: draw_size(rng, 4),
             chunk_rows: draw_size(&mut Rng::with_seed(!rng.get_seed()), 1024),
+            change_log_bytes: 1 << Rng::with_seed(rng.get_seed() ^ 1).u32(6..20),
             maintenance_rows: 16 << 10,
             has_redis: rng.u8(..4) == 0,
             favours_expiry: false,
@@ -229,6 +231,7 @@ impl Parameters {
                 idempotency_window_ms: 86_400_000,
                 min_tombstone_run: self.min_tombstone_run,
                 chunk_rows: self.chunk_rows,
+                change_log_bytes: self.change_log_bytes,
             },
             request_timeout: self.request_timeout,
             session_timeout: self.session_timeout,

@@ -268,6 +268,10 @@ impl World {
             ("hints dropped", totals.hints_dropped),
             ("read repairs", totals.read_repairs),
             ("anti-entropy exchanges", totals.anti_entropy_exchanges),
+            (
+                "transfers of whole leaves",
+                totals.anti_entropy_full_transfers,
+            ),
         ] {
             if count > 0 {
                 self.counters.add_many(what, count as u32);

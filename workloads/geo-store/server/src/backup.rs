@@ -1,14 +1,14 @@
 //! Backup and restore of a GeoStore member's replica.
 
 use std::fs;
+use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
 use quorate_geo_store_core::causal::Partition;
-use quorate_geo_store_core::node::backup::{export, import, import_moved};
+use quorate_geo_store_core::node::backup::{export, import, import_migrated, import_moved};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
 use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot};
-use quorate_store::Read;
-use quorate_store::StateStore as _;
+use quorate_store::{Read, StateError, StateStore as _};
 
 use crate::data_dir::{self, STATE};
 use crate::driver::Clock;
@@ -44,7 +44,7 @@ impl ReplicaSnapshot {
         Ok(Self {
             recovered: status.recovered.clone(),
             view: store.view()?,
-            config: node_config(settings)?.replica,
+            config: replica_config(settings)?,
         })
     }
 }
@@ -87,23 +87,44 @@ fn load(settings: &MemberSettings, backup: &Backup) -> Result<()> {
     Ok(fs::File::open(dir)?.sync_all()?)
 }
 
+/// Fills the staging folder, in one pass over the backup if that is enough.
 fn merge(settings: &MemberSettings, backup: &Backup) -> Result<()> {
-    let store = data_dir::open_at(settings, RESTORING)?.store;
-    let (mut replica, clock) = (
-        Replica::open(store.clone(), node_config(settings)?.replica)?,
-        Clock::start(),
-    );
-    let save = |replica: &mut Replica<WriteBackStore>| {
-        store.write(replica.take_batch())?;
-        store.flush()
-    };
+    if merge_migrated(settings, backup)? {
+        return Ok(());
+    }
+    fs::remove_dir_all(settings.data_dir.join(RESTORING))?;
+    merge_in_two_passes(settings, backup)
+}
+
+/// Stops and returns false at the first record of a member that had not migrated to hash tags.
+fn merge_migrated(settings: &MemberSettings, backup: &Backup) -> Result<bool> {
+    let (store, mut replica) = open_staging(settings)?;
+    let clock = Clock::start();
+    let mut is_migrated = true;
+    let read = backup.read(|records| {
+        for (key, value) in records {
+            is_migrated = import_migrated(&mut replica, &key, value, clock.now().unix_ms)
+                .context(UNMERGEABLE)?;
+            ensure!(is_migrated, "the backup needs two passes");
+        }
+        Ok(save(&store, &mut replica)?)
+    });
+    if is_migrated {
+        read?;
+    }
+    Ok(is_migrated)
+}
+
+fn merge_in_two_passes(settings: &MemberSettings, backup: &Backup) -> Result<()> {
+    let (store, mut replica) = open_staging(settings)?;
+    let clock = Clock::start();
     let mut has_moved_keys = false;
     backup.read(|records| {
         for (key, value) in records {
             has_moved_keys |=
                 import(&mut replica, &key, value, clock.now().unix_ms).context(UNMERGEABLE)?;
         }
-        Ok(save(&mut replica)?)
+        Ok(save(&store, &mut replica)?)
     })?;
     if !has_moved_keys {
         return Ok(());
@@ -111,10 +132,29 @@ fn merge(settings: &MemberSettings, backup: &Backup) -> Result<()> {
     backup.read(|records| {
         for (key, value) in records {
             import_moved(&mut replica, &key, value, clock.now().unix_ms, |it| {
-                Ok(save(it)?)
+                Ok(save(&store, it)?)
             })
             .context(UNMERGEABLE)?;
         }
-        Ok(save(&mut replica)?)
+        Ok(save(&store, &mut replica)?)
+    })
+}
+
+fn open_staging(settings: &MemberSettings) -> Result<(WriteBackStore, Replica<WriteBackStore>)> {
+    let store = data_dir::open_at(settings, RESTORING, Arc::default())?.store;
+    let replica = Replica::open(store.clone(), replica_config(settings)?)?;
+    Ok((store, replica))
+}
+
+fn save(store: &WriteBackStore, replica: &mut Replica<WriteBackStore>) -> Result<(), StateError> {
+    store.write(replica.take_batch())?;
+    store.flush()
+}
+
+/// The settings of a replica that no peer repairs from.
+fn replica_config(settings: &MemberSettings) -> Result<ReplicaConfig> {
+    Ok(ReplicaConfig {
+        change_log_bytes: 0,
+        ..node_config(settings)?.replica
     })
 }

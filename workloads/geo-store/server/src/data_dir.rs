@@ -3,6 +3,7 @@
 use std::io::Read as _;
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
@@ -11,6 +12,7 @@ use quorate_rocks::{RocksOptions, RocksStore, StoreSpace};
 use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
 
+use crate::memory::MemorySizes;
 use crate::sampled_store::SampledStore;
 use crate::settings::MemberSettings;
 use crate::write_back::{Limits, WriteBackStore};
@@ -58,19 +60,23 @@ struct Identity {
     incarnation: u64,
 }
 
-/// Opens or creates the member's data directory. Blocks.
-pub fn open(settings: &MemberSettings) -> anyhow::Result<DataDir> {
-    open_at(settings, STATE)
+/// Opens or creates the member's data directory. Blocks. Scans add to `scanned_bytes`.
+pub fn open(settings: &MemberSettings, scanned_bytes: Arc<AtomicU64>) -> anyhow::Result<DataDir> {
+    open_at(settings, STATE, scanned_bytes)
 }
 
 /// Like [`open`], with the store in another folder of the data directory.
-pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDir> {
+pub fn open_at(
+    settings: &MemberSettings,
+    folder: &str,
+    scanned_bytes: Arc<AtomicU64>,
+) -> anyhow::Result<DataDir> {
     let dir = &settings.data_dir;
     let disk = RealFs::open(dir).context("give a folder that this user may write to")?;
     let disk: Disk = Arc::new(disk);
     let incarnation = open_identity(&disk, settings.store_id(), &settings.region)?;
     // Two thirds are for rows, and one is for blocks.
-    let cache_bytes = usize::try_from(settings.cache_bytes)?;
+    let cache_bytes = usize::try_from(MemorySizes::of(settings).cache_bytes)?;
     let options = RocksOptions {
         block_cache_bytes: cache_bytes / 3,
         max_open_files: MAX_OPEN_TABLES as i32,
@@ -91,7 +97,7 @@ pub fn open_at(settings: &MemberSettings, folder: &str) -> anyhow::Result<DataDi
         disk,
         incarnation,
         space: store.space(),
-        store: WriteBackStore::open(SampledStore::new(store), limits)?,
+        store: WriteBackStore::open(SampledStore::new(store, scanned_bytes), limits)?,
     })
 }
 

@@ -16,6 +16,7 @@ mod handle;
 mod http;
 mod inbox;
 mod member;
+mod memory;
 mod metrics;
 mod node_metrics;
 mod pending;

@@ -86,6 +86,16 @@ const COUNTERS: &[Row<Status>] = &[
         |it| it.counters.anti_entropy_bytes,
     ),
     (
+        "anti_entropy_full_transfers_total",
+        "Anti-entropy exchanges that began to pull whole Merkle leaves instead of the missed rows",
+        |it| it.counters.anti_entropy_full_transfers,
+    ),
+    (
+        "anti_entropy_read_bytes_total",
+        "Bytes of rows read for other members' anti-entropy",
+        |it| it.counters.anti_entropy_read_bytes,
+    ),
+    (
         "forwarded_requests_total",
         "Requests passed to a replica on another member",
         |it| it.counters.forwarded_requests,

@@ -43,9 +43,13 @@ pub fn open(
     shared: &Shared,
 ) -> Result<Opened> {
     let attempt = || {
-        let (data, clock) = (data_dir::open(settings)?, Clock::start());
-        let node = Node::open(data.store.clone(), config.clone(), topology, clock.now())?;
-        Ok((node, data, clock))
+        let data = data_dir::open(settings, Arc::clone(&shared.scanned_bytes))?;
+        let mut now = Clock::start().now();
+        now.monotonic = Duration::ZERO;
+        let node = Node::open(data.store.clone(), config.clone(), topology, now)?;
+        // Time begins after the scan. A long one would otherwise use up the wait for the peers'
+        // first reports, and the member would serve without catching up.
+        Ok((node, data, Clock::start()))
     };
     let mut opened = attempt();
     if let Some(cause) = corruption(&opened) {

@@ -22,6 +22,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use crate::driver::Driver;
 use crate::handle::Handle;
 use crate::inbox::{self, Inbox};
+use crate::memory::MemorySizes;
 use crate::metrics::RequestMetrics;
 use crate::node_metrics::NodeMetrics;
 use crate::pending::Pending;
@@ -204,6 +205,7 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
             idempotency_window_ms: IDEMPOTENCY_WINDOW_MS,
             min_tombstone_run: MIN_TOMBSTONE_RUN,
             chunk_rows: CHUNK_ROWS,
+            change_log_bytes: usize::try_from(MemorySizes::of(settings).change_log_bytes)?,
         },
         request_timeout: Duration::from_millis(settings.request_timeout_ms),
         session_timeout: Duration::from_millis(settings.session_timeout_ms),

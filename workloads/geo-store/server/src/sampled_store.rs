@@ -4,6 +4,9 @@
 //! twice, and caching it costs about as much as reading it. Index and filter blocks are read often
 //! enough for the sample to admit them.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+
 use bytes::Bytes;
 use quorate_rocks::RocksStore;
 use quorate_store::{Batch, Read, StateError, StateStore};
@@ -12,12 +15,19 @@ use quorate_store::{Batch, Read, StateError, StateStore};
 const SAMPLE: u8 = 32;
 
 /// A RocksDB store with sampled cache admission.
-pub struct SampledStore(RocksStore);
+pub struct SampledStore {
+    store: RocksStore,
+    /// The size of the rows that scans have visited, which is the progress of a start.
+    scanned_bytes: Arc<AtomicU64>,
+}
 
 impl SampledStore {
-    pub fn new(mut store: RocksStore) -> Self {
+    pub fn new(mut store: RocksStore, scanned_bytes: Arc<AtomicU64>) -> Self {
         store.set_fill_cache(false);
-        Self(store)
+        Self {
+            store,
+            scanned_bytes,
+        }
     }
 }
 
@@ -25,9 +35,9 @@ impl Read for SampledStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         // A view's reads always fill the cache.
         if fastrand::u8(..SAMPLE) == 0 {
-            self.0.view()?.get(key)
+            self.store.view()?.get(key)
         } else {
-            self.0.get(key)
+            self.store.get(key)
         }
     }
 
@@ -37,20 +47,24 @@ impl Read for SampledStore {
         end: &[u8],
         visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        self.0.scan(start, end, visit)
+        self.store.scan(start, end, &mut |key, value| {
+            self.scanned_bytes
+                .fetch_add((key.len() + value.len()) as u64, Relaxed);
+            visit(key, value)
+        })
     }
 }
 
 impl StateStore for SampledStore {
     fn write(&self, batch: Batch) -> Result<(), StateError> {
-        self.0.write(batch)
+        self.store.write(batch)
     }
 
     fn flush(&self) -> Result<(), StateError> {
-        self.0.flush()
+        self.store.flush()
     }
 
     fn view(&self) -> Result<Box<dyn Read>, StateError> {
-        self.0.view()
+        self.store.view()
     }
 }

@@ -10,6 +10,9 @@ use quorate_server_base::config::{ConfigErrors, Settings};
 use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 use serde::Serialize;
 
+/// The size of the caches that stands for a share of the memory budget.
+pub const DEFAULT_CACHE_BYTES: u64 = 32 << 20;
+
 /// The member's settings: identity, listeners, storage and replication.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -53,8 +56,8 @@ pub struct MemberSettings {
     #[arg(long, action = clap::ArgAction::Set, default_value_t = false)]
     pub strict_isolation: bool,
 
-    /// Size of the read caches in bytes
-    #[arg(long, default_value_t = 32 << 20)]
+    /// Size of the read caches in bytes; the default grows with a memory budget above 256 MiB
+    #[arg(long, default_value_t = DEFAULT_CACHE_BYTES)]
     pub cache_bytes: u64,
     /// Time in milliseconds that a request waits for other replicas
     #[arg(long, default_value_t = 3000)]

@@ -1,5 +1,6 @@
 //! The state that the runtime publishes for the listeners.
 
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, LazyLock};
 use std::time::Instant;
 
@@ -21,6 +22,8 @@ pub struct Shared {
     pub topology_problem: watch::Sender<Option<String>>,
     /// Whether the store was found corrupt.
     pub integrity: watch::Sender<Integrity>,
+    /// The bytes that scans have read from the store, beginning with the scan that opens it.
+    pub scanned_bytes: Arc<AtomicU64>,
     /// Recent conflicts.
     pub conflicts: ConflictLog,
     /// The watched keys.

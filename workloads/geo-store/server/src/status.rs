@@ -7,12 +7,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 
-use quorate_geo_store_core::node::MemberId;
+use quorate_geo_store_core::node::{MemberId, Status};
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::geo_store::{GeoStoreMemberStatus, Region};
 use quorate_wire::{
-    DISK_FULL, MemberProblem, MemberState, MemberStatus, RestartBlocker, SummaryPair,
+    DISK_FULL, MemberProblem, MemberState, MemberStatus, RecoveryProgress, RestartBlocker,
+    SummaryPair,
 };
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -65,6 +66,23 @@ impl StatusReporter {
             tracing::info!("ready");
             self.is_ready.store(true, Relaxed);
         }
+    }
+
+    /// The work that grows with the data, while it runs.
+    fn progress(&self, snapshot: &Snapshot) -> Option<RecoveryProgress> {
+        if snapshot.topology.region(&self.me.region).is_some() {
+            return repair_progress(&snapshot.status);
+        }
+        let scanned = self.shared.scanned_bytes.load(Relaxed);
+        let has_failed = matches!(*self.shared.integrity.borrow(), Integrity::Unrepairable(_));
+        (scanned > 0 && !has_failed).then(|| {
+            RecoveryProgress::new(
+                "verifying its store",
+                RecoveryProgress::BYTES,
+                scanned,
+                None,
+            )
+        })
     }
 
     fn problems(&self, snapshot: &Snapshot) -> Vec<MemberProblem> {
@@ -130,6 +148,7 @@ impl StatusSource for StatusReporter {
             )),
             Integrity::Unrepairable(cause) => Some(cause),
         };
+        status.recovery.extend(self.progress(&snapshot));
         if damage.is_some() {
             (status.state, status.reason) = (MemberState::Damaged, damage);
         }
@@ -194,6 +213,17 @@ impl StatusSource for StatusReporter {
             }
         }
     }
+}
+
+fn repair_progress(node: &Status) -> Option<RecoveryProgress> {
+    let repair = node.repair?;
+    Some(if node.loading_partitions > 0 {
+        let activity = "copying partitions from other replicas";
+        RecoveryProgress::new(activity, RecoveryProgress::BYTES, repair.bytes, None)
+    } else {
+        // The bytes stand still while the source searches old rows.
+        RecoveryProgress::new("repairing missed writes", "pages", repair.pages, None)
+    })
 }
 
 /// Whether a member that has been up for `elapsed` should receive clients.

@@ -3,6 +3,7 @@
 //!
 //! The parts can also differ in which sources had moved their tagged keys. As between members, a
 //! source's pages from before its move come first, so a restore reads such a backup twice.
+//! One pass is enough if every part had moved all sources.
 
 use bytes::Bytes;
 use prost::Message;
@@ -34,6 +35,7 @@ pub fn export<S: Read, E: From<ReplicaError>>(
                 version: Dots::of(replica.version(partition)),
                 remaining,
                 moved: replica.moved().0,
+                ..Rows::default()
             };
             // A partition that this replica does not have would only cost the restore a scan.
             if !rows.version.is_empty()
@@ -49,6 +51,23 @@ pub fn export<S: Read, E: From<ReplicaError>>(
         }
     }
     Ok(())
+}
+
+/// Merges one record if its replica had moved all sources. If it returns false instead, the restore
+/// must start again on an empty store, with [`import`].
+pub fn import_migrated<S: Read>(
+    replica: &mut Replica<S>,
+    key: &[u8],
+    value: Bytes,
+    now_ms: u64,
+) -> Result<bool, ReplicaError> {
+    let (_, rows) = decode(replica, key, value.clone())?;
+    if PartitionSet(rows.moved).count() < replica.layout().partitions().into() {
+        return Ok(false);
+    }
+    // The first record moves all sources, while the store is empty.
+    import_moved(replica, key, value, now_ms, |_| Ok(()))?;
+    Ok(true)
 }
 
 /// Merges one record, unless its partition had moved. Those of a part must arrive in order. Returns

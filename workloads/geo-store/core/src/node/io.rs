@@ -147,8 +147,18 @@ pub struct Status {
     pub pending_requests: usize,
     /// Memory used by hints.
     pub hint_bytes: usize,
+    /// Set while anti-entropy pulls rows.
+    pub repair: Option<RepairProgress>,
     /// Totals since the start.
     pub counters: Counters,
+}
+
+/// What the running anti-entropy exchanges, and those just before them, have received.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RepairProgress {
+    /// It includes the empty pages of a search among old rows.
+    pub pages: u64,
+    pub bytes: u64,
 }
 
 /// A node's state of one partition.
@@ -179,6 +189,10 @@ pub struct Counters {
     pub anti_entropy_exchanges: u64,
     /// Bytes of rows received by anti-entropy.
     pub anti_entropy_bytes: u64,
+    /// Exchanges that began to pull whole Merkle leaves, and not only the missed rows.
+    pub anti_entropy_full_transfers: u64,
+    /// Bytes of rows read for other members' anti-entropy.
+    pub anti_entropy_read_bytes: u64,
     /// Messages that could not be decoded.
     pub malformed_messages: u64,
     /// Messages of an unknown type, from a member outside the topology, or from a release that

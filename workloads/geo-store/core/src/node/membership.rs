@@ -208,6 +208,7 @@ impl<S: Read> Node<S> {
             let state = self.state_mut(partition);
             state.first_copy = Recovery::Collecting;
             state.history.reset(round);
+            state.interrupted = None;
             (
                 state.frontier,
                 state.next_frontier,

@@ -266,6 +266,19 @@ pub(super) struct Rows {
     /// In a backup, the sources whose tagged keys the replica had moved.
     #[prost(fixed64, tag = "4")]
     pub moved: u64,
+    /// The updates whose tombstones the sender may lack. Absent from backups and from releases up
+    /// to 5, where that is all of `version`.
+    #[prost(message, optional, tag = "5")]
+    pub pruned: Option<Dots>,
+    /// Whether the page has only the rows beyond [`PageRequest::since`].
+    #[prost(bool, tag = "6")]
+    pub has_only_changes: bool,
+}
+
+impl Rows {
+    pub fn pruned(&self) -> VersionVector {
+        self.pruned.as_ref().unwrap_or(&self.version).version()
+    }
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -295,6 +308,9 @@ pub(super) struct TreeResponse {
     /// Empty if the roots are equal.
     #[prost(fixed64, repeated, tag = "3")]
     pub leaves: Vec<u64>,
+    /// As in [`Rows::pruned`].
+    #[prost(message, optional, tag = "4")]
+    pub pruned: Option<Dots>,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -305,6 +321,10 @@ pub(super) struct PageRequest {
     pub partition: u32,
     #[prost(message, repeated, tag = "3")]
     pub ranges: Vec<KeyRange>,
+    /// The requester's version vector, if it wants only the rows with later updates. Releases up
+    /// to 5 ignore it, and send all rows.
+    #[prost(message, optional, tag = "4")]
+    pub since: Option<Dots>,
 }
 
 pub(super) fn encode(

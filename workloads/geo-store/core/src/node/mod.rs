@@ -8,7 +8,7 @@
 //! | `migration` | the move of an older store's keys to the partitions of their hash tags |
 //! | `read_repair` | quorum reads |
 //! | `reports` | the periodic exchange of version vectors |
-//! | `anti_entropy` | Merkle-tree repair of what deltas did not deliver |
+//! | `anti_entropy`, `repair_source` | Merkle-tree repair of what deltas did not deliver |
 //! | `membership`, `first_copy` | topology changes, filling an empty replica, recovery and handoff |
 //! | `stability` | the causal stability frontier, and pruning |
 //! | `indexing` | the backfill of collection indexes after an upgrade |
@@ -41,6 +41,7 @@ mod placement;
 mod progress;
 mod read_repair;
 mod regions;
+mod repair_source;
 mod reports;
 mod routing;
 mod stability;
@@ -90,6 +91,7 @@ impl<S: Read> Node<S> {
         }
         let partition = |_| PartitionState {
             exchanged_at: now.monotonic,
+            verified_at: now.monotonic,
             ..PartitionState::default()
         };
         let members = topology
@@ -97,7 +99,7 @@ impl<S: Read> Node<S> {
             .map_or(0, |region| region.members);
         let mut node = Self {
             now,
-            replica: Replica::open(store, config.replica)?,
+            replica: Replica::open_with_stable(store, config.replica, stability::saved_stable)?,
             partitions: (0..config.replica.layout.partitions())
                 .map(partition)
                 .collect(),
@@ -134,6 +136,7 @@ impl<S: Read> Node<S> {
             effects: Vec::new(),
             published: Vec::new(),
             counters: Counters::default(),
+            repair: None,
             config,
         };
         node.load_stability()?;

@@ -32,7 +32,13 @@ pub(super) struct PartitionState {
     pub mismatch_since: Option<Duration>,
     /// When the last anti-entropy exchange started.
     pub exchanged_at: Duration,
+    /// When the last one with [`Transfer::Leaves`] started.
+    pub verified_at: Duration,
     pub exchange: Option<Exchange>,
+    /// An exchange whose source fell silent. The next one continues it if its source can.
+    pub interrupted: Option<Exchange>,
+    /// Whether this replica has missed a delete whose tombstone its source had pruned.
+    pub needs_leaves: bool,
     /// Whether every member has moved its tagged keys, and their new replicas have them.
     pub is_migrated: bool,
 }
@@ -71,12 +77,28 @@ pub(super) struct Lag {
     pub reported: VersionVector,
 }
 
+/// Which rows of the differing Merkle leaves an exchange pulls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Transfer {
+    /// Those with an update that this replica's version vector does not cover.
+    Changes,
+    /// All of them, which also shows what the peer has deleted and pruned.
+    Leaves,
+}
+
+/// What an exchange pulls, and from whom.
+#[derive(Debug)]
+pub(super) struct Pull {
+    pub peer: MemberId,
+    pub transfer: Transfer,
+    /// The version to adopt at the end: the peer's when it sent its Merkle tree, or an empty one.
+    pub version: VersionVector,
+}
+
 /// An anti-entropy exchange in progress.
 #[derive(Debug)]
 pub(super) struct Exchange {
-    pub peer: MemberId,
-    /// The peer's version vector when it sent its Merkle tree.
-    pub version: VersionVector,
+    pub pull: Pull,
     /// The outstanding request and its ID.
     pub request: Message,
     pub id: u64,

@@ -4,6 +4,7 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
 use prost::Message as _;
 use quorate_store::{Read, StateError};
 
@@ -12,7 +13,7 @@ use super::message::Dots;
 use super::partition::NextFrontier;
 use super::peer::Peer;
 use super::state::{Node, reported};
-use crate::causal::{Actor, Partition};
+use crate::causal::{Actor, Partition, VersionVector};
 use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::Maintenance;
@@ -39,6 +40,24 @@ struct SavedState {
     /// Those of them that the member served when it moved them.
     #[prost(fixed64, tag = "6")]
     served: u64,
+    /// Whether the replica's record of its pruned updates is complete. A restore does not set this,
+    /// and releases up to 0.5.0 clear it when they save, because they keep no such record.
+    #[prost(bool, tag = "7")]
+    tracks_pruned: bool,
+}
+
+impl SavedState {
+    fn read(stored: &Bytes) -> Result<Self, StateError> {
+        Self::decode(stored.clone()).map_err(|error| {
+            StateError::Corrupt(format!("the replication state is malformed: {error}"))
+        })
+    }
+}
+
+/// The stable version of each partition in a replica's local state.
+pub(super) fn saved_stable(stored: &Bytes) -> Result<Vec<VersionVector>, StateError> {
+    let saved = SavedState::read(stored)?;
+    Ok(saved.stable.iter().map(Dots::version).collect())
 }
 
 impl<S: Read> Node<S> {
@@ -174,6 +193,7 @@ impl<S: Read> Node<S> {
             allows_redis_types: self.allows_redis_types,
             in_transit: self.in_transit().0,
             served: (self.migration.served & self.in_transit()).0,
+            tracks_pruned: true,
         };
         let saved = saved.encode_to_vec();
         if *self.replica.local_state() != saved {
@@ -182,10 +202,11 @@ impl<S: Read> Node<S> {
     }
 
     pub(super) fn load_stability(&mut self) -> Result<(), StateError> {
-        let saved = SavedState::decode(self.replica.local_state().clone());
-        let saved = saved.map_err(|error| {
-            StateError::Corrupt(format!("the replication state is malformed: {error}"))
-        })?;
+        let saved = SavedState::read(self.replica.local_state())?;
+        if !saved.tracks_pruned {
+            self.all_partitions()
+                .for_each(|partition| self.replica.assume_all_pruned(partition));
+        }
         self.saved_uncopied = PartitionSet(saved.uncopied);
         self.allows_redis_types = saved.allows_redis_types;
         self.migration.served = PartitionSet(saved.served);

@@ -8,7 +8,7 @@ use quorate_replication::FailureDetector;
 use quorate_store::{Read, StateError};
 use quorate_wire::geo_store::Topology;
 
-use super::io::{Config, Counters, Effect, MemberId, Now};
+use super::io::{Config, Counters, Effect, MemberId, Now, RepairProgress};
 use super::message::{self, Dots, Message, Rows};
 use super::partition::{PartitionState, Recovery};
 use super::peer::Peer;
@@ -19,7 +19,7 @@ use crate::causal::{Actor, Partition, VersionVector};
 use crate::partition_set::PartitionSet;
 use crate::pipeline::Publication;
 use crate::redis;
-use crate::replica::{KeyRange, Replica, ReplicaError};
+use crate::replica::{KeyRange, Page, Replica, ReplicaError};
 
 /// How long a member waits for silent peers after its start or a topology change, before it treats them as down.
 pub(super) const CONTACT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -68,6 +68,7 @@ pub struct Node<S> {
     pub(super) effects: Vec<Effect>,
     pub(super) published: Vec<Publication>,
     pub(super) counters: Counters,
+    pub(super) repair: Option<RepairProgress>,
 }
 
 impl<S: Read> Node<S> {
@@ -157,13 +158,19 @@ impl<S: Read> Node<S> {
         let (page, remaining) =
             self.replica
                 .read_page(partition, ranges, self.config.batch_bytes)?;
-        let version = Dots::of(self.replica.version(partition));
-        Ok(Rows {
+        Ok(self.rows(partition, page, remaining))
+    }
+
+    /// A page that was just read, with the versions that go with it.
+    pub(super) fn rows(&self, partition: Partition, page: Page, remaining: Vec<KeyRange>) -> Rows {
+        Rows {
             page,
-            version,
+            version: Dots::of(self.replica.version(partition)),
             remaining,
             moved: 0,
-        })
+            pruned: Some(Dots::of(self.replica.pruned(partition))),
+            has_only_changes: false,
+        }
     }
 
     pub(super) fn merge_rows(
@@ -171,6 +178,11 @@ impl<S: Read> Node<S> {
         partition: Partition,
         rows: &Rows,
     ) -> Result<(), ReplicaError> {
+        if rows.has_only_changes {
+            let now_ms = self.now.unix_ms;
+            return self.replica.merge_changes(partition, &rows.page, now_ms);
+        }
+        self.replica.note_pruned(partition, &rows.pruned());
         self.replica.merge_page(
             partition,
             &rows.page,

@@ -109,6 +109,7 @@ impl<S: Read> Node<S> {
             own_divergence: highest_per_pair(own.into_iter()),
             stability_lag: Duration::from_millis(self.oldest_age(|_, _| false).unwrap_or(0)),
             hint_bytes: self.peers.iter().map(|peer| peer.hints.bytes()).sum(),
+            repair: self.repair,
             counters: self.counters,
             is_fully_replicated: self.placement.replication_factor >= self.placement.members,
             pending_requests: self.pending.count(),

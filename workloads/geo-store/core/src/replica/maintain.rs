@@ -15,6 +15,8 @@ use crate::causal::{Partition, is_running};
 
 /// The rows that a seek is charged as. Most leaves have only a few rows, so seeks dominate the time of a pass.
 const SEEK_ROWS: usize = 32;
+/// A row is charged as one more for each this many bytes, so that large values do not lengthen a pass.
+const BYTES_PER_ROW: usize = 1024;
 
 /// One call of [`Replica::maintain`].
 pub struct Pass<'a, S> {
@@ -43,9 +45,9 @@ impl<'a, S: Read> Pass<'a, S> {
 
     pub fn run(mut self, max_rows: usize) -> Result<Vec<Delta>, StateError> {
         let at = usize::from(self.partition);
-        self.replica.table.indexes[at]
-            .schedule
-            .refresh(self.maintenance);
+        let index = &mut self.replica.table.indexes[at];
+        index.schedule.refresh(self.maintenance);
+        index.change_log.forget_stable(self.maintenance.frontier);
         let mut budget = max_rows;
         while budget > 0
             && let Some((leaf, resume_at)) = self.replica.table.indexes[at]
@@ -58,7 +60,8 @@ impl<'a, S: Read> Pass<'a, S> {
                 &range.end,
                 budget,
             )?;
-            budget = budget.saturating_sub(records.len() + SEEK_ROWS);
+            let cost = |record: &Record| 1 + record.stored_bytes() / BYTES_PER_ROW;
+            budget = budget.saturating_sub(records.iter().map(cost).sum::<usize>() + SEEK_ROWS);
             // The records below a deleted key are out of date.
             let mut deleted_until = Bytes::new();
             for record in records {
@@ -173,14 +176,16 @@ impl<'a, S: Read> Pass<'a, S> {
             is_stable,
             ..
         } = self.maintenance;
-        let version = self.replica.version(self.partition);
+        let versions = &mut self.replica.versions[usize::from(self.partition)];
         let row = &mut record.row;
         let size = (row.entries.len(), row.dependencies.iter().count());
         row.entries.retain(|entry| {
-            entry.is_live()
-                || !entry
-                    .dots()
-                    .all(|dot| frontier.covers(dot) && version.covers(dot))
+            let is_settled = |dot| frontier.covers(dot) && versions.vector().covers(dot);
+            let is_kept = entry.is_live() || !entry.dots().all(is_settled);
+            if !is_kept {
+                versions.note_pruned(entry.dots());
+            }
+            is_kept
         });
         row.dependencies
             .retain(|partition, dot| !is_stable(partition, dot));

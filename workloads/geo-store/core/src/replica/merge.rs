@@ -48,13 +48,25 @@ impl<S: Read> Replica<S> {
         if is_applied {
             return Ok(());
         }
-        for (key, incoming) in self.checked_rows(partition, input, delta)? {
+        self.join_rows(partition, input, delta, now_ms)?;
+        self.versions[usize::from(partition)].record(dot);
+        Ok(())
+    }
+
+    /// Merges a peer's entries. An entry that they lack is left alone.
+    pub(super) fn join_rows(
+        &mut self,
+        partition: Partition,
+        input: Decoder<'_>,
+        source: &Bytes,
+        now_ms: u64,
+    ) -> Result<(), ReplicaError> {
+        for (key, incoming) in self.checked_rows(partition, input, source)? {
             let record = self.table.get(key)?;
             if let Some(merged) = self.merge_row(partition, record, &incoming, None, now_ms) {
                 self.store_merged(merged, now_ms)?;
             }
         }
-        self.versions[usize::from(partition)].record(dot);
         Ok(())
     }
 

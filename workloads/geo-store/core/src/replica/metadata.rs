@@ -1,5 +1,5 @@
-//! What a replica stores besides rows: the format version, the version vectors, the replication
-//! layer's local state and the indexes of collections.
+//! What a replica stores besides rows: the format version, the version vectors, the pruned
+//! updates, the replication layer's local state and the indexes of collections.
 
 use bytes::Bytes;
 use quorate_store::{Read, StateError};
@@ -13,12 +13,21 @@ use crate::partition_set::PartitionSet;
 
 const FORMAT: &[u8] = b"f";
 const LOCAL_STATE: &[u8] = b"l";
-/// Followed by partition and actor, so that an update rewrites only its own sequence number.
-const VERSIONS: &[u8] = b"v";
 /// Followed by the common prefix of a collection's rows. Releases without indexes ignore these two.
 const INDEXES: &[u8] = b"i";
 /// Followed by a partition.
 const CHECKPOINTS: &[u8] = b"c";
+
+/// A stored version vector of each partition. Its key is followed by partition and actor, so that
+/// an update rewrites only its own sequence number.
+#[derive(Clone, Copy)]
+#[repr(u8)]
+pub enum Vector {
+    /// See [`super::Replica::version`].
+    Version = b'v',
+    /// See [`super::Replica::pruned`]. Releases up to 0.5.0 ignore it.
+    Pruned = b'p',
+}
 
 fn key(parts: &[&[u8]]) -> Bytes {
     let mut key = METADATA.to_vec();
@@ -34,8 +43,8 @@ pub fn checkpoint_key(partition: Partition) -> Bytes {
     key(&[CHECKPOINTS, &partition.to_be_bytes()])
 }
 
-fn versions_range(partition: Partition) -> (Bytes, Bytes) {
-    let start = key(&[VERSIONS, &partition.to_be_bytes()]);
+fn versions_range(which: Vector, partition: Partition) -> (Bytes, Bytes) {
+    let start = key(&[&[which as u8], &partition.to_be_bytes()]);
     let end = [&start[..], &[0xff; 9]].concat().into();
     (start, end)
 }
@@ -117,9 +126,10 @@ pub fn write_local_state<S: Read>(buffer: &mut WriteBuffer<S>, state: Bytes) {
 
 pub fn read_version<S: Read>(
     buffer: &WriteBuffer<S>,
+    which: Vector,
     partition: Partition,
 ) -> Result<VersionVector, StateError> {
-    let (start, end) = versions_range(partition);
+    let (start, end) = versions_range(which, partition);
     let mut vector = VersionVector::default();
     buffer.scan(&start, &end, &mut |key, value| {
         let (Ok(actor), Ok(seq)) = (key[start.len()..].try_into(), value.try_into()) else {
@@ -136,12 +146,23 @@ pub fn read_version<S: Read>(
     Ok(vector)
 }
 
-pub fn write_version<S: Read>(buffer: &mut WriteBuffer<S>, partition: Partition, dot: Dot) {
-    let key = key(&[VERSIONS, &partition.to_be_bytes(), &dot.actor.to_be_bytes()]);
+pub fn write_version<S: Read>(
+    buffer: &mut WriteBuffer<S>,
+    which: Vector,
+    partition: Partition,
+    dot: Dot,
+) {
+    let key = key(&[
+        &[which as u8],
+        &partition.to_be_bytes(),
+        &dot.actor.to_be_bytes(),
+    ]);
     buffer.write(key, Some(Bytes::copy_from_slice(&dot.seq.to_be_bytes())));
 }
 
-pub fn delete_version<S: Read>(buffer: &mut WriteBuffer<S>, partition: Partition) {
-    let (start, end) = versions_range(partition);
-    buffer.delete_range(start, end);
+pub fn delete_versions<S: Read>(buffer: &mut WriteBuffer<S>, partition: Partition) {
+    for which in [Vector::Version, Vector::Pruned] {
+        let (start, end) = versions_range(which, partition);
+        buffer.delete_range(start, end);
+    }
 }

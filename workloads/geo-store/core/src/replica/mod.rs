@@ -17,15 +17,17 @@
 //! |---|---|
 //! | `entry`, `row`, `value`, `fold`, `clock` | the CRDT state, its join and its meaning |
 //! | `codec`, `encoding`, `keys`, `metadata` | the stored and replicated format |
-//! | `buffer`, `write_map`, `table`, `versions`, `schedule`, `tombstone_runs` | buffered writes, and the indexes in memory |
+//! | `buffer`, `write_map`, `table`, `versions`, `schedule`, `tombstone_runs`, `change_log` | buffered writes, and the indexes in memory |
 //! | `validate`, `steps`, `transaction`, `reader`, `query`, `tree`, `counters`, `sets`, `registers`, `expiry`, `mask` | client requests |
 //! | `key_access`, `collections`, `float`, `decimal`, `journal`, `watched` | Redis commands |
 //! | `collection_index`, `rank_tree`, `backfill` | the stored counts and order of collections |
-//! | `merge`, `pages`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
+//! | `merge`, `pages`, `changes`, `read_set`, `conflicts`, `maintain` | peers' data, and background work |
 //! | `location`, `relocate` | hash tags, and the move of keys that were stored without them |
 
 mod backfill;
 mod buffer;
+mod change_log;
+mod changes;
 mod checkpoint;
 mod codec;
 mod collection;
@@ -79,12 +81,14 @@ use quorate_replication::{HybridClock, MerkleTree};
 use quorate_store::{Batch, Read, StateError};
 
 use self::buffer::WriteBuffer;
+pub use self::changes::Changes;
 pub(crate) use self::collections::{Collections, GROUP_REGISTERS, batches};
 pub(crate) use self::decimal::Decimal;
 pub use self::entry::{Entry, EntryId};
 pub(crate) use self::key_access::KeyAccess;
 pub(crate) use self::key_hash::KeyHash;
 pub(crate) use self::location::{cursor_bucket, cursor_generation};
+use self::metadata::Vector;
 pub use self::read_set::ReadSet;
 use self::reader::{Observed, Reader};
 pub(crate) use self::relocate::{Elsewhere, MOVE};
@@ -119,24 +123,38 @@ impl Layout {
 impl<S: Read> Replica<S> {
     /// Checks the format version, and rebuilds the Merkle trees and statistics by one scan.
     pub fn open(store: S, config: ReplicaConfig) -> Result<Self, StateError> {
+        Self::open_with_stable(store, config, |_| Ok(Vec::new()))
+    }
+
+    /// Like [`Replica::open`]. `stable` finds the partitions' stable versions in
+    /// [`Replica::local_state`], so that the change log lists only the later rows.
+    pub(crate) fn open_with_stable(
+        store: S,
+        config: ReplicaConfig,
+        stable: impl FnOnce(&Bytes) -> Result<Vec<VersionVector>, StateError>,
+    ) -> Result<Self, StateError> {
         let mut buffer = WriteBuffer::new(store);
         let is_new = metadata::check_format(&mut buffer, config.layout)?;
-        let versions = (0..config.layout.partitions())
-            .map(|partition| metadata::read_version(&buffer, partition).map(Versions::new));
+        let versions = (0..config.layout.partitions()).map(|partition| {
+            let read = |which| metadata::read_version(&buffer, which, partition);
+            Ok(Versions::new(read(Vector::Version)?, read(Vector::Pruned)?))
+        });
+        let local_state = metadata::read_local_state(&buffer)?;
+        let stable = stable(&local_state)?;
         Ok(Self {
             config,
-            versions: versions.collect::<Result<_, _>>()?,
+            versions: versions.collect::<Result<_, StateError>>()?,
             clock: HybridClock::default(),
             is_new,
             uses_masks: true,
             allows_redis_types: true,
             journal: None,
             watched: watched::WatchedKeys::new(config.actor),
-            local_state: metadata::read_local_state(&buffer)?,
+            local_state,
             changed: Vec::new(),
             conflicts: Vec::new(),
             unlisted_conflicts: 0,
-            table: Table::open(buffer, config.layout, config.min_tombstone_run)?,
+            table: Table::open(buffer, config, &stable)?,
         })
     }
 
@@ -224,6 +242,24 @@ impl<S: Read> Replica<S> {
         self.versions[usize::from(partition)].vector()
     }
 
+    /// Covers every delete whose tombstone this replica may lack, because it or a replica from
+    /// which it copied has pruned it.
+    #[must_use]
+    pub fn pruned(&self, partition: Partition) -> &VersionVector {
+        self.versions[usize::from(partition)].pruned()
+    }
+
+    /// Adds to [`Replica::pruned`]. Call it with a peer's when merging its page or adopting its version.
+    pub fn note_pruned(&mut self, partition: Partition, pruned: &VersionVector) {
+        self.versions[usize::from(partition)].note_pruned(pruned.dots());
+    }
+
+    /// Adds all updates to [`Replica::pruned`], when it is unknown which of them were pruned.
+    pub fn assume_all_pruned(&mut self, partition: Partition) {
+        let version = self.version(partition).clone();
+        self.note_pruned(partition, &version);
+    }
+
     /// The digests of a partition's entries. Replicas with the same updates differ until both have pruned.
     #[must_use]
     pub fn tree(&self, partition: Partition) -> &MerkleTree {
@@ -287,7 +323,7 @@ impl<S: Read> Replica<S> {
     pub fn drop_partition(&mut self, partition: Partition) {
         self.table.drop_partition(partition);
         self.watched.clear();
-        metadata::delete_version(&mut self.table.buffer, partition);
+        metadata::delete_versions(&mut self.table.buffer, partition);
         self.versions[usize::from(partition)].clear(self.config.actor);
     }
 
@@ -321,7 +357,10 @@ impl<S: Read> Replica<S> {
         assert!(self.journal.is_none(), "stored writes cannot be undone");
         for (partition, versions) in (0..).zip(&mut self.versions) {
             while let Some(dot) = versions.pop_unsaved() {
-                metadata::write_version(&mut self.table.buffer, partition, dot);
+                metadata::write_version(&mut self.table.buffer, Vector::Version, partition, dot);
+            }
+            while let Some(dot) = versions.pop_unsaved_pruned() {
+                metadata::write_version(&mut self.table.buffer, Vector::Pruned, partition, dot);
             }
         }
         self.table.save_checkpoints();

@@ -53,7 +53,11 @@ impl<S: Read> Replica<S> {
     }
 
     /// If a page starts below a head row, adds that row's dependencies. They may have grown since the previous page.
-    fn put_dependencies(&self, rows: &mut Vec<u8>, start: &Bytes) -> Result<(), StateError> {
+    pub(super) fn put_dependencies(
+        &self,
+        rows: &mut Vec<u8>,
+        start: &Bytes,
+    ) -> Result<(), StateError> {
         if let Some(length) = keys::head_length(start).filter(|length| *length < start.len()) {
             let head = self.table.get(start.slice(..length))?;
             if !head.row.dependencies.is_empty() {
@@ -124,7 +128,7 @@ impl<S: Read> Replica<S> {
     }
 
     /// Checks that a peer's ranges lie in the partition, sorts them, and joins those that touch.
-    fn checked_ranges(
+    pub(super) fn checked_ranges(
         &self,
         partition: Partition,
         ranges: &[KeyRange],

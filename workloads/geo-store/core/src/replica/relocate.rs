@@ -123,6 +123,10 @@ impl<S: Read> Replica<S> {
             let versions = &mut self.versions[usize::from(destination)];
             versions.record(versions.next_dot(self.config.actor));
         }
+        // The removal of the moved rows has no dot, and pruned tombstones were not renamed.
+        for partition in destinations.iter().chain([source]) {
+            self.assume_all_pruned(partition);
+        }
         self.table.mark_moved(source);
         Ok(destinations)
     }

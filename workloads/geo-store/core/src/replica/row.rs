@@ -2,7 +2,7 @@
 
 use super::entry::{Entry, EntryId, Kind};
 use super::mask::Mask;
-use crate::causal::{Dependencies, Dot};
+use crate::causal::{Dependencies, Dot, VersionVector};
 
 /// The expiry time of a key whose expiry was removed. It wins over any concurrent expiry.
 pub const NEVER: u64 = u64::MAX;
@@ -26,6 +26,12 @@ impl Row {
 
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty() && self.dependencies.is_empty()
+    }
+
+    /// Whether an entry has an update, a removal or a fold that `version` does not cover.
+    pub fn has_update_beyond(&self, version: &VersionVector) -> bool {
+        let mut dots = self.entries.iter().flat_map(Entry::dots);
+        dots.any(|dot| !version.covers(dot))
     }
 
     /// The live entries that are not hidden.

@@ -1,5 +1,5 @@
 //! The stored rows, with what is derived from them: Merkle trees, statistics, the maintenance
-//! schedule and the indexes of collections.
+//! schedule, the change log and the indexes of collections.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -11,6 +11,7 @@ use quorate_store::{Read, StateError};
 use siphasher::sip::SipHasher13;
 
 use super::buffer::{Write, WriteBuffer};
+use super::change_log::ChangeLog;
 use super::checkpoint::Checkpoint;
 use super::collection::Collection;
 use super::encoding::{decode_row, encode_row};
@@ -19,9 +20,9 @@ use super::mask::Mask;
 use super::row::Row;
 use super::schedule::Schedule;
 use super::tombstone_runs::TombstoneRuns;
-use super::{KeyCounts, Layout, ReplicaStats, keys, metadata};
+use super::{KeyCounts, Layout, ReplicaConfig, ReplicaStats, keys, metadata};
 use crate::api::DataType;
-use crate::causal::Partition;
+use crate::causal::{Partition, VersionVector};
 use crate::partition_set::PartitionSet;
 
 /// A row with its storage key.
@@ -83,19 +84,21 @@ pub struct Index {
     pub stats: ReplicaStats,
     pub key_counts: KeyCounts,
     pub schedule: Schedule,
+    pub change_log: ChangeLog,
     pub checkpoint: Checkpoint,
     /// The checkpoint in the store.
     pub saved_checkpoint: Checkpoint,
 }
 
 impl Index {
-    fn new(layout: Layout) -> Self {
+    fn new(layout: Layout, change_log_bytes: usize) -> Self {
         Self {
             has_hash_tags: false,
             tree: MerkleTree::new(1 << layout.leaf_bits),
             stats: ReplicaStats::default(),
             key_counts: KeyCounts::default(),
             schedule: Schedule::default(),
+            change_log: ChangeLog::new(change_log_bytes),
             checkpoint: Checkpoint::default(),
             saved_checkpoint: Checkpoint::default(),
         }
@@ -216,15 +219,18 @@ pub struct Table<S> {
 }
 
 impl<S: Read> Table<S> {
-    /// Builds the indexes by one scan.
+    /// Builds the indexes by one scan. `stable` has the partitions' stable versions, if known.
     pub fn open(
         buffer: WriteBuffer<S>,
-        layout: Layout,
-        min_tombstone_run: usize,
+        config: ReplicaConfig,
+        stable: &[VersionVector],
     ) -> Result<Self, StateError> {
+        let layout = config.layout;
+        let change_log_bytes = config.change_log_bytes / usize::from(layout.partitions());
+        let unknown = VersionVector::default();
         let moved = metadata::read_moved(&buffer)?;
         let mut indexes: Vec<_> = (0..layout.partitions())
-            .map(|_| Index::new(layout))
+            .map(|_| Index::new(layout, change_log_bytes))
             .collect();
         buffer.scan(&[], &keys::METADATA, &mut |key, value| {
             layout.verify(key).ok_or_else(|| malformed(key))?;
@@ -234,6 +240,8 @@ impl<S: Read> Table<S> {
             let index = &mut indexes[usize::from(partition)];
             index.account(leaf, key, &row, value, hashed, u64::wrapping_add);
             index.note_write(leaf, key, &row, true);
+            let stable = stable.get(usize::from(partition)).unwrap_or(&unknown);
+            index.change_log.load(key, &row, stable);
             Ok(true)
         })?;
         let mut table = Self {
@@ -242,7 +250,7 @@ impl<S: Read> Table<S> {
             buffer,
             indexes,
             tombstone_runs: RefCell::default(),
-            min_tombstone_run,
+            min_tombstone_run: config.min_tombstone_run,
             awaited: VecDeque::new(),
             has_redis_types: false,
         };
@@ -310,6 +318,7 @@ impl<S: Read> Table<S> {
         let (partition, leaf) = self.layout.split(keys::bucket_of(key));
         let index = &mut self.indexes[usize::from(partition)];
         index.note_write(leaf, key, row, stored.is_none());
+        index.change_log.record(key, row);
         if row.all_live().next().is_some() {
             self.tombstone_runs.get_mut().note_write(key);
         }
@@ -374,7 +383,8 @@ impl<S: Read> Table<S> {
     pub fn drop_partition(&mut self, partition: Partition) {
         let range = self.layout.partition_range(partition);
         self.buffer.delete_range(range.start, range.end);
-        self.indexes[usize::from(partition)] = Index::new(self.layout);
+        let index = &mut self.indexes[usize::from(partition)];
+        *index = Index::new(self.layout, index.change_log.max_bytes());
         self.tombstone_runs.take();
         self.delete_indexes(partition);
         self.buffer.write(metadata::checkpoint_key(partition), None);

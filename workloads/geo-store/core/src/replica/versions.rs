@@ -15,20 +15,38 @@ pub struct Versions {
     runs: BTreeMap<Dot, u64>,
     /// The actors whose sequence number has not been stored yet.
     unsaved: BTreeSet<Actor>,
+    /// See [`super::Replica::pruned`].
+    pruned: VersionVector,
+    unsaved_pruned: BTreeSet<Actor>,
     /// How often this process has dropped the partition after updating it.
     generation: u16,
 }
 
 impl Versions {
-    pub fn new(vector: VersionVector) -> Self {
+    pub fn new(vector: VersionVector, pruned: VersionVector) -> Self {
         Self {
             vector,
+            pruned,
             ..Self::default()
         }
     }
 
     pub fn vector(&self) -> &VersionVector {
         &self.vector
+    }
+
+    pub fn pruned(&self) -> &VersionVector {
+        &self.pruned
+    }
+
+    /// Notes that the tombstones of these updates, and of their actors' earlier ones, may be gone.
+    pub fn note_pruned(&mut self, dots: impl Iterator<Item = Dot>) {
+        for dot in dots {
+            if !self.pruned.covers(dot) {
+                self.pruned.advance(dot);
+                self.unsaved_pruned.insert(dot.actor);
+            }
+        }
     }
 
     /// The dot of the next update of this process, which started with the actor `first`.
@@ -91,6 +109,13 @@ impl Versions {
             generation: generation.expect("a process sees fewer than 65,536 ring changes"),
             ..Self::default()
         };
+    }
+
+    /// Like [`Versions::pop_unsaved`], for the pruned updates.
+    pub fn pop_unsaved_pruned(&mut self) -> Option<Dot> {
+        let actor = self.unsaved_pruned.pop_first()?;
+        let seq = self.pruned.get(actor);
+        Some(Dot { actor, seq })
     }
 
     /// The next element of the version vector that has changed since it was last returned.

@@ -3,7 +3,7 @@
 use super::*;
 
 impl Cluster {
-    fn erase(&mut self, at: usize) {
+    pub(super) fn erase(&mut self, at: usize) {
         self.nodes[at].1 = MapStore::default();
         self.restart(at);
     }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use super::*;
 use crate::api::{Command, Context, Value};
 use crate::causal::Dependencies;
-use crate::node::backup::{export, import, import_moved};
+use crate::node::backup::{export, import, import_migrated, import_moved};
 use crate::partition_set::PartitionSet;
 use crate::redis::{Pipeline, Replies, Watch};
 use crate::replica::{Layout, Replica, ReplicaError};
@@ -407,4 +407,29 @@ fn a_restore_merges_parts_from_both_sides_of_the_move() {
     assert_eq!(restored.value(0, &counter), "111");
     assert_eq!(restored.value(0, &deleted), "absent");
     assert_eq!(restored.status(0).unmigrated_partitions, 0);
+}
+
+#[test]
+fn only_the_backup_of_a_migrated_store_is_restored_in_one_pass() {
+    let key = moving_keys().next().unwrap();
+    for is_migrated in [false, true] {
+        let mut cluster = Cluster::unmigrated(&[("eu", 1, 1)]);
+        cluster.on_key(0, &key, increment(1));
+        if is_migrated {
+            cluster.nodes[0].0.allow_migration();
+            cluster.wait(10_000);
+        }
+        let store = MapStore::default();
+        let mut replica = Replica::open(store.clone(), config(77, EIGHT)).unwrap();
+        let sink = |key: &[u8], value: &[u8]| {
+            let is_merged = import_migrated(&mut replica, key, bytes(value), START_MS)?;
+            assert_eq!(is_merged, is_migrated);
+            Ok::<_, ReplicaError>(())
+        };
+        export(&mut cluster.nodes[0].0.replica, EIGHT, sink).unwrap();
+        store.write(replica.take_batch()).unwrap();
+        cluster.replace_store(0, store);
+        let expected = if is_migrated { "1" } else { "absent" };
+        assert_eq!(cluster.value(0, &key), expected);
+    }
 }

@@ -11,6 +11,7 @@ mod hash_tags;
 mod ordering;
 mod redis;
 mod regions;
+mod repair;
 mod replication;
 mod status;
 

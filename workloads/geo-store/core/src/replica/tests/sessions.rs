@@ -51,6 +51,21 @@ fn dependencies_travel_in_deltas_and_pages_and_outlive_an_overwrite() {
 }
 
 #[test]
+fn a_page_of_changes_has_the_dependencies_of_an_unchanged_head_row() {
+    let [mut a, mut b] = members();
+    b.apply([&a.write("k", add("x y"))]);
+    a.execute(&command("k", [remove("x")]), Some(&session([CAUSE])))
+        .unwrap();
+    let ranges = [a.replica.command_range(&command("k", []))];
+    let changes = a.replica.read_changes(0, &ranges, &b.version(), 1000);
+    b.replica
+        .merge_changes(0, &changes.unwrap().page, START_MS)
+        .unwrap();
+    assert_eq!(b.show("k"), "[y]");
+    assert!(observed(&mut b, "k").iter().any(|(_, dot)| dot == CAUSE));
+}
+
+#[test]
 fn a_page_that_starts_within_a_key_has_its_dependencies() {
     let [mut a, mut b] = members();
     a.write("k", add("x y"));
