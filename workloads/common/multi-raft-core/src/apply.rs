@@ -186,6 +186,12 @@ impl EntryApplier<'_, '_> {
                 max_sessions,
             } => Ok(sessions.open(index, lifetime_ms, max_sessions)),
             Body::Close { session } => sessions.close(session),
+            Body::Rebuilt => {
+                let mut txn = Txn::new(self.group, self.meta, self.overlay);
+                self.machine.finish_rebuild(&mut txn, index)?;
+                *self.notified = true;
+                Ok(Outcome::Response(Bytes::new()))
+            }
             Body::RaiseLevel(level) => {
                 self.meta.level = self.meta.level.max(level);
                 Ok(Outcome::Response(Bytes::new()))

@@ -43,6 +43,8 @@ pub(crate) enum Body {
     },
     /// Raises the group's feature level.
     RaiseLevel(u32),
+    /// Follows a loss of committed entries; see [`crate::StateMachine::finish_rebuild`].
+    Rebuilt,
 }
 
 /// Identifies a write by client session and sequence number.
@@ -70,6 +72,7 @@ pub fn request_in(entry: &Payload) -> Option<Request> {
         Body::Open { lifetime_ms, .. } => Request::OpenSession { lifetime_ms },
         Body::Close { session } => Request::CloseSession { session },
         Body::RaiseLevel(level) => Request::RaiseLevel { level },
+        Body::Rebuilt => return None,
     })
 }
 
@@ -94,6 +97,15 @@ fn digest(command: &[u8]) -> Bytes {
 }
 
 impl Command {
+    /// The encoded [`Body::Rebuilt`].
+    pub(crate) fn rebuilt() -> Bytes {
+        let command = Self {
+            leader_time_ms: 0,
+            body: Body::Rebuilt,
+        };
+        command.encode()
+    }
+
     pub(crate) fn encode(&self) -> Bytes {
         let body = match &self.body {
             Body::Open {
@@ -105,6 +117,7 @@ impl Command {
             }),
             Body::Close { session } => BodyProto::Close(*session),
             Body::RaiseLevel(level) => BodyProto::Raise(*level),
+            Body::Rebuilt => BodyProto::Rebuilt(()),
             Body::Write {
                 session,
                 command,
@@ -139,6 +152,7 @@ impl Command {
             },
             BodyProto::Close(session) => Body::Close { session },
             BodyProto::Raise(level) => Body::RaiseLevel(level),
+            BodyProto::Rebuilt(()) => Body::Rebuilt,
             BodyProto::Write(write) => Body::Write {
                 session: write.session.map(|session| SessionWrite {
                     id: session.id,
@@ -160,7 +174,7 @@ impl Command {
 struct CommandProto {
     #[prost(uint64, tag = "1")]
     leader_time_ms: u64,
-    #[prost(oneof = "BodyProto", tags = "2, 3, 4, 5")]
+    #[prost(oneof = "BodyProto", tags = "2, 3, 4, 5, 6")]
     body: Option<BodyProto>,
 }
 
@@ -174,6 +188,8 @@ enum BodyProto {
     Write(WriteProto),
     #[prost(uint32, tag = "5")]
     Raise(u32),
+    #[prost(message, tag = "6")]
+    Rebuilt(()),
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

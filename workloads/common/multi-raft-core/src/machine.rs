@@ -34,6 +34,12 @@ pub trait StateMachine: Debug + Send + Sync + 'static {
 
     /// Runs after the last restored pair. Counters must skip the values that clients may have seen since the backup.
     fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError>;
+
+    /// Runs on every member after a forced quorum or a cut of the log, which may have lost committed
+    /// entries. As after a restore, counters must skip the values that those entries handed out.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        self.finish_restore(txn, index)
+    }
 }
 
 /// The error for a command or stored state that this build cannot decode.

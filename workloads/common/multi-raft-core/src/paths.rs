@@ -13,6 +13,10 @@ pub(crate) const IDENTITY: &str = "identity";
 pub(crate) const REMOVED: &str = "removed";
 /// The WAL that all groups share.
 pub(crate) const LOG: &str = "log";
+/// The WAL that replaces a damaged one. The folder's existence is the request to write it.
+pub(crate) const CUT_LOG: &str = "log.cut";
+/// The WAL as it was before the last cut.
+pub(crate) const DAMAGED_LOG: &str = "log.damaged";
 /// Snapshot files of all groups.
 pub(crate) const SNAPSHOTS: &str = "snapshots";
 /// The suffix of a partly received snapshot file.

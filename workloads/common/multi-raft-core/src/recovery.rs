@@ -143,6 +143,7 @@ fn read(
     for group in groups_of(store)? {
         discard_unfinished(store, group)?;
     }
+    crate::salvage::cut_log_if_requested(disk, store, config.segment_bytes)?;
     let stored = groups_of(store)?;
     let names = disk
         .list(Path::new(paths::LOG))
@@ -247,7 +248,7 @@ fn start(
 }
 
 /// The groups that have anything in the store.
-fn groups_of(store: &dyn StateStore) -> Result<Vec<GroupId>, StateError> {
+pub(crate) fn groups_of(store: &dyn StateStore) -> Result<Vec<GroupId>, StateError> {
     let mut groups = Vec::new();
     let mut from = 0;
     loop {

@@ -92,6 +92,25 @@ impl GroupLog {
         self.entries.last().map(|entry| entry.index + 1)
     }
 
+    /// The entries that follow a state. None do if the log ends before it, or disagrees with it and
+    /// so holds only overwritten entries.
+    pub(crate) fn entries_after(mut self, applied: Position) -> Vec<Entry> {
+        let before = self.entries.partition_point(|it| it.index <= applied.index);
+        let after = self.entries.split_off(before);
+        let previous = self.entries.last().map_or(self.start, |it| Position {
+            index: it.index,
+            term: it.term,
+        });
+        let is_next = after
+            .first()
+            .is_some_and(|it| it.index == applied.index + 1);
+        if previous == applied && is_next {
+            after
+        } else {
+            Vec::new()
+        }
+    }
+
     /// Returns the vote, the start and the entries after it. Fails if entries are missing.
     pub(crate) fn finish(mut self) -> Result<(Vote, Position, Vec<Entry>), String> {
         let before = self

@@ -1,5 +1,7 @@
 //! Client and admin requests to a Raft group, and their replies.
 
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use quorate_raft::{Change, Index, MemberId};
 
@@ -60,6 +62,17 @@ pub enum Request {
         /// The index of a committed configuration that lacks this member. `None` deletes the group on
         /// all members, for good.
         removed_at: Option<Index>,
+    },
+    /// Makes the survivors the only voters of each group in which they are no quorum. The reply is
+    /// `Done` or `Refused`. The caller repeats it until the addressed group has a leader.
+    ForceQuorum {
+        /// The members that still have their data. No other member may ever return.
+        survivors: BTreeSet<MemberId>,
+    },
+    /// Makes the next start of a sole member cut its damaged log at the damage. Idempotent.
+    CutLog {
+        /// The member ID that must be on the disk.
+        member_id: MemberId,
     },
     /// Gives up a damaged member's data: the next start quarantines it and generates a new member ID. Idempotent.
     Quarantine {

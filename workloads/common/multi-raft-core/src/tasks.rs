@@ -106,6 +106,10 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
             let failed = |why| TaskResult::Failed { task: kind, why };
             return mark_identity_removed(disk).map_or_else(failed, |()| TaskResult::MarkedRemoved);
         }
+        Task::RequestCut(correlation_id) => {
+            let result = crate::salvage::request_cut(disk).map_err(|error| error.to_string());
+            return TaskResult::CutRequested(correlation_id, result);
+        }
         Task::Quarantine => {
             return check_quarantine_space(disk)
                 .and_then(|()| mark_identity_removed(disk))

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use quorate_raft::{Entry, Index, MemberId, SnapshotMeta, Term};
+use quorate_raft::{CorrelationId, Entry, Index, MemberId, SnapshotMeta, Term};
 
 use crate::types::{GroupId, Outcome, SnapshotFile};
 
@@ -75,6 +75,8 @@ pub enum Task {
     MarkRemoved,
     /// Like `MarkRemoved`, for damaged data. Fails if the disk has too little room left for a new member.
     Quarantine,
+    /// Durably record a [`crate::Request::CutLog`].
+    RequestCut(CorrelationId),
 }
 
 impl Task {
@@ -102,7 +104,7 @@ impl Task {
             Task::Install { .. } => TaskKind::Install,
             Task::RemoveSnapshot(_) => TaskKind::RemoveSnapshot,
             Task::MarkRemoved => TaskKind::MarkRemoved,
-            Task::Quarantine => TaskKind::Quarantine,
+            Task::Quarantine | Task::RequestCut(_) => TaskKind::Quarantine,
         }
     }
 }
@@ -130,7 +132,7 @@ pub enum TaskKind {
     RemoveSnapshot,
     /// [`Task::MarkRemoved`].
     MarkRemoved,
-    /// [`Task::Quarantine`].
+    /// [`Task::Quarantine`] or [`Task::RequestCut`].
     Quarantine,
 }
 
@@ -221,6 +223,8 @@ pub enum TaskResult {
     MarkedRemoved,
     /// The damaged data could not be quarantined, for the given reason.
     QuarantineFailed(String),
+    /// The result of [`Task::RequestCut`].
+    CutRequested(CorrelationId, Result<(), String>),
     /// A file could not be read or written, for example on a full disk. The task is retried later.
     Failed {
         /// The failed task.

@@ -18,8 +18,8 @@ use quorate_server_base::http::problem::{
 };
 use quorate_server_base::http::route_table::RouteTable;
 use quorate_wire::{
-    AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, Quarantine, RaiseLevel,
-    TransferLeader,
+    AddLearner, Bootstrap, ChangeMember, ConfigurationStatus, CutLog, ForceQuorum, Quarantine,
+    RaiseLevel, TransferLeader,
 };
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -30,7 +30,8 @@ use crate::status::parse_id;
 
 /// The routes listed in a 404 response.
 const API: &str = "/admin/bootstrap, /admin/members, /admin/members/{id}/promote, /admin/members/{id}/remove, \
-                   /admin/leader, /admin/snapshot, /admin/feature-level and /admin/quarantine";
+                   /admin/leader, /admin/snapshot, /admin/feature-level, /admin/quarantine, \
+                   /admin/force-quorum and /admin/cut-log";
 
 type AdminResult = Result<Json<ConfigurationStatus>, ApiError>;
 type Member = Result<Path<String>, PathRejection>;
@@ -129,6 +130,8 @@ pub(crate) fn table<G: GroupAccess>() -> RouteTable<Arc<Admin<G>>> {
         .post("/admin/quarantine", quarantine::<G>)
         .post("/admin/set-aside", quarantine::<G>)
         .post("/admin/feature-level", raise::<G>)
+        .post("/admin/force-quorum", force_quorum::<G>)
+        .post("/admin/cut-log", cut_log::<G>)
 }
 
 async fn bootstrap<G: GroupAccess>(
@@ -228,6 +231,28 @@ async fn quarantine<G: GroupAccess>(
 ) -> AdminResult {
     let member_id = id(&body.incarnation, "incarnation")?;
     admin.change(Request::Quarantine { member_id }).await
+}
+
+async fn force_quorum<G: GroupAccess>(
+    State(admin): State<Arc<Admin<G>>>,
+    JsonBody(body): JsonBody<ForceQuorum>,
+) -> AdminResult {
+    let survivors = body.survivors.iter().map(|it| id(it, "survivors"));
+    let survivors = survivors.collect::<Result<_, _>>()?;
+    // A group with a leader has a quorum, and forcing another would split it.
+    if admin.group.status().is_some_and(|it| it.leader.is_some()) {
+        return Ok(admin.configuration());
+    }
+    tracing::warn!(survivors = ?body.survivors, "forcing a quorum of the survivors");
+    admin.change(Request::ForceQuorum { survivors }).await
+}
+
+async fn cut_log<G: GroupAccess>(
+    State(admin): State<Arc<Admin<G>>>,
+    JsonBody(body): JsonBody<CutLog>,
+) -> AdminResult {
+    let member_id = id(&body.incarnation, "incarnation")?;
+    admin.change(Request::CutLog { member_id }).await
 }
 
 async fn raise<G: GroupAccess>(

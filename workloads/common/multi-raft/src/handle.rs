@@ -303,6 +303,8 @@ fn kind(request: &Request) -> &'static str {
         | Request::RaiseLevel { .. }
         | Request::Snapshot
         | Request::Destroy { .. }
+        | Request::ForceQuorum { .. }
+        | Request::CutLog { .. }
         | Request::Quarantine { .. } => "admin",
     }
 }

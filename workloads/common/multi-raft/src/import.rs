@@ -73,7 +73,7 @@ impl Handle {
             feature_level: config.feature_level,
             group,
         };
-        apply_whole_log(&context, config.segment_bytes)?;
+        apply_whole_log(&context)?;
         self.import(group, |import| {
             let (mut records, mut bytes) = (Vec::new(), 0);
             export(&store, group, |key, value| {

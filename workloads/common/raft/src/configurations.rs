@@ -52,6 +52,12 @@ impl Configurations {
         self.history.push((index, configuration));
     }
 
+    /// Replaces the current configuration without a log entry; see [`crate::force_quorum`].
+    pub(crate) fn replace_current(&mut self, configuration: Configuration) {
+        let latest = self.history.last_mut();
+        latest.expect("the history is never empty").1 = configuration;
+    }
+
     /// Rolls back the configurations at or after index `from`.
     pub(crate) fn truncate(&mut self, from: Index) {
         if planted!(ConfigurationNotRolledBack) {

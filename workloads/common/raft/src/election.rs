@@ -175,6 +175,7 @@ impl Raft {
         if !planted!(OldTermCommit) {
             self.append(Payload::Empty);
         }
+        self.log_forced_quorum();
     }
 
     /// Becomes a follower in `term`, with `leader` if known.

@@ -21,6 +21,7 @@ mod configurations;
 mod disk;
 mod election;
 mod follower;
+mod force_quorum;
 mod io;
 mod leader_clock;
 mod log;

@@ -47,6 +47,7 @@ impl Raft {
             write_latency: WriteLatency::default(),
             forwarded: ForwardedReads::new(first_request_id),
             transfer: None,
+            forced: None,
             ack: None,
             acked_read_round: 0,
             outbox: Vec::new(),

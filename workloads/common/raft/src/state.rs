@@ -31,6 +31,7 @@ pub struct Raft {
     pub(crate) disk: Disk,
     pub(crate) write_latency: WriteLatency,
     pub(crate) configurations: Configurations,
+    pub(crate) forced: Option<crate::force_quorum::Forced>,
     /// Invariant: `applied` (from [`Input::Applied`]) <= `applying` (emitted by [`Effect::Apply`]) <= `commit`.
     pub(crate) commit: Index,
     pub(crate) applying: Index,

@@ -17,7 +17,7 @@ mod state;
 pub use fs::*;
 pub use log::{
     LogError, LogOptions, NEWEST, Position, Recovered, RecoveryPointFile, SegmentLog, TornTail,
-    Visit,
+    Visit, read_intact_prefix,
 };
 pub use map::MapStore;
 pub use mem::{DiskCounters, MemFs};

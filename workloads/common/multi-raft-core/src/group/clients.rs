@@ -80,6 +80,8 @@ impl Group {
                 ctx.reply(correlation_id, Reply::Done);
                 Ok(())
             }
+            Request::ForceQuorum { .. } => unreachable!("it is handled for all groups"),
+            Request::CutLog { .. } => Err(Refused::OutOfService("the log is not damaged".into())),
             Request::Quarantine { .. } => {
                 Err(Refused::Quarantine("this member is not damaged".into()))
             }
@@ -207,7 +209,7 @@ impl Group {
         let (needed, level) = match body {
             Body::Write { level, .. } => (*level, self.level),
             Body::RaiseLevel(level) => (*level, known),
-            Body::Open { .. } | Body::Close { .. } => return Ok(()),
+            Body::Open { .. } | Body::Close { .. } | Body::Rebuilt => return Ok(()),
         };
         match needed <= level {
             true => Ok(()),

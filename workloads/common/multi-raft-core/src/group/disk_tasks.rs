@@ -125,6 +125,7 @@ impl Group {
                 self.receiver.end();
             }
             TaskResult::Removed | TaskResult::MarkedRemoved | TaskResult::QuarantineFailed(_) => {}
+            TaskResult::CutRequested(..) => unreachable!("only a damaged member cuts its log"),
             TaskResult::Failed { task, why } => self.failed(task, &why, ctx),
             TaskResult::StoreFlushed
             | TaskResult::Destroyed

@@ -3,6 +3,7 @@
 mod auto_transfer;
 mod clients;
 mod disk_tasks;
+mod force_quorum;
 mod lifecycle;
 mod peers;
 mod quiescence;

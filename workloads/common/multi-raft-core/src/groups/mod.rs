@@ -5,6 +5,7 @@ mod data_groups;
 mod log_budget;
 mod pending;
 mod quarantine;
+mod rebuild;
 mod status;
 mod wal;
 
@@ -302,6 +303,9 @@ impl Groups {
         }
         if let Request::Quarantine { member_id } = request {
             return self.quarantine(correlation_id, group, member_id, out);
+        }
+        if let Request::ForceQuorum { survivors } = request {
+            return self.force_quorum(correlation_id, group, &survivors, now, out);
         }
         if !self.groups.contains_key(&group) {
             let reply = Reply::Refused(Refused::NoGroup(group));

@@ -117,6 +117,15 @@ impl Groups {
                 group,
                 request: Request::Quarantine { member_id },
             } => self.quarantine(correlation_id, group, member_id, out),
+            Input::Request {
+                correlation_id,
+                group,
+                request: Request::CutLog { member_id },
+            } => self.request_cut(correlation_id, group, member_id, out),
+            Input::Done {
+                result: TaskResult::CutRequested(correlation_id, result),
+                ..
+            } => out.push(super::rebuild::reply(correlation_id, result)),
             Input::Request { correlation_id, .. } => {
                 let why = self.out_of_service().unwrap_or_default();
                 let reply = Reply::Refused(Refused::OutOfService(why));

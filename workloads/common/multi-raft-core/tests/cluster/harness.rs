@@ -70,6 +70,10 @@ impl StateMachine for Adder {
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
         Ok(())
     }
+
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        self.apply(txn, index, "add rebuilds 1".into()).map(drop)
+    }
 }
 
 pub fn sum(value: &[u8]) -> u64 {

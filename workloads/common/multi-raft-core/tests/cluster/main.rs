@@ -10,5 +10,6 @@ mod levels;
 mod lifecycle;
 mod membership;
 mod observed_status;
+mod rebuild;
 mod requests;
 mod snapshots;

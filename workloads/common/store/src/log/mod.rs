@@ -20,6 +20,7 @@
 //! by the caller, from its identity file and state store.
 
 mod frame;
+mod intact_prefix;
 mod newest;
 mod recover;
 mod recovery_point;
@@ -35,6 +36,7 @@ use rustix::io::Errno;
 
 use crate::fs::{Disk, File};
 
+pub use intact_prefix::read_intact_prefix;
 pub use newest::NEWEST;
 pub use recovery_point::RecoveryPointFile;
 
