@@ -98,6 +98,13 @@ impl StatusSource for CacheStatusSource {
         status.ready = ready;
         status.summary = summary(&own);
         status.kind_status = serde_json::to_value(&own).ok();
+        if let (Some(kind_status), Some(cluster)) = (&mut status.kind_status, &self.cluster) {
+            let followed = quorate_wire::FollowedMetadata {
+                version: cluster.node_status.borrow().map.version,
+                has_data: own.keys > 0 || *self.is_loading.borrow(),
+            };
+            kind_status[quorate_wire::FollowedMetadata::KEY] = serde_json::json!(followed);
+        }
         // Also while it loads: it takes writes right afterwards, so the operator must not skip it.
         if let (Some(own), Some(upload)) = (&mut status.kind_status, &self.upload) {
             own["staging"] = serde_json::json!(*upload.borrow());

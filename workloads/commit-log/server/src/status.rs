@@ -121,6 +121,11 @@ impl StatusSource for StatusReporter {
         let declarations = self.declarations.borrow().clone();
         let mut own = serde_json::json!(own);
         own["declarations"] = serde_json::json!(declarations);
+        let followed = quorate_wire::FollowedMetadata {
+            version: report.metadata_version,
+            has_data: report.partitions > 0,
+        };
+        own[quorate_wire::FollowedMetadata::KEY] = serde_json::json!(followed);
         status.kind_status = Some(own);
         if let Some(message) = declarations.error {
             let code = "DeclarationFailed".into();

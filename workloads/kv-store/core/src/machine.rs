@@ -41,6 +41,14 @@ impl StateMachine for Machine {
         Ok(value)
     }
 
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        if txn.group() == metadata::GROUP {
+            MetadataMachine.finish_rebuild(txn, index)
+        } else {
+            RangeMachine.finish_rebuild(txn, index)
+        }
+    }
+
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
         Ok(())
     }

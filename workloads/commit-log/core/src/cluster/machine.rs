@@ -2,13 +2,15 @@
 
 use bytes::Bytes;
 use quorate_multi_raft_core::metadata::{Get, Machine};
-use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::state::{ClusterMetadata, Command, Outcome, format_of, level_of};
 use super::wire::{decode, encode, encode_as};
 
 const STATE: &[u8] = b"state";
+/// Far more leader changes than a member can miss, and far below the limit of an `i32`.
+const LEADER_EPOCH_JUMP: i32 = 100_000;
 
 /// Applies each command of a batch independently and returns their outcomes.
 #[derive(Clone, Copy, Debug, Default)]
@@ -66,6 +68,24 @@ impl StateMachine for MetadataMachine {
 
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
         Ok(value)
+    }
+
+    /// Brokers ignore older metadata, and the logs may have records of later epochs and producers.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let mut state = Self::read(&|key| txn.get(key))?;
+        // Version 0 means that the metadata still awaits its bootstrap.
+        if state.version == 0 {
+            return Ok(());
+        }
+        let jump = MIN_INDEX_JUMP.cast_signed();
+        state.version += jump;
+        state.next_producer += jump;
+        for partition in state.topics.values_mut().flat_map(|it| &mut it.partitions) {
+            partition.epoch += LEADER_EPOCH_JUMP;
+            partition.revision += i64::from(LEADER_EPOCH_JUMP);
+        }
+        txn.put(STATE, encode_as(state.format(), &state));
+        Ok(())
     }
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {

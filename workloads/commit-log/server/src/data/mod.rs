@@ -106,6 +106,8 @@ pub struct Report {
     pub under_replicated: usize,
     /// Partitions that prefer this broker but are led by another.
     pub non_preferred_leader: usize,
+    /// The version of the metadata that this broker follows.
+    pub metadata_version: u64,
     /// The progress of a scale-down.
     pub size: CommitLogSize,
     /// Whether another process has registered with this broker id.

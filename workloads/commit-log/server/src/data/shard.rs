@@ -297,6 +297,7 @@ impl Shard {
             at_min_isr: self.broker.at_min_isr_partitions(),
             under_replicated: self.broker.under_replicated_partitions(),
             non_preferred_leader: self.broker.non_preferred_leader_partitions(),
+            metadata_version: self.broker.cluster_metadata().version.unsigned_abs(),
             size,
             is_replaced: self.broker.lifecycle().is_replaced(),
             unassigned,

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use prost::Message as _;
 use quorate_multi_raft_core::metadata::{GROUP, Get, Machine};
-use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{
+    FIRST_LEVEL, GroupId, MIN_INDEX_JUMP, StateMachine, Txn, undecodable,
+};
 use quorate_raft::{MemberAddress, MemberId};
 use quorate_store::StateError;
 
@@ -188,6 +190,15 @@ impl StateMachine for MetadataMachine {
 
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
         Ok(value)
+    }
+
+    /// A range may exist whose ID was reserved by a lost entry.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let mut state = Self::read(&|key| txn.get(key))?;
+        state.version += MIN_INDEX_JUMP;
+        state.next_range_id = state.next_range_id.map(|id| id + MIN_INDEX_JUMP);
+        txn.put(KEY, state.encode_to_vec().into());
+        Ok(())
     }
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {

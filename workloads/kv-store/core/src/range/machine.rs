@@ -1,7 +1,9 @@
 //! The Raft state machine of a range.
 
 use bytes::Bytes;
-use quorate_multi_raft_core::{FIRST_LEVEL, GroupId, StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{
+    FIRST_LEVEL, GroupId, MIN_INDEX_JUMP, StateMachine, Txn, undecodable,
+};
 use quorate_store::StateError;
 
 use super::layout::{Result, STATE, decode, encode};
@@ -61,6 +63,16 @@ impl StateMachine for RangeMachine {
     /// [`crate::backup::Restore`] has assigned the new versions.
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes> {
         Ok(value)
+    }
+
+    /// The version of a lost write must never match a condition on another value.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<()> {
+        if let Some(stored) = txn.get(STATE)? {
+            let mut state: RangeState = decode(stored)?;
+            state.version += MIN_INDEX_JUMP;
+            txn.put(STATE, encode(&state));
+        }
+        Ok(())
     }
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<()> {

@@ -2,7 +2,7 @@
 
 use bytes::{Buf, Bytes};
 use quorate_multi_raft_core::metadata::{self, Get};
-use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::{Command, Ring};
@@ -86,6 +86,14 @@ impl StateMachine for Machine {
 
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
         Ok(value)
+    }
+
+    /// A member ignores a ring that is older than its own.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let mut ring = ring_in(txn.get(RING)?)?;
+        ring.version += MIN_INDEX_JUMP;
+        txn.put(RING, serde_json::json!(ring).to_string().into());
+        Ok(())
     }
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {

@@ -126,6 +126,17 @@ impl StateMachine for Machine {
         Ok(value)
     }
 
+    /// A worker ignores metadata that is older than its own.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let mut metadata = <Self as metadata::Machine>::read(&|key| txn.get(key))?;
+        // Version 0 means that the job has yet to be created.
+        if metadata.version > 0 {
+            metadata.version += quorate_multi_raft_core::MIN_INDEX_JUMP;
+            txn.put(STATE_KEY, metadata.encode_to_vec().into());
+        }
+        Ok(())
+    }
+
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
         Ok(())
     }

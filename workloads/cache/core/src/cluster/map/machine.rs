@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use quorate_multi_raft_core::metadata::{Get, Machine};
-use quorate_multi_raft_core::{StateMachine, Txn, undecodable};
+use quorate_multi_raft_core::{MIN_INDEX_JUMP, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
 use super::{ClusterMap, Command};
@@ -57,6 +57,17 @@ impl StateMachine for MapStateMachine {
 
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes, StateError> {
         Ok(value)
+    }
+
+    /// A node ignores a map that is older than its own, and discards keys from a later epoch.
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
+        let mut map = Self::read(&|key| txn.get(key))?;
+        map.version += MIN_INDEX_JUMP;
+        for shard in &mut map.shards {
+            shard.epoch += MIN_INDEX_JUMP;
+        }
+        txn.put(MAP, encode(&map));
+        Ok(())
     }
 
     fn finish_restore(&self, _: &mut Txn<'_, '_>, _: u64) -> Result<(), StateError> {
