@@ -161,7 +161,7 @@ pub(crate) enum Command {
         after_help = "Examples:\n  quorate backup create KIND/NAME\n  quorate backup verify KIND/NAME\n  quorate backup list s3://BUCKET/PREFIX"
     )]
     Backup(BackupArgs),
-    /// Rebuilds a RaftCluster from one survivor, after most members are lost for good.
+    /// Rebuilds a resource from a survivor after a quorum loss, or cuts a sole damaged log.
     Rebuild(RebuildArgs),
     /// Injects faults into a resource.
     #[command(

@@ -57,6 +57,9 @@ pub struct DataReset {
     pub id: String,
     /// The pods that lost their volumes.
     pub members: Vec<String>,
+    /// What a rebuild has lost, if one began the reset.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cause: Option<String>,
     /// The shards that lost data, if the members report them. `shardLosses` has the causes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub shards: Vec<i32>,

@@ -23,9 +23,9 @@ pub struct Rebuild {
 pub enum RebuildPhase {
     /// Nothing was done.
     Refused,
-    /// The old members' pods are being deleted.
+    /// The old members' pods are being deleted, or a damaged member restarts to cut its log.
     Stopping,
-    /// The survivor starts the new cluster.
+    /// The survivor starts the new cluster, or forms a quorum.
     Starting,
     /// The other members can join.
     Completed,

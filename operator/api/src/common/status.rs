@@ -133,6 +133,9 @@ pub struct Status {
     /// What members are copying, replaying or restoring now. The amounts are updated every 30 s.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recovery: Vec<MemberRecovery>,
+    /// The latest rebuild after a quorum loss.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<crate::Rebuild>,
     /// The identity of the data, for members that store it without a Raft group.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<DataStatus>,

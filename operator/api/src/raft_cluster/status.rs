@@ -17,9 +17,6 @@ pub struct RaftClusterStatus {
     /// Its backups.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<crate::BackupStatus>,
-    /// The latest rebuild after a quorum loss.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rebuild: Option<crate::Rebuild>,
     /// The Raft group. Recorded before bootstrap and never removed, so it is bootstrapped only once.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub group: Option<GroupBootstrap>,

@@ -45,10 +45,9 @@ pub(crate) fn decide<K: StatefulKind>(
         Some(restarts) => restarts(desired, view),
         None => RestartRules::wait_for_silent_members(view),
     };
-    let formed = record(&mut status);
     let (members, result): (Box<dyn MemberSet<'_> + '_>, PhaseResult) = match spec {
         None => {
-            *formed = None;
+            *record(&mut status) = None;
             let risks = restart_rules(&view).risks;
             let members = Independent::new(view, None).with_risks(risks);
             let result = pool::run_phases(&[&members], deleting, || members.phases());
@@ -63,16 +62,19 @@ pub(crate) fn decide<K: StatefulKind>(
                 }
             };
             let rules = restart_rules(&view);
-            let group = Group::of(view, spec, formed.clone()).with_restart_rules(rules);
+            let group =
+                Group::of(view, spec, record(&mut status).clone()).with_restart_rules(rules);
             let result = pool::run_phases(&[&group], deleting, || {
-                let step = phases(&group);
+                let step = group
+                    .rebuild_in_place(meta, &mut status)
+                    .and(phases(&group));
                 let then = hooks
                     .as_ref()
                     .map(|hooks| (hooks.after_phases)(desired, &group, &step));
                 step.and(then.unwrap_or_default())
             });
             let group = group.after(&result.step);
-            *formed = group.record().cloned();
+            *record(&mut status) = group.record().cloned();
             (Box::new(group), result)
         }
     };

@@ -161,6 +161,10 @@ impl<'a> MemberSet<'a> for Group<'a> {
             && lead.is_none_or(|lead| lead.voters().any(|voter| voter.name == pod))
     }
 
+    fn damage_advice(&self) -> Option<String> {
+        self.cut_advice()
+    }
+
     fn outage(&self) -> Option<Outage> {
         status::outage(self)
     }

@@ -16,6 +16,7 @@ mod member_set;
 mod phases;
 mod predicates;
 mod rebuild;
+mod rebuild_in_place;
 mod repair;
 mod restarts;
 mod scale;

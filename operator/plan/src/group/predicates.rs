@@ -198,7 +198,7 @@ pub(super) fn may_replace_disk(
 }
 
 /// Whether the claims show this as the group's only member. No other can lead then, and only a restart helps.
-fn is_alone(group: &Group<'_>, member: &Member<'_>) -> bool {
+pub(super) fn is_alone(group: &Group<'_>, member: &Member<'_>) -> bool {
     let mut counted = group
         .view
         .members

@@ -1,4 +1,5 @@
-//! Rebuilds a Raft group that has lost its quorum from one survivor, on the user's explicit request.
+//! Rebuilds a RaftCluster that has lost its quorum from one survivor, on the user's explicit request. The other kinds
+//! are rebuilt [in place](super::rebuild_in_place).
 //!
 //! 1. `Stopping`: all pods are deleted. Only then do the claims get the new cluster ID.
 //! 2. `Starting`: the survivor copies its data into a new single-member group. Only then are the other volumes deleted.
@@ -11,10 +12,11 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use kube::core::ObjectMeta;
 use quorate_api::{Rebuild, RebuildPhase};
-use quorate_wire::{MemberState, Suffrage};
+use quorate_wire::{MemberState, Suffrage, is_log_damage};
 use sha2::{Digest, Sha256};
 
 use super::Group;
+use super::predicates::is_alone;
 use crate::Event;
 use crate::common::claim_owner::CLUSTER_ID;
 use crate::digest::short;
@@ -43,12 +45,25 @@ impl Group<'_> {
             }
             _ => {}
         }
+        self.accept_rebuild(meta, record, |survivor| self.check_rebuild(survivor))
+    }
+
+    /// Records a new request. `check` returns the possible loss, or why the survivor is refused.
+    pub(super) fn accept_rebuild(
+        &self,
+        meta: &ObjectMeta,
+        record: &mut Option<Rebuild>,
+        check: impl FnOnce(&Member<'_>) -> Result<String, String>,
+    ) -> Option<Step> {
         let request = meta.annotations.as_ref()?.get(REBUILD_FROM)?;
         if record.as_ref().is_some_and(|last| last.request == *request) {
             return None;
         }
-        let (phase, incarnation, message) = match self.check_rebuild(request) {
-            Ok((id, loss)) => (RebuildPhase::Stopping, Some(id), loss),
+        let checked = self
+            .parse_request(request)
+            .and_then(|survivor| Ok((check(&survivor)?, survivor.id())));
+        let (phase, incarnation, message) = match checked {
+            Ok((loss, id)) => (RebuildPhase::Stopping, id.map(str::to_owned), loss),
             Err(why) => (RebuildPhase::Refused, None, why),
         };
         *record = Some(Rebuild {
@@ -68,8 +83,8 @@ impl Group<'_> {
         })
     }
 
-    /// The survivor's ID and the possible loss, or why the request is refused.
-    fn check_rebuild(&self, request: &str) -> Result<(String, String), String> {
+    /// The survivor that a request names, if the request is valid and the survivor has data.
+    fn parse_request(&self, request: &str) -> Result<Member<'_>, String> {
         let view = &self.view;
         let [pod, "accept-data-loss", time] = request.split_whitespace().collect::<Vec<_>>()[..]
         else {
@@ -86,46 +101,79 @@ impl Group<'_> {
                     .into(),
             );
         }
-        let running = |member: Member<'_>| {
-            member.state() == Some(MemberState::Running) && member.claim.is_some()
+        let has_data = |member: &Member<'_>| {
+            let group = member.group(self.spec.number);
+            is_running(member) && group.is_some_and(|it| it.last > 0) || has_damaged_log(member)
         };
-        let survivor = self
-            .survivor(request)
-            .filter(|member| running(*member) && self.is_formed());
-        let Some((id, group)) = survivor
-            .and_then(|it| it.id().zip(it.group(self.spec.number)))
-            .filter(|(_, group)| group.last > 0)
-        else {
-            return Err(format!(
-                "{pod} is not a running member with data; choose one from status.members"
-            ));
-        };
-        let voters: Vec<_> = group
-            .configuration
-            .members
-            .iter()
-            .filter(|member| member.suffrage != Suffrage::Learner)
-            .collect();
-        let responding = voters.iter().filter(|voter| {
-            view.members
-                .values()
-                .any(|member| running(*member) && member.id() == Some(&voter.id))
+        let survivor = self.survivor(request);
+        survivor
+            .filter(|it| has_data(it) && self.is_formed())
+            .ok_or_else(|| {
+                format!("{pod} is not a running member with data; choose one from status.members")
+            })
+    }
+
+    /// Refuses a group that may elect a leader by itself, judged by the survivor's configuration.
+    pub(super) fn check_quorum_lost(&self, survivor: &Member<'_>) -> Result<(), String> {
+        let has_majority = survivor.group(self.spec.number).is_some_and(|group| {
+            let members = group.configuration.members.iter();
+            let voters: Vec<_> = members
+                .filter(|it| it.suffrage != Suffrage::Learner)
+                .collect();
+            let responding = voters.iter().filter(|voter| {
+                let mut members = self.view.members.values();
+                members.any(|member| is_running(member) && member.id() == Some(&voter.id))
+            });
+            responding.count() * 2 > voters.len() && !group.configuration.joint
         });
-        if self.leader_view.is_some()
-            || responding.count() * 2 > voters.len() && !group.configuration.joint
-        {
+        if self.leader_view.is_some() || has_majority {
             return Err(
                 "a majority of the members is running, so the group needs no rebuild".into(),
             );
         }
-        let loss = format!(
-            "rebuilding from {pod}, whose log ends at index {}: acknowledged writes after it are lost, and the other members' volumes are deleted",
-            group.last
-        );
-        Ok((id.to_owned(), loss))
+        Ok(())
     }
 
-    fn survivor(&self, request: &str) -> Option<Member<'_>> {
+    /// The possible loss, or why the request is refused.
+    fn check_rebuild(&self, survivor: &Member<'_>) -> Result<String, String> {
+        self.check_quorum_lost(survivor)?;
+        let pod = self.view.pod_name(survivor.ordinal);
+        let end = match survivor.group(self.spec.number) {
+            Some(group) if is_running(survivor) => format!("ends at index {}", group.last),
+            _ => {
+                if let Some(other) = self.view.members.values().find(|it| is_running(it)) {
+                    let other = self.view.pod_name(other.ordinal);
+                    return Err(format!(
+                        "{pod} is damaged, and {other} is not: choose that one"
+                    ));
+                }
+                "is cut at its damage".to_owned()
+            }
+        };
+        Ok(format!(
+            "rebuilding from {pod}, whose log {end}: acknowledged writes after it are lost, and the other members' volumes are deleted"
+        ))
+    }
+
+    /// The command that starts a rebuild, as advice for this host.
+    pub(super) fn rebuild_command(&self, pod: &str) -> String {
+        let resource = self.view.pool.owner.qualified_name();
+        self.view
+            .advice(&format!("`quorate rebuild {resource} --from {pod}`"))
+    }
+
+    /// The advice for a sole member whose log is damaged.
+    pub(super) fn cut_advice(&self) -> Option<String> {
+        let mut members = self.view.members.values();
+        let member = members.find(|it| has_damaged_log(it) && is_alone(self, it))?;
+        let pod = self.view.pod_name(member.ordinal);
+        Some(format!(
+            "but {pod} is the only member, so keep its volume: restore a backup, or cut the log with {}, which loses the writes after the damage",
+            self.rebuild_command(&pod)
+        ))
+    }
+
+    pub(super) fn survivor(&self, request: &str) -> Option<Member<'_>> {
         Some(
             self.view
                 .member(self.view.ordinal(request.split_whitespace().next()?)?),
@@ -206,4 +254,15 @@ impl Group<'_> {
         self.with_pods(replicas, "replacing the other members' volumes")
             .and(Step::with_actions(superseded.into_iter().flat_map(wipe)))
     }
+}
+
+pub(super) fn is_running(member: &Member<'_>) -> bool {
+    member.state() == Some(MemberState::Running) && member.claim.is_some()
+}
+
+pub(super) fn has_damaged_log(member: &Member<'_>) -> bool {
+    let reason = member.status.and_then(|status| status.reason.as_deref());
+    member.state() == Some(MemberState::Damaged)
+        && member.claim.is_some()
+        && reason.is_some_and(is_log_damage)
 }

@@ -107,6 +107,10 @@ fn without_leader(group: &Group<'_>) -> String {
         let hint = hint.replace("$RESOURCE", &view.pool.owner.qualified_name());
         let (left, salvage) = (left.join(", "), view.advice(&hint));
         text = format!("{text}. Before that, save what {left} still holds: {salvage}");
+        if let Ok(loss) = group.spec.rebuild_loss {
+            let command = group.rebuild_command(survivor);
+            text = format!("{text}. Or keep this cluster with {command}, which loses {loss}");
+        }
     }
     text
 }

@@ -16,6 +16,7 @@ const ALL_VOTE: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::All,
     salvage_hint: "",
+    rebuild_loss: Ok("writes"),
     other_data: None,
 };
 

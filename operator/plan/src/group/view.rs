@@ -34,6 +34,8 @@ pub struct GroupSpec {
     /// The end of a sentence that tells the user how to read data from a member without a leader.
     /// `$RESOURCE` stands for `kind/name`, and `$POD` for a member that still has its data.
     pub salvage_hint: &'static str,
+    /// What a rebuild loses, as the object of a sentence; or why this resource cannot be rebuilt.
+    pub rebuild_loss: Result<&'static str, &'static str>,
     /// Other data on the members' disks, which may be the only copy. If set, only the user replaces a disk.
     pub other_data: Option<&'static str>,
 }

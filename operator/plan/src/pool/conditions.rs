@@ -252,7 +252,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     if let Some(foreign) = refusals.find(|refused| refused.refusal == Refusal::ForeignClaim) {
         return Some((Reason::FOREIGN_CLAIM, foreign.message.clone()));
     }
-    let found = damaged(view)
+    let found = damaged(member_set)
         .or_else(|| problem(view, RESTORE_FAILED, Reason::RESTORE_FAILED))
         .or_else(|| stopped(member_set, step))
         .or_else(|| bad_disk(view))
@@ -302,7 +302,8 @@ fn rolled_back(view: &View<'_>) -> Option<ReasonMessage> {
     Some((Reason::ROLLED_BACK, view.advice(&text)))
 }
 
-fn damaged(view: &View<'_>) -> Option<ReasonMessage> {
+fn damaged(member_set: &dyn MemberSet<'_>) -> Option<ReasonMessage> {
+    let view = member_set.view();
     let damaged = view
         .members
         .values()
@@ -313,6 +314,7 @@ fn damaged(view: &View<'_>) -> Option<ReasonMessage> {
             let pod = view.pod_name(member.ordinal);
             format!("{pod} is damaged: {}", why.unwrap_or_default())
         })
+        .chain(member_set.damage_advice())
         .collect();
     (!text.is_empty()).then(|| (Reason::MEMBER_DAMAGED, text.join("; ")))
 }

@@ -20,7 +20,7 @@ use super::shard_loss::{self, ShardReports};
 use super::spec::Pool;
 use super::step::Reason;
 use crate::common::advice;
-use crate::{Event, Observed, Platform};
+use crate::{Event, KindStatus, Observed, Platform};
 
 /// Annotation of a resource: `status.data.reset.id` acknowledges that reset, and no later one.
 pub const RELEASE_BACKUPS: &str = "quorate.dev/release-backups";
@@ -135,8 +135,9 @@ impl ResetDetector<'_> {
             .chain(lost_shards.iter().map(|it| it.shard))
             .collect();
         data.reset = Some(DataReset {
-            id: self.now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string(),
+            id: reset_id(self.now),
             members,
+            cause: data.reset.as_ref().and_then(|it| it.cause.clone()),
             shards: Vec::from_iter(shards),
             held_backups: held_backups(data.reset.as_ref(), backups),
         });
@@ -229,7 +230,10 @@ impl ResetDetector<'_> {
             )
         };
         let losses = losses.iter().filter(|it| reset.shards.contains(&it.shard));
-        let cause = shard_loss::describe(losses).unwrap_or_else(|| {
+        let causes = reset.cause.clone().into_iter();
+        let causes = causes.chain(shard_loss::describe(losses));
+        let cause = causes.reduce(|first, next| format!("{first}; {next}"));
+        let cause = cause.unwrap_or_else(|| {
             format!(
                 "{} started on an empty volume at {}, and the earlier data is lost",
                 reset.members.join(", "),
@@ -242,6 +246,32 @@ impl ResetDetector<'_> {
         );
         advice::for_host(&text, self.platform, owner.namespace())
     }
+}
+
+/// Starts a reset for a rebuild, so that backups of the remaining data replace no good one. A kind
+/// without backups has nothing to protect.
+pub(crate) fn record_rebuild(
+    status: &mut impl KindStatus,
+    members: Vec<String>,
+    cause: Option<String>,
+    now: Timestamp,
+) {
+    let Some(backups) = status.backup().cloned() else {
+        return;
+    };
+    let data = status.common().data.get_or_insert_default();
+    let earlier = data.reset.take();
+    data.reset = Some(DataReset {
+        id: reset_id(now),
+        members,
+        cause,
+        held_backups: held_backups(earlier.as_ref(), backups.as_ref()),
+        shards: earlier.map(|it| it.shards).unwrap_or_default(),
+    });
+}
+
+fn reset_id(now: Timestamp) -> String {
+    now.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }
 
 /// What has become of the recorded volumes of one pool.

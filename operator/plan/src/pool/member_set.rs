@@ -100,6 +100,11 @@ pub trait MemberSet<'a> {
     /// Whether the other members' status shows if an unreachable member is needed.
     fn can_assess_unreachable(&self, member: &Member<'a>) -> bool;
 
+    /// What to do about a damaged member that no other can replace.
+    fn damage_advice(&self) -> Option<String> {
+        None
+    }
+
     /// The current outage, if any.
     fn outage(&self) -> Option<Outage>;
 

@@ -100,6 +100,7 @@ const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(3),
     salvage_hint: "its folder can be copied",
+    rebuild_loss: Ok("its latest writes"),
     other_data: None,
 };
 

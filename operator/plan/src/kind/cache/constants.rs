@@ -23,7 +23,8 @@ pub const POOL: PoolName = PoolName::new("member", "");
 pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
-    salvage_hint: "create a new cache, and fill it or restore a backup",
+    salvage_hint: "only a rebuild or a backup recovers its keys",
+    rebuild_loss: Ok("the keys and writes that only the lost members had"),
     other_data: None,
 };
 

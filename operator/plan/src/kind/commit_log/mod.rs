@@ -78,6 +78,7 @@ fn group_of(valid: &ValidCommitLog, current_replicas: i32) -> Option<GroupSpec> 
         number: GROUP,
         voters: Voters::three_or_five(valid.brokers.max(current_replicas)),
         salvage_hint: "the records of each partition are files on the volumes, in topics/",
+        rebuild_loss: Ok("the records, offsets and topic changes that only the lost brokers had"),
         other_data: Some("records"),
     })
 }

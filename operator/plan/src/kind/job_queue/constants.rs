@@ -43,6 +43,9 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::All,
     salvage_hint: "its volume can be copied",
+    rebuild_loss: Ok(
+        "the jobs, results and files that only the lost schedulers had, so a job may run again",
+    ),
     other_data: None,
 };
 

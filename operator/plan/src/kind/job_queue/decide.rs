@@ -75,7 +75,8 @@ where
     let mut status = old.cloned().unwrap_or_default();
     let deleting = resource.metadata.deletion_timestamp.is_some();
     let mut result = pool::run_phases(&member_sets(&group, &workers), deleting, || {
-        let mut step = phases(valid, &group, &workers, &drain);
+        let rebuild = group.rebuild_in_place(&resource.metadata, &mut status);
+        let mut step = rebuild.and(phases(valid, &group, &workers, &drain));
         status.worker_rollout = drain.finish(&mut step);
         step.and(pool::prune(&desired.pools, observed))
     });

@@ -21,6 +21,7 @@ pub(super) fn decide(
         number: GROUP,
         voters: VOTERS,
         salvage_hint: "GET /kv?consistency=local lists its keys without a leader, at the addresses in status.endpoints",
+        rebuild_loss: rebuild_loss(&desired.resource),
         other_data: Some("ranges"),
     };
     let hooks = GroupHooks::<KvStores> {
@@ -35,6 +36,16 @@ pub(super) fn decide(
     group::decide(desired, observed, now, Some(spec), Some(hooks), |status| {
         &mut status.group
     })
+}
+
+/// A range without a surviving replica would stay unavailable for good.
+fn rebuild_loss(resource: &KvStore) -> Result<&'static str, &'static str> {
+    if resource.spec.replicas > resource.spec.replication_factor {
+        return Err(
+            "with more members than spec.replicationFactor, the survivors may lack whole ranges",
+        );
+    }
+    Ok("the writes that only the lost members had, which may be a part of a transaction")
 }
 
 fn drain(resource: &KvStore) -> Drain {

@@ -23,7 +23,8 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     voters: Voters::All,
     salvage_hint: "GET /kv?consistency=stale lists it without a leader, at the addresses in status.endpoints, and \
               docs/reference/http-api.md#recovering-data-after-quorum-loss shows how to copy it \
-              to another cluster. Or keep this cluster with `quorate rebuild $RESOURCE --from $POD`",
+              to another cluster",
+    rebuild_loss: Ok("the writes that the survivor has not received"),
     other_data: None,
 };
 

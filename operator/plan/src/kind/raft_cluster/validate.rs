@@ -62,7 +62,7 @@ pub fn validate(resource: &RaftCluster, env: &Env) -> Result<ValidRaftCluster, V
     let rebuild = resource
         .status
         .as_ref()
-        .and_then(|status| status.rebuild.as_ref());
+        .and_then(|status| status.common.rebuild.as_ref());
     let valid = ValidRaftCluster {
         common: CommonSpec { backup, ..common },
         survivor: rebuild

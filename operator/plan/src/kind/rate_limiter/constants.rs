@@ -24,6 +24,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(VOTERS as i32),
     salvage_hint: "it holds only counters; create a new rate limiter",
+    rebuild_loss: Ok("the counters and overrides that only the lost members had"),
     other_data: None,
 };
 

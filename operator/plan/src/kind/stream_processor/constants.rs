@@ -22,6 +22,7 @@ pub(super) const GROUP: GroupSpec = GroupSpec {
     number: 1,
     voters: Voters::First(5),
     salvage_hint: "restore a savepoint into a new processor, or let a new one read the topics again",
+    rebuild_loss: Ok("the checkpoints that only the lost members had, without which the job stops"),
     other_data: Some("checkpoints"),
 };
 

@@ -33,7 +33,7 @@ pub(super) fn decide(
     let group = Group::of(view, GROUP, old.and_then(|old| old.group.clone()));
     let deleting = resource.metadata.deletion_timestamp.is_some();
     let mut status = old.cloned().unwrap_or_default();
-    let result = match group.rebuild(&resource.metadata, &mut status.rebuild) {
+    let result = match group.rebuild(&resource.metadata, &mut status.common.rebuild) {
         Some(step) => pool::PhaseResult {
             step,
             applies: true,

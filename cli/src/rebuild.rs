@@ -1,4 +1,4 @@
-//! `quorate rebuild`: recovers a RaftCluster from the loss of its quorum.
+//! `quorate rebuild`: recovers a resource from the loss of its quorum, or of a part of a sole member's log.
 
 use anyhow::{Result, bail, ensure};
 use clap::Args;
@@ -17,40 +17,26 @@ use crate::output::{print, print_line};
     after_help = "Example:\n  quorate rebuild raftcluster/demo --from demo-rcl-0 --accept-data-loss"
 )]
 pub(crate) struct RebuildArgs {
-    /// raftcluster/NAME.
+    /// KIND/NAME.
     resource: String,
     /// The pod of the surviving member.
     #[arg(long, value_name = "POD")]
     from: String,
-    /// Confirms that writes which the survivor lacks are lost, and that the other members' volumes are deleted.
+    /// Confirms that writes which the survivor lacks are lost, and that a RaftCluster's other volumes are deleted.
     #[arg(long)]
     accept_data_loss: bool,
 }
 
 pub(crate) async fn rebuild(client: Result<ResourceClient>, args: RebuildArgs) -> Result<()> {
     let resource = ClusterResource::new(client?, &args.resource)?;
+    let object = resource.get().await?;
     ensure!(
-        resource.resource_type.kind == "RaftCluster",
-        "only a RaftCluster can be rebuilt"
+        object["status"]["group"].is_object(),
+        "{} has no Raft group, so it has no quorum to rebuild",
+        args.resource
     );
     if !args.accept_data_loss {
-        let (object, columns) = (resource.get().await?, ["name", "role", "term", "applied"]);
-        let members = object["status"]["members"].as_array().into_iter().flatten();
-        let rows = members.map(|member| {
-            columns
-                .map(|column| text(member, &format!(".{column}")))
-                .into()
-        });
-        print(&lines(
-            &std::iter::once(columns.map(str::to_uppercase).into())
-                .chain(rows)
-                .collect::<Vec<_>>(),
-        ))?;
-        bail!(
-            "a rebuild loses every acknowledged write that {} has not received, and deletes the other members' volumes. \
-             Choose the member that has applied the most, and add --accept-data-loss",
-            args.from
-        );
+        return explain_loss(&object, &args.from);
     }
     let mut printed = String::new();
     let is_done = |rebuild: &Value, object: &Value| {
@@ -79,7 +65,33 @@ pub(crate) async fn rebuild(client: Result<ResourceClient>, args: RebuildArgs) -
         text(&rebuild, ".message")
     );
     print(&format!(
-        "{} serves the rebuilt cluster, and the other members are joining\n",
+        "{}\n{} serves the rebuilt cluster, and the other members are joining\n",
+        text(&rebuild, ".message"),
         args.from
     ))
+}
+
+/// Prints the operator's diagnosis, and fails with the request for consent.
+fn explain_loss(object: &Value, survivor: &str) -> Result<()> {
+    let diagnosis = text(
+        object,
+        r#".status.conditions[?(@.type=="Degraded" && @.status=="True")].message"#,
+    );
+    if !diagnosis.is_empty() {
+        print(&format!("{diagnosis}\n"))?;
+    }
+    let loss = format!(
+        "a rebuild loses every acknowledged write that {survivor} has not received or cannot read"
+    );
+    if object["kind"] != "RaftCluster" {
+        bail!("{loss}, unless another member still has it. To continue, add --accept-data-loss");
+    }
+    let columns = ["name", "role", "term", "applied"];
+    let members = object["status"]["members"].as_array().into_iter().flatten();
+    let rows = members.map(|member| columns.map(|it| text(member, &format!(".{it}"))).into());
+    let header = columns.map(str::to_uppercase).into();
+    print(&lines(&Vec::from_iter(std::iter::once(header).chain(rows))))?;
+    bail!(
+        "{loss}, and deletes the other members' volumes. Choose the member that has applied the most, and add --accept-data-loss"
+    )
 }
