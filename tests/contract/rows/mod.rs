@@ -4,6 +4,7 @@ mod basic;
 mod drain;
 mod endpoint;
 mod full_disk;
+mod lone_survivor;
 mod lost_volume;
 mod orphan;
 mod outage;
@@ -18,6 +19,8 @@ use super::Row;
 pub static ROWS: &[Row] = &[
     basic::ROW,
     lost_volume::ROW,
+    lone_survivor::QUORUM,
+    lone_survivor::DAMAGED_LOG,
     restore::ROW,
     full_disk::RESERVE,
     full_disk::NO_SPACE,

@@ -1,6 +1,6 @@
 //! Every member's disk reaches its reserve, or has no byte left.
 
-mod volumes;
+pub(super) mod volumes;
 mod work;
 
 use std::time::Duration;
