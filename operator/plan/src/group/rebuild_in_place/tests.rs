@@ -90,6 +90,8 @@ fn a_member_outside_the_group_never_gets_older_metadata_than_its_data() {
         (7, 8, false, true),
     ] {
         let mut statuses = fixture.statuses(&states, 3, None);
+        // That is the state of a member outside the group.
+        statuses[3].as_mut().unwrap().state = MemberState::Empty;
         for (at, version) in [(0, survivor), (3, other)] {
             let followed = FollowedMetadata { version, has_data };
             statuses[at].as_mut().unwrap().kind_status =

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use quorate_multi_raft_core::*;
-use quorate_store::FileSystem;
+use quorate_store::{FileSystem, MapStore};
 use quorate_wire::MemberState;
 
 use crate::harness::*;
@@ -73,6 +73,8 @@ fn a_cut_keeps_the_entries_before_the_damage_and_the_old_log() {
     let cut = Request::CutLog { member_id };
     assert!(matches!(net.call("a", cut.clone()), Reply::Refused(_)));
     net.crash("a");
+    // A crash may keep writes that were never flushed. Here only the log has them.
+    net.members.get_mut("a").unwrap().store = MapStore::default();
     let disk = &net.members["a"].disk;
     let flipped = disk.list(Path::new("log")).unwrap().iter().any(|name| {
         let path = Path::new("log").join(name);
