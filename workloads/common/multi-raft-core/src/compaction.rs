@@ -74,22 +74,14 @@ impl Compaction {
         begin
     }
 
-    /// Completes a flush and returns the index to compact to. `flushed` is the durably applied index, and `hold` is the
-    /// index after which a follower that catches up from a snapshot needs the log.
-    pub(crate) fn flushed(
-        &mut self,
-        flushed: Index,
-        applied: Index,
-        config: &Config,
-        hold: Option<Index>,
-    ) -> Index {
+    /// Completes a flush and returns the index to compact to. `flushed` is the durably applied index.
+    pub(crate) fn flushed(&mut self, flushed: Index, applied: Index, config: &Config) -> Index {
         self.flushing = false;
         self.flushed = self.flushed.max(flushed);
         (self.since_entries, self.since_bytes) = (0, 0);
         let kept = config.keep_entries.min(self.sizes.len() as u64);
         let cut = applied
             .saturating_sub(kept)
-            .min(hold.unwrap_or(Index::MAX))
             .max(self.requested.take().unwrap_or(0));
         cut.min(self.flushed)
     }
@@ -153,7 +145,7 @@ mod tests {
         compaction.applying(&entries(1, 1), &config);
         assert!(compaction.begin_flush(&config));
         assert!(!compaction.begin_flush(&config), "once");
-        assert_eq!(compaction.flushed(10, 12, &config, None), 8);
+        assert_eq!(compaction.flushed(10, 12, &config), 8);
         assert!(!compaction.begin_flush(&config));
     }
 
@@ -162,7 +154,7 @@ mod tests {
         let (mut compaction, config) = (Compaction::new(0), config());
         compaction.request(50);
         assert!(compaction.begin_flush(&config));
-        assert_eq!(compaction.flushed(10, 60, &config, None), 10);
+        assert_eq!(compaction.flushed(10, 60, &config), 10);
     }
 
     #[test]
@@ -171,7 +163,7 @@ mod tests {
         let mut compaction = Compaction::recovered(6, &entries, &config);
         compaction.request(0);
         assert!(compaction.begin_flush(&config));
-        assert_eq!(compaction.flushed(6, 6, &config, None), 2);
+        assert_eq!(compaction.flushed(6, 6, &config), 2);
         compaction.applying(&entries[6..], &config);
         assert!(!compaction.begin_flush(&config));
     }
@@ -181,15 +173,6 @@ mod tests {
         let (mut compaction, config) = (Compaction::new(0), config());
         compaction.applying(&entries(4, 4000), &config);
         assert!(compaction.begin_flush(&config));
-        assert_eq!(compaction.flushed(4, 4, &config, None), 2);
-    }
-
-    #[test]
-    fn snapshot_in_flight_holds_the_log_unless_compaction_is_requested() {
-        let (mut compaction, config) = (Compaction::new(0), config());
-        compaction.applying(&entries(20, 1), &config);
-        assert_eq!(compaction.flushed(20, 20, &config, Some(5)), 5);
-        compaction.request(9);
-        assert_eq!(compaction.flushed(20, 20, &config, Some(5)), 9);
+        assert_eq!(compaction.flushed(4, 4, &config), 2);
     }
 }

@@ -52,6 +52,14 @@ pub struct Config {
     pub compact_after_bytes: u64,
     /// Number of applied entries retained for slow followers. Their size is limited too.
     pub keep_entries: u64,
+    /// See [`quorate_raft::Config::max_unapplied_bytes`].
+    pub max_unapplied_bytes: usize,
+    /// A leader gives up a follower's snapshot, and the entries that it holds for it, after this long
+    /// without progress.
+    pub catch_up_timeout: Duration,
+    /// From this size of the state store on, a leader holds entries for followers that are merely
+    /// behind. The snapshot of a smaller store takes no longer than a restart.
+    pub min_store_bytes_to_hold: u64,
     /// Snapshot chunk size in bytes. Receivers accept at most 4 MiB.
     pub chunk_bytes: usize,
     /// Maximum number of chunks in flight to one member.
@@ -98,6 +106,9 @@ impl Config {
             compact_after_entries: limits::COMPACT_AFTER_ENTRIES.default as u64,
             compact_after_bytes: limits::COMPACT_AFTER_BYTES.default as u64,
             keep_entries: limits::KEEP_ENTRIES.default as u64,
+            max_unapplied_bytes: usize::MAX,
+            catch_up_timeout: Duration::from_secs(600),
+            min_store_bytes_to_hold: 64 << 20,
             chunk_bytes: 256 << 10,
             chunk_window: 4,
             segment_bytes: 64 << 20,
@@ -132,6 +143,7 @@ impl Config {
             max_append_bytes: self.max_append_bytes,
             max_inflight_appends: self.max_inflight_appends,
             max_uncommitted_bytes: self.max_pending_bytes,
+            max_unapplied_bytes: self.max_unapplied_bytes,
             lag_bound: self.lag_bound_entries,
             members_may_rejoin: self.is_data_group(group),
             ..quorate_raft::Config::new(id, self.seed ^ group.wrapping_mul(0x9e37_79b9_7f4a_7c15))

@@ -10,11 +10,15 @@ use quorate_store::{Batch, BatchWrite, FileSystem, Read, StateError, StateStore}
 
 use crate::keys::{self, Space};
 use crate::meta::{Installing, Meta, damaged};
+use crate::paced_io;
 use crate::paths;
 use crate::planted::planted;
 use crate::snapshot_file::{self, SPACES, SnapshotError};
 use crate::types::GroupId;
 use crate::types::SnapshotFile;
+
+/// Verifying the file counts as this fraction of an installation's progress, and loading it as the rest.
+const VERIFY_DIVISOR: u64 = 4;
 
 /// The group's metadata after an installation.
 pub(crate) struct Installed {
@@ -29,17 +33,17 @@ pub(crate) fn install(
     store: &dyn StateStore,
     group: GroupId,
     snapshot: &SnapshotFile,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<Installed, SnapshotError> {
     let path = paths::part(group, snapshot);
     // Recovery may need the file, so it must be durable before the marker is written.
     disk.open(&path)?.sync()?;
-    snapshot_file::verify(disk, &path, snapshot)?;
+    verify(disk, &path, snapshot, progress)?;
     let mark = BatchWrite::Put(installing(group), Installing(snapshot.clone()).encode());
     if !planted!(SnapshotInstallNotMarked) {
         store.write(Batch { writes: vec![mark] })?;
     }
-    replace(disk, store, group, &path)?;
-    disk.remove(&path)?;
+    replace(disk, store, group, snapshot, progress)?;
     let removed = removed(store, group)?;
     Ok(Installed {
         meta: snapshot.meta.clone(),
@@ -54,13 +58,23 @@ pub(crate) fn finish(
     store: &dyn StateStore,
     group: GroupId,
 ) -> Result<bool, SnapshotError> {
+    finish_with_progress(disk, store, group, &mut |_, _| {})
+}
+
+/// Like [`finish`]. `progress` gets the bytes done and the total.
+pub(crate) fn finish_with_progress(
+    disk: &dyn FileSystem,
+    store: &dyn StateStore,
+    group: GroupId,
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<bool, SnapshotError> {
     let Some(Installing(snapshot)) = Installing::read(store, group)? else {
         return Ok(false);
     };
     let path = paths::part(group, &snapshot);
-    snapshot_file::verify(disk, &path, &snapshot)?;
-    replace(disk, store, group, &path)?;
-    disk.remove(&path)?;
+    let progress = &mut |bytes| progress(bytes, snapshot.size);
+    verify(disk, &path, &snapshot, progress)?;
+    replace(disk, store, group, &snapshot, progress)?;
     Ok(true)
 }
 
@@ -85,7 +99,7 @@ pub(crate) fn removed(read: &dyn Read, group: GroupId) -> Result<BTreeSet<Member
     }
 }
 
-/// Removes this member's own snapshots from before the restart, including unfinished ones. Part files are kept, so that
+/// Removes this member's own snapshots and offloaded entries from before the restart. Part files are kept, so that
 /// a transfer can resume.
 pub(crate) fn clean(disk: &dyn FileSystem) -> std::io::Result<()> {
     for folder in disk.list(Path::new(paths::SNAPSHOTS))? {
@@ -101,12 +115,26 @@ pub(crate) fn clean(disk: &dyn FileSystem) -> std::io::Result<()> {
     Ok(())
 }
 
+fn verify(
+    disk: &dyn FileSystem,
+    path: &Path,
+    snapshot: &SnapshotFile,
+    progress: &mut dyn FnMut(u64),
+) -> Result<(), SnapshotError> {
+    let progress = &mut |read| progress(read / VERIFY_DIVISOR);
+    snapshot_file::verify(disk, path, snapshot, progress)
+}
+
+/// Durably replaces the state with a verified part file, and removes the file.
 fn replace(
     disk: &dyn FileSystem,
     store: &dyn StateStore,
     group: GroupId,
-    path: &Path,
+    snapshot: &SnapshotFile,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<(), SnapshotError> {
+    let path = paths::part(group, snapshot);
+    let progress = &mut |read| progress(read + (snapshot.size - read) / VERIFY_DIVISOR);
     let wipe = SPACES.map(|space| {
         let bytes = |key: [u8; 9]| Bytes::copy_from_slice(&key);
         BatchWrite::DeleteRange(
@@ -117,7 +145,7 @@ fn replace(
     store.write(Batch {
         writes: wipe.into(),
     })?;
-    let meta = snapshot_file::load(disk, path, &mut |pairs| {
+    let meta = snapshot_file::load(disk, &path, progress, &mut |pairs| {
         let with_group = |key: Bytes| Bytes::from([&group.to_be_bytes()[..], &key[..]].concat());
         let writes = pairs
             .into_iter()
@@ -130,7 +158,8 @@ fn replace(
     store.write(Batch {
         writes: vec![meta_write, BatchWrite::Delete(installing(group))],
     })?;
-    Ok(store.flush()?)
+    store.flush()?;
+    Ok(paced_io::remove(disk, &path)?)
 }
 
 fn installing(group: GroupId) -> Bytes {

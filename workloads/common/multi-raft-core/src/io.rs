@@ -7,7 +7,7 @@ use crate::message::PeerMessage;
 use crate::record::Record;
 use crate::request::{Reply, Request};
 use crate::types::GroupId;
-use crate::work::{Task, TaskResult};
+use crate::work::{Task, TaskKind, TaskResult};
 
 /// An event for [`crate::Groups::step`].
 #[derive(Debug)]
@@ -36,6 +36,16 @@ pub enum Input {
         /// The task's result.
         result: TaskResult,
     },
+    /// A running task has advanced; see [`crate::run_with_progress`].
+    Progress {
+        /// The task's group.
+        group: GroupId,
+        task: TaskKind,
+        /// The bytes of the snapshot that are done.
+        bytes: u64,
+    },
+    /// The size of the state store on disk, in bytes. It estimates what snapshots would cost.
+    StoreSize(u64),
     /// A client or admin request.
     Request {
         /// The caller's request id, unique in the process and returned with the reply.

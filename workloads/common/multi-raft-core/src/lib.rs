@@ -23,6 +23,7 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod apply;
+mod catch_up_status;
 mod codec;
 mod command;
 mod compaction;
@@ -43,7 +44,9 @@ mod machine;
 mod message;
 mod meta;
 pub mod metadata;
+mod offloaded_log;
 mod overlay;
+mod paced_io;
 mod paths;
 mod pending_requests;
 mod planted;
@@ -68,6 +71,7 @@ mod tombstone;
 mod types;
 mod work;
 
+pub use catch_up_status::CatchUpStats;
 pub use codec::{decode_message, encode_message};
 pub use command::request_in;
 pub use config::Config;
@@ -76,20 +80,22 @@ pub use groups::Groups;
 pub use health::{Degradation, NodeHealth};
 pub use identity::{BLOBS_DIR, Identity, IdentityError, open_identity, retire_identity};
 pub use io::*;
+pub use log_hold::AbortReason;
 pub use log_writer::LogWriter;
 pub use machine::{StateMachine, Txn, check_command, machine_prefix, undecodable};
 pub use message::*;
 pub use meta::{applied_meta, read_state};
+pub use offloaded_log::Block;
 pub use paths::quarantine_dir;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use proto::CodecError;
 pub use record::Record;
-pub use recovery::{RecoverError, Recovered, recover};
+pub use recovery::{RecoverError, Recovered, recover, recover_with_progress};
 pub use replica::{ReplicaChange, ReplicaStatus};
 pub use request::*;
 pub use restore::{Import, Imported, MIN_INDEX_JUMP, export};
 pub use salvage::apply_whole_log;
-pub use tasks::{Context, run};
+pub use tasks::{Context, run, run_with_progress};
 pub use types::*;
 pub use work::*;

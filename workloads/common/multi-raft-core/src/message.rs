@@ -50,6 +50,7 @@ pub enum PeerBody {
     SnapshotWant {
         snapshot: SnapshotFile,
         /// The next offset to send. `snapshot.size` means installed; `None` means the receiver does not need it.
+        /// One less than the size also means that the installation advances.
         offset: Option<u64>,
     },
     /// A chunk of a snapshot file.

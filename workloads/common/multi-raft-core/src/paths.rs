@@ -45,6 +45,11 @@ pub(crate) fn unfinished(group: GroupId) -> PathBuf {
     snapshots(group).join("unfinished")
 }
 
+/// A file of offloaded log entries. Like this member's own snapshots, it does not outlive the process.
+pub(crate) fn offloaded(group: GroupId, id: u64) -> PathBuf {
+    snapshots(group).join(format!("{id:016x}.entries"))
+}
+
 /// A snapshot that is being received.
 pub(crate) fn part(group: GroupId, file: &SnapshotFile) -> PathBuf {
     snapshots(group).join(part_name(file))

@@ -7,7 +7,9 @@ use quorate_raft::{ConfigError, MemberId, Now, Position, Raft, Restored};
 use quorate_store::{
     Disk, FileSystem, LogError, LogOptions, NEWEST, SegmentLog, StateError, StateStore, TornTail,
 };
+use quorate_wire::RecoveryProgress;
 
+use crate::catch_up_status::{Work, summarize};
 use crate::compaction::Compaction;
 use crate::config::Config;
 use crate::group::GroupInit;
@@ -69,6 +71,19 @@ pub fn recover(
     store: &dyn StateStore,
     now: Now,
 ) -> Result<Recovered, RecoverError> {
+    recover_with_progress(config, identity, disk, store, now, &mut |_| {})
+}
+
+/// Like [`recover`]. It calls `progress` while it finishes an installation, its only work that grows
+/// with the data.
+pub fn recover_with_progress(
+    config: Config,
+    identity: &Identity,
+    disk: &Disk,
+    store: &dyn StateStore,
+    now: Now,
+    progress: &mut dyn FnMut(RecoveryProgress),
+) -> Result<Recovered, RecoverError> {
     config.raft(identity.id, 0).validate()?;
     let damaged = |why: String| {
         Ok(Recovered {
@@ -80,7 +95,7 @@ pub fn recover(
     if let Some(why) = &identity.damage {
         return damaged(why.clone());
     }
-    match read(&config, identity, disk, store, now) {
+    match read(&config, identity, disk, store, now, progress) {
         Ok(recovered) => Ok(recovered),
         Err(RecoveryFailure::Damage(why)) => {
             damaged(format!("{why}; remove this member and add a new one"))
@@ -139,6 +154,7 @@ fn read(
     disk: &Disk,
     store: &dyn StateStore,
     now: Now,
+    progress: &mut dyn FnMut(RecoveryProgress),
 ) -> Result<Recovered, RecoveryFailure> {
     for group in groups_of(store)? {
         discard_unfinished(store, group)?;
@@ -179,6 +195,10 @@ fn read(
     store.flush()?;
     let mut starts = BTreeMap::new();
     for (group, log) in groups {
+        install::finish_with_progress(&**disk, store, group, &mut |done, total| {
+            let work = summarize([(Work::Installing, done, Some(total))]);
+            work.into_iter().for_each(&mut *progress);
+        })?;
         starts.insert(
             group,
             start(config, identity.id, &**disk, store, group, log, now)?,
@@ -205,7 +225,6 @@ fn start(
     now: Now,
 ) -> Result<GroupInit, RecoveryFailure> {
     let in_group = |why: String| RecoveryFailure::Damage(format!("group {group}: {why}"));
-    install::finish(disk, store, group)?;
     let meta = Meta::read(store, group)?;
     let removed = install::removed(store, group)?;
     let tombstone = crate::tombstone::read(store, group)?;

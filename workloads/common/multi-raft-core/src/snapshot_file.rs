@@ -18,6 +18,7 @@ use quorate_store::{File, FileSystem, Read, StateError};
 
 use crate::keys::{self, Space};
 use crate::meta::{Installing, Meta};
+use crate::paced_io;
 use crate::paths;
 use crate::planted::planted;
 use crate::types::GroupId;
@@ -68,10 +69,12 @@ pub(crate) fn check_space(disk: &dyn FileSystem, bytes: u64) -> io::Result<()> {
 }
 
 /// Durably writes the state in `view`. The file gets its final name only when it is complete.
+/// `progress` gets the bytes written.
 pub(crate) fn write(
     disk: &dyn FileSystem,
     view: &dyn Read,
     group: GroupId,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<SnapshotFile, SnapshotError> {
     if Installing::read(view, group)?.is_some() {
         return Err(SnapshotError::Installing);
@@ -91,6 +94,7 @@ pub(crate) fn write(
         if writer.offset >= checked + UNCHECKED_BYTES {
             checked = writer.offset;
             check_space(disk, UNCHECKED_BYTES)?;
+            progress(checked);
         }
         writer.pair(key, value)
     };
@@ -110,7 +114,7 @@ pub(crate) fn write(
         )?;
     }
     if let Some(error) = failed {
-        disk.remove(&unfinished)?;
+        paced_io::remove(disk, &unfinished)?;
         return Err(error.into());
     }
     let (size, crc) = writer.finish()?;
@@ -147,6 +151,7 @@ impl Writer {
 
     fn put(&mut self, bytes: &[u8]) -> io::Result<()> {
         self.file.write_at(self.offset, bytes)?;
+        paced_io::sync_if_due(&mut *self.file, self.offset, bytes.len())?;
         self.crc.update(bytes);
         self.offset += bytes.len() as u64;
         Ok(())
@@ -194,10 +199,12 @@ impl Writer {
 }
 
 /// Reads the whole file and checks every checksum, the count, and that it is the one expected.
+/// `progress` gets the bytes read.
 pub(crate) fn verify(
     disk: &dyn FileSystem,
     path: &Path,
     expected: &SnapshotFile,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<(), SnapshotError> {
     let mut reader = Reader::open(disk, path)?;
     let size = reader.size;
@@ -207,7 +214,9 @@ pub(crate) fn verify(
             expected.size
         )));
     }
-    while reader.next()?.is_some() {}
+    while reader.next()?.is_some() {
+        progress(reader.offset);
+    }
     let crc = reader.crc.finalize();
     if crc != expected.crc {
         return Err(SnapshotError::Damaged(format!(
@@ -224,14 +233,17 @@ pub(crate) fn verify(
 }
 
 /// Passes each frame's pairs of a verified file to `visit`, and returns the metadata. Keys include their key space byte.
+/// `progress` gets the bytes read.
 pub(crate) fn load(
     disk: &dyn FileSystem,
     path: &Path,
+    progress: &mut dyn FnMut(u64),
     visit: &mut dyn FnMut(Vec<(Bytes, Bytes)>) -> Result<(), StateError>,
 ) -> Result<Meta, SnapshotError> {
     let mut reader = Reader::open(disk, path)?;
     while let Some(pairs) = reader.next()? {
         visit(pairs)?;
+        progress(reader.offset);
     }
     Ok(reader.meta)
 }
@@ -408,7 +420,7 @@ mod tests {
 
     fn count(disk: &MemFs, path: &Path) -> usize {
         let mut count = 0;
-        load(disk, path, &mut |pairs| {
+        load(disk, path, &mut |_| {}, &mut |pairs| {
             count += pairs.len();
             Ok(())
         })
@@ -419,11 +431,11 @@ mod tests {
     #[test]
     fn snapshot_holds_only_the_state_of_its_group() {
         let (disk, store) = (MemFs::default(), store(600));
-        let file = write(&disk, &*store.view().unwrap(), GROUP).unwrap();
+        let file = write(&disk, &*store.view().unwrap(), GROUP, &mut |_| {}).unwrap();
         assert_eq!(file.meta.index, 9);
         assert!(file.size > 600_000, "several frames");
         let path = paths::snapshot(GROUP, &file);
-        verify(&disk, &path, &file).unwrap();
+        verify(&disk, &path, &file, &mut |_| {}).unwrap();
         assert_eq!(count(&disk, &path), 604);
         let names = disk.list(&paths::snapshots(GROUP)).unwrap();
         assert_eq!(names.len(), 1, "{names:?}");
@@ -432,11 +444,14 @@ mod tests {
     #[test]
     fn bit_flips_and_wrong_lengths_are_detected() {
         let (disk, store) = (MemFs::default(), store(0));
-        let file = write(&disk, &*store.view().unwrap(), GROUP).unwrap();
+        let file = write(&disk, &*store.view().unwrap(), GROUP, &mut |_| {}).unwrap();
         let path = paths::snapshot(GROUP, &file);
         for bit in 0..file.size * 8 {
             assert!(disk.flip(&path, bit / 8, (bit % 8) as u8));
-            assert!(verify(&disk, &path, &file).is_err(), "bit {bit}");
+            assert!(
+                verify(&disk, &path, &file, &mut |_| {}).is_err(),
+                "bit {bit}"
+            );
             disk.flip(&path, bit / 8, (bit % 8) as u8);
         }
         for len in (0..file.size).chain([file.size + 1]) {
@@ -453,7 +468,8 @@ mod tests {
                     &SnapshotFile {
                         size: len,
                         ..file.clone()
-                    }
+                    },
+                    &mut |_| {},
                 )
                 .is_err(),
                 "length {len}"
@@ -475,7 +491,7 @@ mod tests {
             Installing(file).encode(),
         );
         store.write(Batch { writes: vec![mark] }).unwrap();
-        let taken = write(&disk, &*store.view().unwrap(), GROUP);
+        let taken = write(&disk, &*store.view().unwrap(), GROUP, &mut |_| {});
         assert!(matches!(taken, Err(SnapshotError::Installing)));
     }
 }

@@ -6,6 +6,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use quorate_raft::MemberId;
 
+use crate::catch_up_status::{Work, WorkProgress};
 use crate::types::SnapshotFile;
 
 /// Maximum number of chunks that wait for the disk.
@@ -53,6 +54,9 @@ struct Incoming {
     /// Bytes in the queue and in the chunk being written.
     queued: u64,
     writing: bool,
+    /// The progress of the installation in bytes, and how much of it the sender has heard of.
+    installed: u64,
+    reported: u64,
 }
 
 /// A group's snapshot receiver. It handles one snapshot at a time.
@@ -67,6 +71,9 @@ impl Receiver {
         if let Some(current) = &mut self.current {
             if current.snapshot == snapshot {
                 current.from = from;
+                if current.installed > std::mem::replace(&mut current.reported, current.installed) {
+                    return Some(current.keep_alive());
+                }
                 let idle = current.phase == Phase::Receiving && !current.writing;
                 return idle.then(|| current.want());
             }
@@ -82,6 +89,8 @@ impl Receiver {
             queue: VecDeque::new(),
             queued: 0,
             writing: false,
+            installed: 0,
+            reported: 0,
         });
         Some(Action::Open { from, snapshot })
     }
@@ -161,6 +170,30 @@ impl Receiver {
         Some(current.snapshot.clone())
     }
 
+    /// Records the progress of the installation.
+    pub(crate) fn installing(&mut self, bytes: u64) {
+        if let Some(current) = &mut self.current
+            && current.phase == Phase::Installing
+        {
+            current.installed = bytes;
+        }
+    }
+
+    /// The snapshot that is still incomplete.
+    pub(crate) fn incomplete(&self) -> Option<&SnapshotFile> {
+        let current = self.current.as_ref()?;
+        (current.phase == Phase::Receiving).then_some(&current.snapshot)
+    }
+
+    pub(crate) fn progress(&self) -> Option<WorkProgress> {
+        let current = self.current.as_ref()?;
+        let total = Some(current.snapshot.size);
+        Some(match current.phase {
+            Phase::Installing => (Work::Installing, current.installed, total),
+            _ => (Work::Receiving, current.have, total),
+        })
+    }
+
     /// Ends the transfer because the snapshot is installed, corrupt or no longer needed. Returns its sender and file.
     pub(crate) fn end(&mut self) -> Option<(MemberId, SnapshotFile)> {
         self.current
@@ -186,6 +219,16 @@ impl Incoming {
             to: self.from,
             snapshot: self.snapshot.clone(),
             offset: self.have,
+        }
+    }
+
+    /// Tells the sender that the installation advances, by requesting the last byte again. Senders of
+    /// all releases take that for progress.
+    fn keep_alive(&self) -> Action {
+        Action::Want {
+            to: self.from,
+            snapshot: self.snapshot.clone(),
+            offset: self.snapshot.size - 1,
         }
     }
 
@@ -277,6 +320,20 @@ mod tests {
         assert_eq!(receiver.install(), Some(file(1)));
         assert_eq!((receiver.install(), receiver.complete()), (None, None));
         assert_eq!(receiver.end(), Some((FROM, file(1))));
+    }
+
+    #[test]
+    fn an_offer_is_answered_during_an_install_only_after_progress() {
+        let mut receiver = receiving();
+        chunk(&mut receiver, 0, 30);
+        receiver.written(&file(1), 30);
+        receiver.install();
+        assert_eq!(receiver.offered(FROM, file(1)), None);
+        receiver.installing(10);
+        assert_eq!(receiver.offered(FROM, file(1)), Some(want(FROM, 29)));
+        assert_eq!(receiver.offered(FROM, file(1)), None);
+        assert_eq!(chunk(&mut receiver, 29, 1), None);
+        assert_eq!(receiver.progress(), Some((Work::Installing, 10, Some(30))));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 //!
 //! The receiver's [`PeerBody::SnapshotWant`](crate::PeerBody::SnapshotWant) is both the response to an offer and the
 //! acknowledgement of chunks. Only a timeout repairs losses: without progress the offer is repeated, and the response
-//! gives the offset to resume from.
+//! gives the offset to resume from. A transfer lasts as long as its hold on the log (see [`crate::log_hold`]).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,11 +11,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use quorate_raft::{Index, MemberId, Now};
 
+use crate::catch_up_status::{Work, WorkProgress};
 use crate::types::SnapshotFile;
-
-/// A transfer is aborted after this many offers without progress. The Raft core requests another snapshot when the
-/// follower responds again.
-const MAX_OFFERS: u32 = 30;
 
 /// After a failed snapshot write, the next attempt waits this multiple of [`SendConfig::retry`]. On a nearly full disk,
 /// each attempt briefly fills the remaining space.
@@ -26,7 +23,9 @@ const WRITE_BACKOFF_FACTOR: u32 = 5;
 pub(crate) enum Action {
     /// Write a snapshot file.
     Take,
-    /// Offer a snapshot.
+    /// Offer a snapshot, which begins a transfer.
+    Start(MemberId, Arc<SnapshotFile>),
+    /// Offer it again.
     Offer(MemberId, Arc<SnapshotFile>),
     /// Read a chunk.
     Read {
@@ -41,6 +40,8 @@ pub(crate) enum Action {
         snapshot: Arc<SnapshotFile>,
         offset: u64,
         data: Bytes,
+        /// It is the last chunk, and is sent for the first time.
+        completes: bool,
     },
     /// Report the end of the transfer to the Raft core.
     Done { to: MemberId, index: Option<Index> },
@@ -68,8 +69,12 @@ struct Transfer {
     sent: u64,
     /// A chunk read is in progress.
     reading: bool,
-    /// Offers sent without progress. If nonzero, the next response sets the offset to resume from.
-    offers: u32,
+    /// An offer is unanswered, so the next response sets the offset to resume from.
+    is_offered: bool,
+    /// The highest offset that the receiver has requested.
+    furthest: u64,
+    /// The last chunk was sent.
+    is_sent: bool,
     retry_at: Now,
 }
 
@@ -80,7 +85,8 @@ pub(crate) struct Sender {
     current: Option<Arc<SnapshotFile>>,
     /// Earlier ones that may still be in use.
     old: Vec<Arc<SnapshotFile>>,
-    taking: bool,
+    /// The bytes so far, while a file is being written.
+    taking: Option<u64>,
     /// No snapshot is written for a follower before this time.
     backoff_until: Now,
     /// Followers that wait for a snapshot to be written, with the minimum index that each needs.
@@ -114,11 +120,25 @@ impl Sender {
 
     /// Writes a snapshot file unless one is being written.
     pub(crate) fn take(&mut self) -> Vec<Action> {
-        if std::mem::replace(&mut self.taking, true) {
-            Vec::new()
-        } else {
-            vec![Action::Take]
+        if self.taking.is_some() {
+            return Vec::new();
         }
+        self.taking = Some(0);
+        vec![Action::Take]
+    }
+
+    /// Records the size of the file being written. Returns the followers that wait for it.
+    pub(crate) fn writing(&mut self, bytes: u64) -> impl Iterator<Item = MemberId> + '_ {
+        self.taking = self.taking.map(|_| bytes);
+        self.waiting.keys().copied()
+    }
+
+    /// Whether a `SnapshotWant` shows progress: more data, or an installation that advances.
+    pub(crate) fn is_progress(&self, from: MemberId, snapshot: &SnapshotFile, offset: u64) -> bool {
+        self.transfers.get(&from).is_some_and(|transfer| {
+            *transfer.snapshot == *snapshot
+                && (offset > transfer.furthest || offset == snapshot.size - 1)
+        })
     }
 
     /// The snapshot file was written.
@@ -128,7 +148,7 @@ impl Sender {
         now: Now,
         config: SendConfig,
     ) -> Vec<Action> {
-        self.taking = false;
+        self.taking = None;
         let file = Arc::new(file);
         match &self.current {
             // The same state gives the same file.
@@ -144,7 +164,7 @@ impl Sender {
 
     /// Handles a failed snapshot write by failing the transfers that wait for it. The Raft core requests them again.
     pub(crate) fn not_taken(&mut self, now: Now, config: SendConfig) -> Vec<Action> {
-        self.taking = false;
+        self.taking = None;
         self.backoff_until = now + config.retry * WRITE_BACKOFF_FACTOR;
         std::mem::take(&mut self.waiting)
             .into_keys()
@@ -175,7 +195,12 @@ impl Sender {
                 index: Some(snapshot.meta.index),
             }];
         };
-        if transfer.offers > 0 {
+        // The receiver has discarded the complete file, so this member's copy may be damaged.
+        if transfer.is_offered && transfer.is_sent && offset == 0 && transfer.furthest > 0 {
+            return self.unreadable(from);
+        }
+        transfer.furthest = transfer.furthest.max(offset);
+        if transfer.is_offered {
             (transfer.acked, transfer.sent) = (offset, offset);
         } else if offset > transfer.acked {
             transfer.acked = offset;
@@ -183,7 +208,7 @@ impl Sender {
         } else {
             return Vec::new();
         }
-        transfer.offers = 0;
+        transfer.is_offered = false;
         transfer.retry_at = now + config.retry;
         self.read_next_chunk(from, config)
     }
@@ -209,11 +234,14 @@ impl Sender {
         // Drop the chunk if the transfer was rewound during the read.
         if transfer.sent == offset && !data.is_empty() {
             transfer.sent += data.len() as u64;
+            let completes = transfer.sent == snapshot.size && !transfer.is_sent;
+            transfer.is_sent |= completes;
             actions.push(Action::Chunk {
                 to,
                 snapshot: snapshot.clone(),
                 offset,
                 data,
+                completes,
             });
         }
         actions.extend(self.read_next_chunk(to, config));
@@ -234,26 +262,14 @@ impl Sender {
         vec![Action::Done { to, index: None }]
     }
 
-    /// Repeats offers for stalled transfers, aborts those with too many offers, and removes unused files. A snapshot
-    /// older than `log_start` is outdated.
+    /// Repeats offers for stalled transfers, and removes unused files. A snapshot older than `log_start` is outdated.
     pub(crate) fn tick(&mut self, now: Now, log_start: Index, config: SendConfig) -> Vec<Action> {
-        let late = self
-            .transfers
-            .iter()
-            .filter(|(_, transfer)| transfer.retry_at <= now);
-        let late: Vec<MemberId> = late.map(|(to, _)| *to).collect();
         let mut actions = Vec::new();
-        for to in late {
-            let Some(transfer) = self.transfers.get_mut(&to) else {
-                continue;
-            };
-            if transfer.offers >= MAX_OFFERS {
-                self.transfers.remove(&to);
-                actions.push(Action::Done { to, index: None });
-            } else {
-                transfer.offers += 1;
+        for (to, transfer) in &mut self.transfers {
+            if transfer.retry_at <= now {
+                transfer.is_offered = true;
                 transfer.retry_at = now + config.retry;
-                actions.push(Action::Offer(to, transfer.snapshot.clone()));
+                actions.push(Action::Offer(*to, transfer.snapshot.clone()));
             }
         }
         if let Some(outdated) = self
@@ -266,17 +282,11 @@ impl Sender {
         actions
     }
 
-    /// Aborts the transfers to members that are not `active`.
-    pub(crate) fn abort_inactive(&mut self, active: impl Fn(MemberId) -> bool) -> Vec<Action> {
-        let mut actions = Vec::new();
-        self.transfers.retain(|&to, _| {
-            let keep = active(to);
-            if !keep {
-                actions.push(Action::Done { to, index: None });
-            }
-            keep
-        });
-        actions
+    /// Aborts a member's transfer. The Raft core requests another when the member responds again.
+    pub(crate) fn abort(&mut self, to: MemberId) -> Option<Action> {
+        let was_waiting = self.waiting.remove(&to).is_some();
+        (self.transfers.remove(&to).is_some() || was_waiting)
+            .then_some(Action::Done { to, index: None })
     }
 
     /// Removes all files that no transfer uses.
@@ -299,13 +309,11 @@ impl Sender {
             .min()
     }
 
-    /// The lowest index of the snapshots being written or sent. The log should be retained from there if possible.
-    pub(crate) fn lowest(&self) -> Option<Index> {
-        self.transfers
-            .values()
-            .map(|transfer| transfer.snapshot.meta.index)
-            .chain(self.waiting.values().copied())
-            .min()
+    /// The file being written and the transfers with data left to send. An installation is the receiver's to report.
+    pub(crate) fn progress(&self) -> impl Iterator<Item = WorkProgress> + '_ {
+        let sending = self.transfers.values().filter(|it| !it.is_sent);
+        let sending = sending.map(|it| (Work::Sending, it.acked, Some(it.snapshot.size)));
+        sending.chain(self.taking.map(|bytes| (Work::Writing, bytes, None)))
     }
 
     /// Whether anything is being sent.
@@ -326,11 +334,13 @@ impl Sender {
             acked: 0,
             sent: 0,
             reading: false,
-            offers: 1,
+            is_offered: true,
+            furthest: 0,
+            is_sent: false,
             retry_at,
         };
         self.transfers.insert(to, transfer);
-        Action::Offer(to, snapshot)
+        Action::Start(to, snapshot)
     }
 
     fn read_next_chunk(&mut self, to: MemberId, config: SendConfig) -> Vec<Action> {
@@ -408,7 +418,7 @@ mod tests {
         assert_eq!(sender.need(TO, 5, secs(0), SEND_CONFIG), [Action::Take]);
         assert_eq!(sender.need(TO, 6, secs(0), SEND_CONFIG), []);
         let actions = sender.taken(file(9), secs(0), SEND_CONFIG);
-        let [Action::Offer(TO, snapshot)] = &actions[..] else {
+        let [Action::Start(TO, snapshot)] = &actions[..] else {
             panic!("{actions:?}")
         };
         (sender, snapshot.clone())
@@ -478,12 +488,30 @@ mod tests {
     }
 
     #[test]
-    fn transfer_to_a_silent_receiver_is_aborted() {
-        let (mut sender, _) = offered();
-        let given_up =
-            (1..100).find(|second| sender.tick(secs(*second), 0, SEND_CONFIG) == [done(None)]);
-        assert_eq!(given_up, Some(u64::from(MAX_OFFERS)));
+    fn a_silent_receiver_gets_offers_until_the_transfer_is_aborted() {
+        let (mut sender, snapshot) = offered();
+        for second in 1..100 {
+            let offer = Action::Offer(TO, snapshot.clone());
+            assert_eq!(sender.tick(secs(second), 0, SEND_CONFIG), [offer]);
+        }
+        assert_eq!(
+            (sender.abort(TO), sender.abort(TO)),
+            (Some(done(None)), None)
+        );
         assert_eq!(sender.deadline(), None);
+    }
+
+    #[test]
+    fn a_file_that_the_receiver_discards_is_written_again() {
+        let (mut sender, snapshot) = offered();
+        sender.wanted(TO, &snapshot, Some(30), secs(0), SEND_CONFIG);
+        sender.read(TO, &snapshot, 30, data(5), SEND_CONFIG);
+        sender.tick(secs(1), 0, SEND_CONFIG);
+        let progress = [0, 30, 34].map(|offset| sender.is_progress(TO, &snapshot, offset));
+        assert_eq!(progress, [false, false, true]);
+        let wanted = sender.wanted(TO, &snapshot, Some(0), secs(1), SEND_CONFIG);
+        assert_eq!(wanted, [done(None)]);
+        assert_eq!(sender.need(TO, 5, secs(1), SEND_CONFIG), [Action::Take]);
     }
 
     #[test]
@@ -493,11 +521,11 @@ mod tests {
         let other = MemberId(3);
         assert!(matches!(
             &sender.need(other, 9, secs(0), SEND_CONFIG)[..],
-            [Action::Offer(..)]
+            [Action::Start(..)]
         ));
         assert_eq!(sender.need(other, 10, secs(0), SEND_CONFIG), [Action::Take]);
         assert!(
-            matches!(&sender.taken(file(12), secs(0), SEND_CONFIG)[..], [Action::Offer(to, _)] if *to == other)
+            matches!(&sender.taken(file(12), secs(0), SEND_CONFIG)[..], [Action::Start(to, _)] if *to == other)
         );
         assert_eq!(
             sender.tick(secs(0), 5, SEND_CONFIG),

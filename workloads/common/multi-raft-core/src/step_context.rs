@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use quorate_raft::{CorrelationId, Index, LogStart, MemberAddress, MemberId, Now, WriteId};
 
+use crate::catch_up_status::CatchUpStats;
 use crate::config::Config;
 use crate::health::HealthMonitor;
 use crate::io::Effect;
@@ -49,6 +50,9 @@ pub(crate) struct Shared {
     pub snapshot_senders: BTreeSet<GroupId>,
     /// The groups whose whole log is among `records`.
     pub rewritten: Vec<GroupId>,
+    /// How many bytes of entries a group may offload for a follower that is merely behind.
+    pub max_lag_bytes: u64,
+    pub catch_up_stats: CatchUpStats,
 }
 
 /// Pending requests across all groups.
@@ -78,6 +82,8 @@ impl Shared {
             flush_requests: BTreeSet::new(),
             snapshot_senders: BTreeSet::new(),
             rewritten: Vec::new(),
+            max_lag_bytes: 0,
+            catch_up_stats: CatchUpStats::default(),
         }
     }
 

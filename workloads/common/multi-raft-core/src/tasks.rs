@@ -8,6 +8,8 @@ use crate::apply::{Applied, apply};
 use crate::identity;
 use crate::install::install;
 use crate::machine::StateMachine;
+use crate::offloaded_log;
+use crate::paced_io;
 use crate::paths;
 use crate::snapshot_file::{self, SnapshotError};
 use crate::types::GroupId;
@@ -28,6 +30,16 @@ pub struct Context<'a> {
 
 /// Runs a task. Blocks on the disk, and never panics on corrupt data.
 pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
+    run_with_progress(task, context, &mut |_| {})
+}
+
+/// Like [`run`]. A task that writes or installs a snapshot calls `progress` every MiB or more often, with
+/// the bytes for [`crate::Input::Progress`]. Other groups' state tasks may run inside that call.
+pub fn run_with_progress(
+    task: Task,
+    context: &Context<'_>,
+    progress: &mut dyn FnMut(u64),
+) -> TaskResult {
     let (kind, disk, group) = (task.kind(), &**context.disk, context.group);
     let done = match task {
         Task::Apply(entries) => apply(
@@ -71,7 +83,7 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
                 .map(|()| TaskResult::Destroyed)
                 .map_err(SnapshotError::from)
         }
-        Task::TakeSnapshot => take_snapshot(disk, context.store, group),
+        Task::TakeSnapshot => take_snapshot(disk, context.store, group, progress),
         Task::ReadChunk {
             snapshot,
             to,
@@ -97,11 +109,27 @@ pub fn run(task: Task, context: &Context<'_>) -> TaskResult {
         } => write_part(disk, group, &snapshot, offset, &data)
             .map(|have| TaskResult::PartWritten { snapshot, have })
             .map_err(SnapshotError::from),
-        Task::Install { snapshot } => return install_result(context, snapshot),
-        Task::RemoveSnapshot(snapshot) => disk
-            .remove(&paths::snapshot(group, &snapshot))
+        Task::Install { snapshot } => return install_result(context, snapshot, progress),
+        Task::WriteOffloaded {
+            file,
+            entries,
+            block_bytes,
+            total_bytes,
+        } => offloaded_log::write(disk, group, file, entries, block_bytes, total_bytes)
+            .map(|blocks| TaskResult::OffloadedWritten { file, blocks })
+            .map_err(SnapshotError::from),
+        Task::ReadOffloaded { to, file, block } => offloaded_log::read(disk, group, file, block)
+            .map(|entries| TaskResult::OffloadedRead { to, entries })
+            .map_err(SnapshotError::from),
+        Task::RemoveOffloaded { file } => disk
+            .remove(&paths::offloaded(group, file))
             .map(|()| TaskResult::Removed)
             .map_err(SnapshotError::from),
+        Task::RemoveSnapshot(snapshot) => {
+            paced_io::remove(disk, &paths::snapshot(group, &snapshot))
+                .map(|()| TaskResult::Removed)
+                .map_err(SnapshotError::from)
+        }
         Task::MarkRemoved => {
             let failed = |why| TaskResult::Failed { task: kind, why };
             return mark_identity_removed(disk).map_or_else(failed, |()| TaskResult::MarkedRemoved);
@@ -139,10 +167,11 @@ fn take_snapshot(
     disk: &dyn FileSystem,
     store: &dyn StateStore,
     group: GroupId,
+    progress: &mut dyn FnMut(u64),
 ) -> Result<TaskResult, SnapshotError> {
     let view = store.view()?;
     Ok(TaskResult::SnapshotTaken(snapshot_file::write(
-        disk, &*view, group,
+        disk, &*view, group, progress,
     )?))
 }
 
@@ -185,7 +214,7 @@ fn open_part(
         if name == wanted {
             have = disk.open(&folder.join(&name))?.len()?;
         } else {
-            disk.remove(&folder.join(&name))?;
+            paced_io::remove(disk, &folder.join(&name))?;
         }
     }
     if have > snapshot.size {
@@ -214,14 +243,19 @@ fn write_part(
             "more was sent than the snapshot holds",
         ));
     }
-    disk.open(&paths::part(group, snapshot))?
-        .write_at(offset, data)?;
+    let mut file = disk.open(&paths::part(group, snapshot))?;
+    file.write_at(offset, data)?;
+    paced_io::sync_if_due(&mut *file, offset, data.len())?;
     Ok(end)
 }
 
-fn install_result(context: &Context<'_>, snapshot: SnapshotFile) -> TaskResult {
+fn install_result(
+    context: &Context<'_>,
+    snapshot: SnapshotFile,
+    progress: &mut dyn FnMut(u64),
+) -> TaskResult {
     let disk: &dyn FileSystem = &**context.disk;
-    match install(disk, context.store, context.group, &snapshot) {
+    match install(disk, context.store, context.group, &snapshot, progress) {
         Ok(installed) => TaskResult::Installed {
             meta: installed.meta,
             removed: installed.removed,

@@ -6,13 +6,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use quorate_raft::{CorrelationId, Entry, Index, MemberId, SnapshotMeta, Term};
 
+use crate::offloaded_log::Block;
 use crate::types::{GroupId, Outcome, SnapshotFile};
 
 /// Which queue a task belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TaskQueue {
-    /// Tasks that change the group's state. They run one at a time, in order. With data groups that
-    /// holds across groups, because an apply may write the state of a new group.
+    /// Tasks that change the group's state. They run one at a time, in order. With data groups none
+    /// may run in parallel with another group's, because an apply may write the state of a new group.
     State,
     /// File tasks, which may run concurrently with any other task.
     File,
@@ -71,6 +72,30 @@ pub enum Task {
     },
     /// Remove an unused snapshot file.
     RemoveSnapshot(Arc<SnapshotFile>),
+    /// Write compacted entries that a follower still needs to a file.
+    WriteOffloaded {
+        /// The file's id.
+        file: u64,
+        /// Consecutive entries.
+        entries: Vec<Entry>,
+        /// The size of a block, which is sent as one append.
+        block_bytes: usize,
+        /// The size of all such files of the group, this one included.
+        total_bytes: u64,
+    },
+    /// Read a block of offloaded entries.
+    ReadOffloaded {
+        /// The follower that receives them.
+        to: MemberId,
+        /// The file's id.
+        file: u64,
+        block: Block,
+    },
+    /// Remove a file of offloaded entries.
+    RemoveOffloaded {
+        /// The file's id.
+        file: u64,
+    },
     /// Durably mark this identity as removed. The next start quarantines its data.
     MarkRemoved,
     /// Like `MarkRemoved`, for damaged data. Fails if the disk has too little room left for a new member.
@@ -103,6 +128,9 @@ impl Task {
             Task::WritePart { .. } => TaskKind::WritePart,
             Task::Install { .. } => TaskKind::Install,
             Task::RemoveSnapshot(_) => TaskKind::RemoveSnapshot,
+            Task::WriteOffloaded { file, .. } => TaskKind::WriteOffloaded(*file),
+            Task::ReadOffloaded { to, file, .. } => TaskKind::ReadOffloaded(*to, *file),
+            Task::RemoveOffloaded { .. } => TaskKind::RemoveOffloaded,
             Task::MarkRemoved => TaskKind::MarkRemoved,
             Task::Quarantine | Task::RequestCut(_) => TaskKind::Quarantine,
         }
@@ -130,6 +158,12 @@ pub enum TaskKind {
     Install,
     /// [`Task::RemoveSnapshot`].
     RemoveSnapshot,
+    /// [`Task::WriteOffloaded`], of this file.
+    WriteOffloaded(u64),
+    /// [`Task::ReadOffloaded`], for this member and of this file.
+    ReadOffloaded(MemberId, u64),
+    /// [`Task::RemoveOffloaded`].
+    RemoveOffloaded,
     /// [`Task::MarkRemoved`].
     MarkRemoved,
     /// [`Task::Quarantine`] or [`Task::RequestCut`].
@@ -216,6 +250,19 @@ pub enum TaskResult {
         snapshot: SnapshotFile,
         /// The verification error.
         why: String,
+    },
+    /// A file of offloaded entries was written.
+    OffloadedWritten {
+        /// The file's id.
+        file: u64,
+        /// Its blocks, in order.
+        blocks: Vec<Block>,
+    },
+    /// A block of offloaded entries was read.
+    OffloadedRead {
+        /// The follower that receives them.
+        to: MemberId,
+        entries: Vec<Entry>,
     },
     /// The file was removed.
     Removed,

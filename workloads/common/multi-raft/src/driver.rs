@@ -7,8 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_multi_raft_core::{
-    Degradation, Effect, GroupId, Groups, Input, PeerBody, PeerMessage, Reply, Request, Task,
-    TaskResult,
+    Degradation, Effect, GroupId, Groups, Input, PeerMessage, Reply, Request, Task, TaskResult,
 };
 use quorate_raft::{CorrelationId, MemberAddress, MemberId, Now, WriteId};
 
@@ -216,6 +215,8 @@ impl Driver {
                     self.publisher.mark_dirty();
                 }
             }
+            // It may end a quiescent group's holds, which the metrics show.
+            Input::StoreSize(_) => self.publisher.mark_dirty(),
             _ => {}
         }
     }
@@ -364,16 +365,6 @@ impl Driver {
     }
 
     fn send(&mut self, to: MemberId, member_address: MemberAddress, message: PeerMessage) {
-        if let PeerBody::SnapshotChunk {
-            snapshot,
-            offset,
-            data,
-            ..
-        } = &message.body
-            && offset + data.len() as u64 == snapshot.size
-        {
-            self.metrics.snapshots_sent.inc();
-        }
         let trace = self.state.spans.on_send(to, &message);
         self.peers
             .send(to, member_address, Outgoing { message, trace });

@@ -15,6 +15,7 @@ mod access;
 pub mod admin;
 mod batch_queue;
 mod budget;
+mod catch_up_metrics;
 mod commit_notices;
 pub mod data;
 mod degradation;

@@ -5,6 +5,8 @@ use prometheus::{
 };
 use quorate_server_base::metrics::{Registrar, Registry, register};
 
+use crate::catch_up_metrics::CatchUpMetrics;
+
 /// The collectors. A workload may also export the public ones under other names.
 #[derive(Debug)]
 pub struct Metrics {
@@ -35,7 +37,7 @@ pub struct Metrics {
     pub(crate) incoming: IntGauge,
     pub(crate) connections: IntCounter,
     pub(crate) received: IntCounter,
-    pub(crate) snapshots_sent: IntCounter,
+    pub(crate) catch_up: CatchUpMetrics,
     pub(crate) snapshots_received: IntCounter,
     sent: IntCounterVec,
     pub dropped: IntCounterVec,
@@ -133,8 +135,7 @@ impl Metrics {
             incoming: add.gauge("incoming_peers", "Peers connected to this member")?,
             connections: add.counter("peer_connections_total", "Connections made to peers")?,
             received: add.counter("peer_messages_received_total", "Messages received from peers")?,
-            snapshots_sent: add
-                .counter("snapshots_sent_total", "Snapshots sent completely")?,
+            catch_up: CatchUpMetrics::new(&add)?,
             snapshots_received: add.counter("snapshots_received_total", "Snapshots installed")?,
             sent: add.counters(
                 "peer_messages_sent_total",

@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_server_base::dial::Dialler;
 use quorate_server_base::resolve::Resolver;
 use quorate_server_base::tls::Tls;
+use quorate_wire::RecoveryProgress;
 use tokio::sync::watch;
 
 use crate::space::FreeSpace;
@@ -26,6 +27,8 @@ pub struct Options {
     pub tls: Option<Arc<Tls>>,
     /// The volume's measurements. Without them, no write is refused for lack of space.
     pub free_space: Option<watch::Receiver<FreeSpace>>,
+    /// Receives the progress of a start that has to finish the installation of a snapshot.
+    pub start_progress: watch::Sender<Option<RecoveryProgress>>,
     /// How long a proposal may wait to form a batch under concurrent load. Unless it is zero,
     /// other requests may overtake proposals.
     pub batch_delay: Duration,
@@ -49,6 +52,7 @@ impl Options {
             resolver: Arc::default(),
             tls: None,
             free_space: None,
+            start_progress: watch::Sender::new(None),
             batch_delay: Duration::ZERO,
             probe_interval: None,
             transport: TransportLimits::default(),

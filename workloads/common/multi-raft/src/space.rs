@@ -1,15 +1,19 @@
-//! Tells the Raft groups about the volume's free space.
+//! Tells the Raft groups about the volume's free space and the size of the state store.
 
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use prometheus::IntGauge;
 use quorate_multi_raft_core::Input;
+use quorate_store::Disk;
 use tokio::sync::watch;
 
+use crate::data::STATE;
 use crate::events::{Event, Events};
 
 /// Gives followers time to fetch the entries of a segment. Afterwards they need a snapshot.
 const RECLAIM_INTERVAL: Duration = Duration::from_secs(5);
+const STORE_SIZE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// A measurement of a member's volume.
 #[derive(Clone, Copy, Debug, Default)]
@@ -37,5 +41,18 @@ pub(crate) async fn follow(mut space: watch::Receiver<FreeSpace>, gauge: IntGaug
             events.send(Event::Input(Input::ReclaimLog));
             waiting_since = Instant::now();
         }
+    }
+}
+
+pub(crate) async fn measure_store(disk: Disk, events: Events) {
+    loop {
+        let disk = disk.clone();
+        match tokio::task::spawn_blocking(move || disk.size(Path::new(STATE))).await {
+            Ok(Ok(bytes)) => events.send(Event::Input(Input::StoreSize(bytes))),
+            Ok(Err(error)) => tracing::warn!(%error, "the size of the state store is unknown"),
+            // The runtime is shutting down.
+            Err(_) => return,
+        }
+        tokio::time::sleep(STORE_SIZE_INTERVAL).await;
     }
 }

@@ -4,7 +4,9 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use quorate_multi_raft_core::{Identity, RecoverError, Recovered, StateMachine, recover};
+use quorate_multi_raft_core::{
+    Identity, RecoverError, Recovered, StateMachine, recover_with_progress,
+};
 use quorate_server_base::metrics::Registry;
 use quorate_store::{Disk, StateStore};
 use tokio::net::TcpListener;
@@ -94,7 +96,7 @@ pub async fn start(
 ) -> Result<(Handle, Running), StartError> {
     let metrics = Arc::new(Metrics::new(registry)?);
     let origin = Instant::now();
-    let mut recovered = read(options.core.clone(), disks.clone(), origin).await?;
+    let mut recovered = read(&options, disks.clone(), origin).await?;
     recovered.groups.set_machine(Arc::clone(&machine));
     if let Some(torn) = &recovered.torn {
         tracing::info!(
@@ -166,6 +168,7 @@ pub async fn start(
         driver,
         peer_listener: Arc::new(peer_listener),
         listener,
+        disk: disks.disk,
         options: Arc::clone(&options),
         calls: calls.clone(),
     };
@@ -198,18 +201,17 @@ pub async fn start(
     ))
 }
 
-async fn read(
-    config: quorate_multi_raft_core::Config,
-    disks: Disks,
-    origin: Instant,
-) -> Result<Recovered, StartError> {
+async fn read(options: &Options, disks: Disks, origin: Instant) -> Result<Recovered, StartError> {
+    let config = options.core.clone();
+    let progress = options.start_progress.clone();
     let reading = tokio::task::spawn_blocking(move || {
-        recover(
+        recover_with_progress(
             config,
             &disks.identity,
             &disks.disk,
             &*disks.store,
             origin.elapsed(),
+            &mut |now| _ = progress.send_replace(Some(now)),
         )
     });
     Ok(reading.await.map_err(io::Error::other)??)
@@ -220,6 +222,7 @@ struct Parts {
     driver: Driver,
     peer_listener: Arc<PeerListener>,
     listener: TcpListener,
+    disk: Disk,
     options: Arc<Options>,
     /// Keeps the queue open when the workload has dropped its handles: a closed queue is always ready.
     calls: mpsc::UnboundedSender<Call>,
@@ -237,6 +240,7 @@ async fn supervise(
         mut driver,
         peer_listener,
         listener,
+        disk,
         options,
         calls,
     } = parts;
@@ -244,6 +248,7 @@ async fn supervise(
     let mut background = tokio::task::JoinSet::new();
     let serve = Arc::clone(&peer_listener).serve(listener, stop.clone());
     background.spawn_on(serve, event_loop.handle());
+    background.spawn(space::measure_store(disk, events.clone()));
     if let Some(free_space) = options.free_space.clone() {
         background.spawn(space::follow(
             free_space,

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use quorate_multi_raft_core::{Degradation, GroupId, Groups};
 use quorate_raft::{MemberAddress, MemberId, Now};
-use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
+use quorate_wire::{GroupStatus, MemberState, RecoveryProgress, RestartBlocker};
 use tokio::sync::watch;
 
 use crate::degradation::{DEGRADATIONS, describe, label};
@@ -39,6 +39,8 @@ pub struct GroupsStatus {
     pub ready: bool,
     /// What a restart would interrupt now.
     pub restart_blockers: Vec<RestartBlocker>,
+    /// The work on snapshots and catch-up in all groups.
+    pub recovery: Vec<RecoveryProgress>,
     /// The groups except data groups, ordered by id.
     pub groups: Vec<GroupStatus>,
     /// The addresses of all group members.
@@ -75,6 +77,7 @@ impl GroupsStatus {
             left_behind: groups.is_left_behind(),
             ready: groups.ready(),
             restart_blockers: groups.restart_blockers(),
+            recovery: groups.recovery(),
             groups: statuses,
             addresses,
         }
@@ -97,6 +100,8 @@ pub(crate) struct Publisher {
     latest: Now,
     dirty: bool,
     is_leader: bool,
+    /// The published status shows recovery work.
+    is_recovering: bool,
     leaders: BTreeMap<GroupId, String>,
 }
 
@@ -118,6 +123,7 @@ impl Publisher {
             latest: Now::ZERO,
             dirty: false,
             is_leader: false,
+            is_recovering: false,
             leaders: BTreeMap::new(),
         };
         (publisher, receiver)
@@ -145,6 +151,7 @@ impl Publisher {
 
     /// Publishes if something `changed`, or if it is time; true if it did.
     pub(crate) fn publish(&mut self, groups: &Groups, now: Now, changed: bool) -> bool {
+        self.dirty |= self.is_recovering || groups.is_recovering();
         if !changed && self.deadline().is_none_or(|deadline| now < deadline) {
             return false;
         }
@@ -154,6 +161,8 @@ impl Publisher {
             .groups
             .iter()
             .any(|group| group.role == quorate_wire::Role::Leader);
+        self.is_recovering = !status.recovery.is_empty();
+        self.metrics.catch_up.update(groups);
         self.log_changes(&status);
         self.update_metrics(&status);
         self.metrics.groups.set(groups.ids().len() as i64);

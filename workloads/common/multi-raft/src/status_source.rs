@@ -33,6 +33,7 @@ impl StatusSource for GroupStatusSource {
         status.can_quarantine = groups.can_quarantine;
         status.problems.splice(..0, problem(&groups));
         status.restart_blockers.clone_from(&groups.restart_blockers);
+        status.recovery.clone_from(&groups.recovery);
         if let Some(group) = groups.group(self.group) {
             status.summary = group.summary();
         }
@@ -92,8 +93,8 @@ fn readiness(groups: &GroupsStatus, id: GroupId) -> Result<(), String> {
     }
     if !group.caught_up {
         return Err(format!(
-            "the member is further behind than lag-bound-entries: applied {} of {}",
-            group.applied, group.commit
+            "the member is further behind than lag-bound-entries: it has applied entry {}",
+            group.applied
         ));
     }
     Ok(())
@@ -117,6 +118,7 @@ mod tests {
             left_behind: false,
             ready: true,
             restart_blockers: vec![],
+            recovery: vec![],
             groups,
             addresses: Default::default(),
         }

@@ -1,12 +1,13 @@
 //! Runs the Raft groups' disk tasks: one thread for state changes, in order, and a small thread pool for snapshot files.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use quorate_multi_raft_core::{
-    Context, GroupId, Input, StateMachine, Task, TaskKind, TaskQueue, TaskResult, run,
+    Context, GroupId, Input, StateMachine, Task, TaskKind, TaskQueue, TaskResult, run_with_progress,
 };
 use quorate_store::{Disk, StateStore};
 use tokio::sync::Semaphore;
@@ -17,6 +18,10 @@ use crate::metrics::Metrics;
 
 /// Maximum number of concurrent file tasks (snapshots and chunks).
 const FILE_TASKS: usize = 4;
+/// Maximum number of other state tasks between two steps of an install, so that load cannot starve it.
+const MAX_TASKS_PER_STEP: usize = 64;
+/// How often a long task reports its progress to the driver.
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs tasks and reports their results to the driver.
 #[derive(Clone)]
@@ -31,7 +36,8 @@ pub(crate) struct Worker {
 }
 
 impl Worker {
-    fn work(&self, group: GroupId, task: Task) {
+    /// Runs a task. A long one calls `between_steps` many times.
+    fn work(&self, group: GroupId, task: Task, between_steps: &mut dyn FnMut()) {
         let kind = task.kind();
         let started = Instant::now();
         let context = Context {
@@ -41,7 +47,16 @@ impl Worker {
             feature_level: self.feature_level,
             group,
         };
-        let result = run(task, &context);
+        let mut reported = started;
+        let result = run_with_progress(task, &context, &mut |bytes| {
+            if reported.elapsed() >= PROGRESS_INTERVAL {
+                reported = Instant::now();
+                let task = kind;
+                self.events
+                    .send(Event::Input(Input::Progress { group, task, bytes }));
+            }
+            between_steps();
+        });
         let seconds = started.elapsed().as_secs_f64();
         match &result {
             TaskResult::Fatal(why) => {
@@ -136,7 +151,7 @@ impl Workers {
                         return;
                     };
                     let events = worker.events.clone();
-                    if tokio::task::spawn_blocking(move || worker.work(group, task))
+                    if tokio::task::spawn_blocking(move || worker.work(group, task, &mut || {}))
                         .await
                         .is_err()
                     {
@@ -156,8 +171,19 @@ impl Workers {
 
 fn work_in_order(worker: &Worker, tasks: &Receiver<(GroupId, Task)>) {
     let _panic_guard = PanicGuard::new("the state thread", &worker.events);
-    while let Ok((group, task)) = tasks.recv() {
-        worker.work(group, task);
+    let mut installs = VecDeque::new();
+    while let Some((group, task)) = installs.pop_front().or_else(|| tasks.recv().ok()) {
+        // The other groups apply between the steps of an install, or their clients would wait for
+        // all of it. A group has one state task at a time, so each group's order is kept.
+        worker.work(group, task, &mut || {
+            for (group, task) in tasks.try_iter().take(MAX_TASKS_PER_STEP) {
+                if task.kind() == TaskKind::Install {
+                    installs.push_back((group, task));
+                } else {
+                    worker.work(group, task, &mut || {});
+                }
+            }
+        });
     }
     // Flush, so that the next start has nothing to reapply.
     if let Err(error) = worker.store.flush() {

@@ -28,6 +28,8 @@ pub struct Config {
     /// entries count, so a slow quorum and a slow state machine both cause backpressure. One proposal is always accepted
     /// when nothing is pending. A follower stops accepting entries above this many committed but unapplied bytes.
     pub max_uncommitted_bytes: usize,
+    /// A further limit on a follower's committed but unapplied bytes. A follower that catches up reaches it.
+    pub max_unapplied_bytes: usize,
     /// How many entries a member may lag behind the leader and still count as caught up. Checked for learner promotion,
     /// leadership transfer and the voters that remain after a membership change.
     pub lag_bound: u64,
@@ -52,6 +54,7 @@ impl Config {
             max_inflight_appends: 256,
             max_inflight_bytes: 16 << 20,
             max_uncommitted_bytes: 64 << 20,
+            max_unapplied_bytes: usize::MAX,
             lag_bound: 1024,
             max_apply_bytes: 1 << 20,
             seed,

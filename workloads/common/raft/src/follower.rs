@@ -44,6 +44,7 @@ impl Raft {
             self.become_follower(self.vote.term, Some(from));
         }
         self.leader_heard = self.now;
+        self.leader_commit = append.commit;
         self.deferred_campaigns = 0;
         self.clock_on_append(from);
         self.reset_election_timer();

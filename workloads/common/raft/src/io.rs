@@ -45,8 +45,15 @@ pub enum Input {
     },
     /// The state machine has applied everything up to this index.
     Applied(Index),
-    /// The log up to this index is no longer needed (state at or beyond it is durable).
+    /// The log up to this index, offloaded or not, is no longer needed (state at or beyond it is durable).
     Compact(Index),
+    /// The response to [`Effect::NeedEntries`].
+    Fetched {
+        /// The follower.
+        to: MemberId,
+        /// Consecutive entries that include the requested one; empty if it is no longer offloaded.
+        entries: Vec<Entry>,
+    },
     /// A snapshot that [`Effect::NeedSnapshot`] asked for has been installed by `to` at `index`, or has failed.
     SnapshotDone {
         /// The receiver.
@@ -124,12 +131,19 @@ pub enum Effect {
         /// The result.
         outcome: TransferOutcome,
     },
+    /// A follower needs entries that [`crate::Raft::offload`] returned. Respond with [`Input::Fetched`].
+    NeedEntries {
+        /// The follower.
+        to: MemberId,
+        /// The first index that it needs.
+        from: Index,
+    },
     /// A follower needs compacted entries. Send it a snapshot at or beyond `at_least`, then report
     /// [`Input::SnapshotDone`].
     NeedSnapshot {
         /// The receiver.
         to: MemberId,
-        /// The first index that the log still has, minus one.
+        /// The first index that is in the log or offloaded, minus one.
         at_least: Index,
     },
     /// The disk lost an entry that this member acknowledged to the current leader. The member must stop taking part.

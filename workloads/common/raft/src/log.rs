@@ -1,4 +1,7 @@
 //! The in-memory Raft log: all entries after the log start, with their sizes.
+//!
+//! Entries at or before the start may be offloaded: the caller keeps them on disk, and the log keeps
+//! only their terms.
 
 use std::collections::VecDeque;
 
@@ -18,6 +21,9 @@ pub(crate) struct Log {
     start: Position,
     start_end: u64,
     slots: VecDeque<Slot>,
+    /// The entry before the first offloaded one, then the first offloaded entry of each later term.
+    /// Empty if nothing is offloaded.
+    offloaded: Vec<Position>,
 }
 
 pub(crate) fn entry_size(payload: &Payload) -> u64 {
@@ -40,6 +46,7 @@ impl Log {
             start,
             start_end: 0,
             slots: VecDeque::new(),
+            offloaded: Vec::new(),
         }
     }
 
@@ -73,6 +80,20 @@ impl Log {
         self.slot(index).map(|slot| slot.entry.term)
     }
 
+    /// The index before the first entry that is in memory or offloaded.
+    pub(crate) fn offloaded_start(&self) -> Index {
+        self.offloaded.first().unwrap_or(&self.start).index
+    }
+
+    /// Like [`Log::term`], but known from [`Log::offloaded_start`] on.
+    pub(crate) fn any_term(&self, index: Index) -> Option<Term> {
+        if index >= self.start.index {
+            return self.term(index);
+        }
+        let run = self.offloaded.iter().rfind(|run| run.index <= index);
+        run.map(|run| run.term)
+    }
+
     pub(crate) fn push(&mut self, entry: Entry) {
         assert_eq!(entry.index, self.last_index() + 1, "the log has no holes");
         assert!(
@@ -92,8 +113,33 @@ impl Log {
         self.slots.truncate((from - self.start.index - 1) as usize);
     }
 
-    /// Forgets entries up to and including `index`.
+    /// Forgets entries up to and including `index`, offloaded or not.
     pub(crate) fn compact(&mut self, index: Index) {
+        if index >= self.start.index {
+            self.offloaded.clear();
+            self.advance_start(index);
+        } else if let Some(term) = self.any_term(index) {
+            self.offloaded.retain(|run| run.index > index);
+            self.offloaded.insert(0, Position { index, term });
+        }
+    }
+
+    /// Takes the entries up to and including `index` out of memory, and keeps their terms.
+    pub(crate) fn offload(&mut self, index: Index) -> Vec<Entry> {
+        let entries = self.slice(self.start.index + 1, index, usize::MAX);
+        if self.offloaded.is_empty() && !entries.is_empty() {
+            self.offloaded.push(self.start);
+        }
+        for &Entry { index, term, .. } in &entries {
+            if self.offloaded.last().is_some_and(|run| run.term != term) {
+                self.offloaded.push(Position { index, term });
+            }
+        }
+        self.advance_start(index);
+        entries
+    }
+
+    fn advance_start(&mut self, index: Index) {
         if index <= self.start.index {
             return;
         }
@@ -154,8 +200,12 @@ impl Log {
     /// below the log start if all entries have a higher term.
     pub(crate) fn find_conflict_by_term(&self, index: Index, term: Term) -> Index {
         let index = index.min(self.last_index());
+        let among_offloaded = |index: Index| {
+            let later = self.offloaded.iter().find(|run| run.term > term);
+            later.map_or(index, |run| index.min(run.index.saturating_sub(1)))
+        };
         if index < self.start.index {
-            return index;
+            return among_offloaded(index);
         }
         let held = (index - self.start.index) as usize;
         let fitting = self
@@ -163,7 +213,7 @@ impl Log {
             .partition_point(|slot| slot.entry.term <= term)
             .min(held);
         if fitting == 0 && self.start.term > term {
-            return self.start.index.saturating_sub(1);
+            return among_offloaded(self.start.index.saturating_sub(1));
         }
         self.start.index + fitting as u64
     }
@@ -219,6 +269,23 @@ mod tests {
         assert_eq!(log.bytes_held(), held / 4);
         log.compact(2);
         assert_eq!(log.start().index, 3);
+    }
+
+    #[test]
+    fn offloaded_entries_keep_their_terms_until_they_are_compacted() {
+        let mut log = log(Position { index: 1, term: 1 }, &[1, 2, 2, 3, 3]);
+        let terms = |log: &Log| [0, 1, 2, 3, 4, 5, 6].map(|at| log.any_term(at).unwrap_or(0));
+        assert_eq!((log.offload(3).len(), log.offload(5).len()), (2, 2));
+        assert_eq!((log.offloaded_start(), log.start().index), (1, 5));
+        assert_eq!(terms(&log), [0, 1, 1, 2, 2, 3, 3]);
+        let conflicts = [(6, 1), (4, 1), (6, 2), (3, 2)];
+        let conflicts = conflicts.map(|(index, term)| log.find_conflict_by_term(index, term));
+        assert_eq!(conflicts, [2, 2, 4, 3]);
+        log.compact(4);
+        log.compact(2);
+        assert_eq!(terms(&log), [0, 0, 0, 0, 2, 3, 3]);
+        log.compact(5);
+        assert_eq!((log.offloaded_start(), log.any_term(4)), (5, None));
     }
 
     proptest! {

@@ -21,6 +21,15 @@ pub(crate) enum State {
     },
 }
 
+/// The read of a follower's next offloaded entries.
+#[derive(Debug)]
+pub(crate) enum Fetch {
+    Idle,
+    Pending,
+    /// The next flush sends them.
+    Done(Vec<Entry>),
+}
+
 /// Limits on in-flight appends to one follower.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Window {
@@ -51,6 +60,7 @@ pub(crate) struct Progress {
     /// When the last snapshot failed. The next is requested only after the follower responds again, so at most once per
     /// heartbeat.
     pub(crate) snapshot_failed: Option<Now>,
+    pub(crate) fetch: Fetch,
 }
 
 impl Progress {
@@ -68,6 +78,7 @@ impl Progress {
             sent_commit: 0,
             snapshot_requested: false,
             snapshot_failed: None,
+            fetch: Fetch::Idle,
         }
     }
 

@@ -40,6 +40,7 @@ impl Raft {
             role: RoleState::Follower,
             leader: None,
             leader_heard: now,
+            leader_commit: 0,
             leader_clock: LeaderClock::default(),
             election_deadline: now,
             defers_campaign: false,
@@ -83,10 +84,8 @@ impl Raft {
                 assert!(index <= self.applying, "{index} was never handed out");
                 self.applied = self.applied.max(index);
             }
-            // Unsubmitted entries must still be written, and unapplied ones are still needed.
-            Input::Compact(index) => self
-                .log
-                .compact(index.min(self.applied).min(self.disk.submitted())),
+            Input::Compact(index) => self.log.compact(self.compactable(index)),
+            Input::Fetched { to, entries } => self.on_fetched(to, entries),
             Input::SnapshotDone { to, index } => self.on_snapshot_done(to, index),
             Input::Installed(snapshot) => self.installed(&snapshot),
             Input::Unreachable(member) => self.on_unreachable(member),
@@ -124,6 +123,17 @@ impl Raft {
         self.emit_committed(effects);
         self.report(effects);
         self.check_invariants();
+    }
+
+    /// Like [`Input::Compact`], but returns the entries that leave the memory. The caller keeps them
+    /// for [`Effect::NeedEntries`], until [`Raft::offloaded_start`] has passed them.
+    pub fn offload(&mut self, index: Index) -> Vec<Entry> {
+        self.log.offload(self.compactable(index))
+    }
+
+    /// Unsubmitted entries must still be written, and unapplied ones are still needed.
+    fn compactable(&self, index: Index) -> Index {
+        index.min(self.applied).min(self.disk.submitted())
     }
 
     /// When [`Input::Tick`] is due at the latest; may lie in the past.
@@ -444,6 +454,11 @@ impl Raft {
         self.log.start()
     }
 
+    /// The index before the first entry that is in the log or offloaded.
+    pub fn offloaded_start(&self) -> Index {
+        self.log.offloaded_start()
+    }
+
     /// All entries after the log's start.
     pub fn entries(&self) -> Vec<Entry> {
         self.log
@@ -465,6 +480,11 @@ impl Raft {
         self.commit
     }
 
+    /// The highest index known to be committed. A lagging follower's log may end before it.
+    pub fn group_commit(&self) -> Index {
+        self.commit.max(self.leader_commit)
+    }
+
     /// The last index emitted in an [`Effect::Apply`].
     pub fn applying(&self) -> Index {
         self.applying
@@ -478,7 +498,8 @@ impl Raft {
     /// Whether the apply backlog is so large that a follower stops accepting entries. Only committed entries count, because
     /// uncommitted ones may need later entries in order to commit at all.
     pub fn is_full(&self) -> bool {
-        self.log.bytes(self.applied, self.commit) > self.config.max_uncommitted_bytes as u64
+        let limit = (self.config.max_uncommitted_bytes).min(self.config.max_unapplied_bytes);
+        self.log.bytes(self.applied, self.commit) > limit as u64
     }
 
     /// The size of the in-memory log in bytes.

@@ -2,9 +2,9 @@
 //! 5.3 and 5.4.2; Ongaro's thesis, section 10.2.1 for the leader's own disk).
 
 use crate::io::Effect;
-use crate::log::Log;
+use crate::log::{Log, entry_size};
 use crate::planted::planted;
-use crate::progress::{Progress, State, Window};
+use crate::progress::{Fetch, Progress, State, Window};
 use crate::state::{Raft, RoleState, SendBarrier};
 use crate::status::Ignored;
 use crate::types::*;
@@ -179,7 +179,7 @@ impl Raft {
             let active = progress
                 .last_heard
                 .is_some_and(|last_heard| self.now < last_heard + self.config.election_timeout);
-            let at_least = context.log.start().index;
+            let at_least = context.log.offloaded_start();
             let lacks = progress.next <= at_least;
             let waits = matches!(progress.state, State::Snapshot { .. });
             if lacks && !waits && active && progress.last_heard > progress.snapshot_failed {
@@ -199,6 +199,19 @@ impl Raft {
                 });
             };
             context.send_appends(progress, heartbeat || needs_read_round, &mut send);
+            if context.needs_offloaded(progress) && matches!(progress.fetch, Fetch::Idle) {
+                progress.fetch = Fetch::Pending;
+                let from = progress.next;
+                self.out.push(Effect::NeedEntries { to: *to, from });
+            }
+        }
+    }
+
+    pub(crate) fn on_fetched(&mut self, to: MemberId, entries: Vec<Entry>) {
+        if let RoleState::Leader(leader) = &mut self.role
+            && let Some(progress) = leader.progress.get_mut(&to)
+        {
+            progress.fetch = Fetch::Done(entries);
         }
     }
 
@@ -252,6 +265,32 @@ impl Raft {
 }
 
 impl Context<'_> {
+    /// Whether the follower can take another append, and its next entry is offloaded.
+    fn needs_offloaded(&self, progress: &Progress) -> bool {
+        let offloaded = self.log.offloaded_start() + 1..=self.log.start().index;
+        progress.state == State::Replicate
+            && progress.has_room(self.window)
+            && offloaded.contains(&progress.next)
+    }
+
+    /// Sends the offloaded entries that were read, if the follower still needs them.
+    fn send_fetched(&self, progress: &mut Progress, send: &mut impl FnMut(Body)) {
+        let Fetch::Done(entries) = &mut progress.fetch else {
+            return;
+        };
+        let mut entries = std::mem::take(entries);
+        progress.fetch = Fetch::Idle;
+        // An acknowledgement or a rejection may have moved `next` during the read.
+        entries.retain(|entry| entry.index >= progress.next);
+        let is_next = entries.first().is_some_and(|it| it.index == progress.next);
+        if is_next && self.needs_offloaded(progress) {
+            let bytes = entries.iter().map(|it| entry_size(&it.payload)).sum();
+            let last = progress.next - 1 + entries.len() as u64;
+            send(self.append(progress, entries));
+            progress.sent(last, bytes);
+        }
+    }
+
     /// Sends the appends that the follower's state allows. With `force_heartbeat`, sends at least an empty one.
     fn send_appends(
         &self,
@@ -259,10 +298,12 @@ impl Context<'_> {
         force_heartbeat: bool,
         send: &mut impl FnMut(Body),
     ) {
+        self.send_fetched(progress, send);
         let mut silent = true;
         let known = progress.next > self.log.start().index;
         match progress.state {
-            State::Probe { waiting: false } if known => {
+            // A probe among the offloaded entries is empty, so that it needs no read.
+            State::Probe { waiting: false } if progress.next > self.log.offloaded_start() => {
                 self.send_from(progress, self.max_append_bytes, send);
                 silent = false;
             }
@@ -286,30 +327,34 @@ impl Context<'_> {
     /// Sends one append from `next`, empty if `max_bytes` is 0. If the previous entry is compacted, `prev_index` is 0,
     /// which matches every log and still gets a response.
     fn send_from(&self, progress: &mut Progress, max_bytes: usize, send: &mut impl FnMut(Body)) {
+        if max_bytes == 0 {
+            return send(self.append(progress, Vec::new()));
+        }
+        let previous = progress.next - 1;
+        let entries = self.log.slice(progress.next, Index::MAX, max_bytes);
+        let last = previous + entries.len() as u64;
+        send(self.append(progress, entries));
+        progress.sent(last, self.log.bytes(previous, last));
+    }
+
+    /// Builds the append of `entries`, which begin at `next`.
+    fn append(&self, progress: &mut Progress, entries: Vec<Entry>) -> Body {
         let compares = !matches!(progress.state, State::Snapshot { .. });
         let previous = progress.next - 1;
-        let (prev_index, prev_term) = match self.log.term(previous) {
+        let (prev_index, prev_term) = match self.log.any_term(previous) {
             Some(term) if compares => (previous, term),
             _ => (0, 0),
-        };
-        let entries = match max_bytes {
-            0 => Vec::new(),
-            max => self.log.slice(progress.next, Index::MAX, max),
         };
         let last = prev_index + entries.len() as u64;
         progress.sent_read_round = self.read_round;
         progress.sent_commit = progress.sent_commit.max(self.commit.min(last));
-        if max_bytes > 0 {
-            let bytes = self.log.bytes(previous, last);
-            progress.sent(last.max(previous), bytes);
-        }
-        send(Body::Append {
+        Body::Append {
             prev_index,
             prev_term,
             entries,
             commit: self.commit,
             read_round: self.read_round,
             acknowledged: progress.matched,
-        });
+        }
     }
 }

@@ -40,6 +40,8 @@ pub struct Raft {
     /// The leader of this term, when known; this member itself when it leads.
     pub(crate) leader: Option<MemberId>,
     pub(crate) leader_heard: Now,
+    /// The commit index in the latest append.
+    pub(crate) leader_commit: Index,
     pub(crate) leader_clock: LeaderClock,
     pub(crate) election_deadline: Now,
     /// This member is degraded and lets others campaign first.

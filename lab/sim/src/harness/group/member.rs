@@ -43,6 +43,7 @@ impl<K: Kind> World<K> {
             compact_after_entries: if self.is_scripted() { 500 } else { 20 },
             keep_entries: 5,
             segment_bytes: 8 << 10,
+            min_store_bytes_to_hold: 0,
             ..Config::new(self.member_address(at), self.rng.u64(..))
         };
         self.kind.configure_member(at, &mut config);
@@ -57,6 +58,8 @@ impl<K: Kind> World<K> {
             // In production, the store's files move with the quarantined data.
             data.store = MapStore::default();
         }
+        // Some members take their store for large, and so keep the log for followers that are behind.
+        let store_size = (config.seed % 4 == 1).then_some(Input::StoreSize(16 << 10));
         let mut recovered = recover(config, &identity, &disk, &data.store, clock)?;
         if is_fresh {
             data.identity = Some(identity.id);
@@ -66,7 +69,7 @@ impl<K: Kind> World<K> {
             groups: recovered.groups,
             log: recovered.log,
             io: IoQueues::default(),
-            inbox: Vec::new(),
+            inbox: store_size.into_iter().collect(),
             round_at: None,
             stalled_until: 0,
             held: Vec::new(),

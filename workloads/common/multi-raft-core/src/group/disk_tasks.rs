@@ -11,9 +11,6 @@ use crate::step_context::StepContext;
 use crate::types::Outcome;
 use crate::work::{Task, TaskKind, TaskResult};
 
-/// While a follower catches up from a snapshot, the log in memory may grow to this multiple of `compact_after_bytes`.
-const HOLD_FACTOR: u64 = 4;
-
 impl Group {
     /// Starts the next task of the state queue unless one is running.
     pub(super) fn schedule_state_task(&mut self, ctx: &mut StepContext<'_>) {
@@ -23,6 +20,11 @@ impl Group {
         }
         if self.state_busy {
             return;
+        }
+        // Another leader has sent the entries instead.
+        let incomplete = self.receiver.incomplete();
+        if incomplete.is_some_and(|snapshot| snapshot.meta.index <= self.raft.applied()) {
+            self.receiver.end();
         }
         if let Some(snapshot) = self.receiver.complete() {
             if self.raft.wants_snapshot(&snapshot.meta) {
@@ -120,6 +122,13 @@ impl Group {
                 self.level = level.max(FIRST_LEVEL);
                 self.installed(meta, removed, ctx);
             }
+            TaskResult::OffloadedWritten { file, blocks } => {
+                self.offloaded_written(file, blocks, ctx)
+            }
+            TaskResult::OffloadedRead { to, entries } => {
+                ctx.shared.catch_up_stats.offloaded_entries_read += entries.len() as u64;
+                self.step_raft(CoreInput::Fetched { to, entries }, ctx);
+            }
             TaskResult::BadSnapshot { .. } => {
                 self.state_busy = false;
                 self.receiver.end();
@@ -132,6 +141,16 @@ impl Group {
             | TaskResult::Fatal(_)
             | TaskResult::Unusable(_)
             | TaskResult::Unsupported(_) => unreachable!("`Groups` handles this result"),
+        }
+    }
+
+    /// Handles the progress of a task that writes or installs a snapshot.
+    pub(crate) fn task_progressed(&mut self, task: TaskKind, bytes: u64, ctx: &StepContext<'_>) {
+        if task == TaskKind::Install {
+            return self.receiver.installing(bytes);
+        }
+        for follower in self.sender.writing(bytes) {
+            self.holds.progressed(follower, ctx.now);
         }
     }
 
@@ -182,16 +201,10 @@ impl Group {
     /// Compacts the log after the state became durable up to `flushed`.
     pub(crate) fn flushed(&mut self, flushed: Index, ctx: &mut StepContext<'_>) {
         let (config, applied) = (&ctx.shared.config, self.raft.applied());
-        let room = self.raft.bytes_held() < config.compact_after_bytes.saturating_mul(HOLD_FACTOR);
-        let log_start = self.raft.log_start().index;
-        let hold = self
-            .holds
-            .lowest(&self.raft.progress(), log_start, ctx.now)
-            .filter(|_| room);
-        let compact_to = self.compaction.flushed(flushed, applied, config, hold);
+        let compact_to = self.compaction.flushed(flushed, applied, config);
         let before = self.raft.log_start();
         if compact_to > before.index {
-            self.step_raft(CoreInput::Compact(compact_to), ctx);
+            self.compact(compact_to, ctx);
         }
         let start = self.raft.log_start();
         if start != before {
@@ -222,6 +235,7 @@ impl Group {
             self.removed = removed;
         }
         self.lifecycle.early_append = None;
+        self.lag = None;
         self.wake(ctx);
         while self
             .queue
@@ -267,12 +281,21 @@ impl Group {
                 self.send_snapshots(actions, ctx);
             }
             TaskKind::OpenPart | TaskKind::WritePart => self.receiver.failed(),
+            TaskKind::WriteOffloaded(file) => {
+                self.offloaded_lost(file, ctx);
+                ctx.task(Task::RemoveOffloaded { file });
+            }
+            TaskKind::ReadOffloaded(to, file) => {
+                self.offloaded_lost(file, ctx);
+                self.fetch_failed(to, ctx);
+            }
             // The first four never fail this way. The others leave nothing that is not redone later.
             TaskKind::Apply
             | TaskKind::Flush
             | TaskKind::Install
             | TaskKind::Destroy
             | TaskKind::RemoveSnapshot
+            | TaskKind::RemoveOffloaded
             | TaskKind::MarkRemoved
             | TaskKind::Quarantine => {}
         }

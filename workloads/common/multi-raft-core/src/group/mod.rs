@@ -1,6 +1,7 @@
 //! One Raft group on this member: the Raft core, pending requests and reads, snapshots, and its records in the shared WAL.
 
 mod auto_transfer;
+mod catch_up;
 mod clients;
 mod disk_tasks;
 mod force_quorum;
@@ -21,6 +22,7 @@ use crate::compaction::Compaction;
 use crate::io::Effect;
 use crate::log_hold::LogHolds;
 use crate::message::PeerBody;
+use crate::offloaded_log::OffloadedLog;
 use crate::pending_requests::{
     AddressedReply, ForwardDedup, Origin, PendingRequests, to_client_refusal,
 };
@@ -33,6 +35,7 @@ use crate::step_context::StepContext;
 use auto_transfer::AutoTransfer;
 use lifecycle::Lifecycle;
 use quiescence::Activity;
+use status::Lag;
 
 /// The feature level of a group that was never raised.
 pub const FIRST_LEVEL: u32 = 1;
@@ -62,6 +65,9 @@ pub(crate) struct Group {
     reads: Reads,
     sender: Sender,
     holds: LogHolds,
+    offloaded: OffloadedLog,
+    /// Set while this replica is beyond the lag bound.
+    lag: Option<Lag>,
     receiver: Receiver,
     compaction: Compaction,
     /// The last applied configuration. `upcoming` holds the committed ones not yet applied.
@@ -127,6 +133,8 @@ impl Group {
             reads: Reads::default(),
             sender: Sender::default(),
             holds: LogHolds::default(),
+            offloaded: OffloadedLog::default(),
+            lag: None,
             receiver: Receiver::default(),
             configuration,
             upcoming: VecDeque::new(),
@@ -210,7 +218,6 @@ impl Group {
                 return;
             }
             self.probe_if_leaderless(ctx);
-            self.abort_stalled_snapshots(ctx);
         }
         self.observe_health(ctx);
         self.step_raft(CoreInput::Tick, ctx);
@@ -221,7 +228,7 @@ impl Group {
         self.refuse_reads(late, &self.no_leader(), ctx);
         let actions = self
             .sender
-            .tick(ctx.now, self.raft.log_start().index, send_config(ctx));
+            .tick(ctx.now, self.raft.offloaded_start(), send_config(ctx));
         self.send_snapshots(actions, ctx);
     }
 
@@ -257,6 +264,8 @@ impl Group {
         if let Some(correlation_id) = self.reads.begin(ctx.shared, ctx.now) {
             self.step_raft(CoreInput::Read { correlation_id }, ctx);
         }
+        self.update_holds(ctx);
+        self.update_lag(ctx);
         let mut effects = Vec::new();
         self.raft.flush(self.raft_time(ctx), &mut effects);
         self.handle_effects(effects, ctx);
@@ -343,6 +352,7 @@ impl Group {
                             .transferred(ctx.shared, correlation_id, outcome);
                     self.send_replies(addressed_reply, ctx);
                 }
+                Core::NeedEntries { to, from } => self.fetch(to, from, ctx),
                 Core::NeedSnapshot { to, at_least } => self.start_snapshot(to, at_least, ctx),
                 Core::LostAckedEntry { index } => {
                     let description = format!(

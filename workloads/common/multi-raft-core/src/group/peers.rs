@@ -41,6 +41,9 @@ impl Group {
                 self.on_snapshot_offer(from, term, snapshot, ctx)
             }
             PeerBody::SnapshotWant { snapshot, offset } => {
+                if offset.is_some_and(|offset| self.sender.is_progress(from, &snapshot, offset)) {
+                    self.holds.progressed(from, ctx.now);
+                }
                 let actions =
                     self.sender
                         .wanted(from, &snapshot, offset, ctx.now, send_config(ctx));
@@ -149,21 +152,14 @@ impl Group {
             senders.insert(ctx.group);
             at_least = at_least.max(self.configuration_index);
         }
-        self.holds.hold(to, at_least, ctx.now);
+        self.holds.hold_for_snapshot(to, at_least, ctx.now);
         let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
         self.send_snapshots(actions, ctx);
     }
 
-    /// Frees the slot of a snapshot whose receiver is down or removed.
-    pub(super) fn abort_stalled_snapshots(&mut self, ctx: &mut StepContext<'_>) {
-        let is_active = |id| {
-            self.raft
-                .progress()
-                .iter()
-                .any(|peer| peer.id == id && peer.active)
-        };
-        let actions = self.sender.abort_inactive(is_active);
-        self.send_snapshots(actions, ctx);
+    fn offer(&self, to: MemberId, snapshot: &SnapshotFile, ctx: &mut StepContext<'_>) {
+        let (term, snapshot) = (self.raft.term(), snapshot.clone());
+        self.send(to, PeerBody::SnapshotOffer { term, snapshot }, None, ctx);
     }
 
     pub(super) fn send_snapshots(&mut self, actions: Vec<Send>, ctx: &mut StepContext<'_>) {
@@ -171,11 +167,13 @@ impl Group {
         for action in actions {
             match action {
                 Send::Take => ctx.task(Task::TakeSnapshot),
-                Send::Offer(to, snapshot) => {
-                    self.holds.hold(to, snapshot.meta.index, ctx.now);
-                    let snapshot = SnapshotFile::clone(&snapshot);
-                    self.send(to, PeerBody::SnapshotOffer { term, snapshot }, None, ctx);
+                Send::Start(to, snapshot) => {
+                    ctx.shared.catch_up_stats.snapshots_started += 1;
+                    self.holds
+                        .hold_for_snapshot(to, snapshot.meta.index, ctx.now);
+                    self.offer(to, &snapshot, ctx);
                 }
+                Send::Offer(to, snapshot) => self.offer(to, &snapshot, ctx),
                 Send::Read {
                     to,
                     snapshot,
@@ -194,7 +192,11 @@ impl Group {
                     snapshot,
                     offset,
                     data,
+                    completes,
                 } => {
+                    let stats = &mut ctx.shared.catch_up_stats;
+                    stats.snapshots_sent += u64::from(completes);
+                    stats.snapshot_bytes_sent += data.len() as u64;
                     let (snapshot, crc) = (SnapshotFile::clone(&snapshot), crc32fast::hash(&data));
                     self.send(
                         to,

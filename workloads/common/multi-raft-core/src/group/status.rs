@@ -2,16 +2,65 @@
 
 use std::collections::BTreeMap;
 
-use quorate_raft::{Configuration, MemberId, MemberProgress, Role};
+use quorate_raft::{Configuration, Index, MemberId, MemberProgress, Now, Role};
 use quorate_wire as wire;
 
 use super::{Group, is_member};
+use crate::catch_up_status::{Work, WorkProgress};
 use crate::config::Config;
 use crate::replica::ReplicaStatus;
 use crate::step_context::StepContext;
 use crate::types::GroupId;
 
+/// A period in which a replica is beyond the lag bound.
+#[derive(Debug)]
+pub(super) struct Lag {
+    since: Now,
+    /// The applied index at that time.
+    from: Index,
+    /// It has lasted for an election timeout, so it is more than a burst of writes.
+    is_lasting: bool,
+}
+
 impl Group {
+    pub(super) fn update_lag(&mut self, ctx: &StepContext<'_>) {
+        let (raft, config) = (&self.raft, &ctx.shared.config);
+        if raft.group_commit() - raft.applied() <= config.lag_bound_entries {
+            self.lag = None;
+            return;
+        }
+        let lag = self.lag.get_or_insert(Lag {
+            since: ctx.now,
+            from: raft.applied(),
+            is_lasting: false,
+        });
+        lag.is_lasting = ctx.now >= lag.since + config.election_timeout;
+    }
+
+    /// This replica's work on snapshots and catch-up.
+    pub(crate) fn work(&self) -> impl Iterator<Item = WorkProgress> + '_ {
+        let catching_up = self.lag.as_ref().filter(|lag| lag.is_lasting).map(|lag| {
+            let total = self.raft.group_commit().saturating_sub(lag.from);
+            (
+                Work::CatchingUp,
+                self.raft.applied() - lag.from,
+                Some(total),
+            )
+        });
+        let own = self.receiver.progress().or(catching_up);
+        own.into_iter().chain(self.sender.progress())
+    }
+
+    /// The approximate size of the offloaded entries.
+    pub(crate) fn offloaded_bytes(&self) -> u64 {
+        self.offloaded.bytes_after(0)
+    }
+
+    /// Whether [`Group::work`] or [`Group::offloaded_bytes`] has anything to report.
+    pub(crate) fn has_catch_up_status(&self) -> bool {
+        !self.self_removed && (!self.offloaded.is_empty() || self.work().next().is_some())
+    }
+
     pub(crate) fn replica_status(&self) -> Option<ReplicaStatus> {
         let raft = &self.raft;
         (!self.self_removed && !self.is_uninitialized()).then(|| ReplicaStatus {
@@ -65,10 +114,10 @@ impl Group {
         }
     }
 
-    /// Whether this member knows a leader and has applied to within the lag bound of its commit index.
+    /// Whether this member knows a leader and has applied to within the lag bound of the leader's commit index.
     pub(crate) fn caught_up(&self, config: &Config) -> bool {
         let raft = &self.raft;
-        let lag = raft.commit().saturating_sub(raft.applied());
+        let lag = raft.group_commit().saturating_sub(raft.applied());
         raft.leader().is_some()
             && is_member(raft.configuration(), raft.id())
             && lag <= config.lag_bound_entries

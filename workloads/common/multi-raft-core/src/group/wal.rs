@@ -79,14 +79,12 @@ impl Group {
         ctx.shared.rewritten.push(group);
     }
 
-    /// Requests compaction of the older half of the applied entries, except those that the receiver of
-    /// a snapshot will need.
+    /// Requests compaction of the older half of the applied entries.
     pub(crate) fn halve_log(&mut self) {
         let (start, applied) = (self.raft.log_start().index, self.raft.applied());
         let half = start + (applied - start).div_ceil(2);
-        let index = half.min(self.sender.lowest().unwrap_or(Index::MAX));
-        if index > start {
-            self.compaction.request(index);
+        if half > start {
+            self.compaction.request(half);
         }
     }
 }

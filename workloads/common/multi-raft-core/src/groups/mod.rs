@@ -58,6 +58,8 @@ pub struct Groups {
     /// The groups that this member leads.
     led: BTreeSet<GroupId>,
     log_budget: LogBudget,
+    /// The groups that work on a snapshot, catch up, or have offloaded entries.
+    catching_up: BTreeSet<GroupId>,
 }
 
 impl Groups {
@@ -89,6 +91,7 @@ impl Groups {
                 .collect(),
             led: BTreeSet::new(),
             log_budget: LogBudget::default(),
+            catching_up: BTreeSet::new(),
         };
         // Arm the timers now: a single-member group never receives a message that would do it.
         for group in groups.touched.clone() {
@@ -138,6 +141,18 @@ impl Groups {
             }
             Input::Written(durable) => self.written(durable, now, out),
             Input::Done { group, result } => self.done(group, result, now, out),
+            Input::Progress { group, task, bytes } => {
+                self.with_group(group, now, out, |group, ctx| {
+                    group.task_progressed(task, bytes, ctx)
+                });
+            }
+            Input::StoreSize(bytes) => {
+                let is_large = bytes >= self.shared.config.min_store_bytes_to_hold;
+                let per_group = bytes / self.groups.len().max(1) as u64;
+                self.shared.max_lag_bytes = if is_large { per_group } else { 0 };
+                // A quiescent group has no timer that would end its holds.
+                self.touched.extend(&self.catching_up);
+            }
             Input::Request {
                 correlation_id,
                 group,
@@ -146,6 +161,7 @@ impl Groups {
             Input::ReadOnly(read_only) => {
                 if self.shared.health.set_full(read_only) {
                     out.push(Effect::Changed);
+                    self.touched.extend(&self.catching_up);
                 }
             }
             Input::ReclaimLog => self.drop_segments(1, out),
@@ -397,6 +413,11 @@ impl Groups {
             self.led.insert(id);
         } else {
             self.led.remove(&id);
+        }
+        if self.groups.get(&id).is_some_and(Group::has_catch_up_status) {
+            self.catching_up.insert(id);
+        } else {
+            self.catching_up.remove(&id);
         }
     }
 

@@ -1,9 +1,10 @@
 //! Read-only accessors of a member's Raft groups, for status, readiness and metrics.
 
 use quorate_raft::{CorrelationId, MemberAddress, MemberId, Raft};
-use quorate_wire::{GroupStatus, MemberState, RestartBlocker};
+use quorate_wire::{GroupStatus, MemberState, RecoveryProgress, RestartBlocker};
 
 use super::Groups;
+use crate::catch_up_status::{CatchUpStats, summarize};
 use crate::group::Group;
 use crate::health::Degradation;
 use crate::replica::{ReplicaChange, ReplicaStatus};
@@ -106,6 +107,33 @@ impl Groups {
         groups
             .flat_map(|(id, group)| group.blockers(*id, &self.shared.config))
             .collect()
+    }
+
+    /// This member's work on snapshots and catch-up, added up over all its groups.
+    pub fn recovery(&self) -> Vec<RecoveryProgress> {
+        summarize(self.catching_up_groups().flat_map(Group::work))
+    }
+
+    /// Whether [`Groups::recovery`] reports anything.
+    pub fn is_recovering(&self) -> bool {
+        self.catching_up_groups()
+            .any(|group| group.work().next().is_some())
+    }
+
+    /// The approximate size of the compacted entries that this member keeps on disk for followers.
+    pub fn offloaded_bytes(&self) -> u64 {
+        self.catching_up_groups().map(Group::offloaded_bytes).sum()
+    }
+
+    fn catching_up_groups(&self) -> impl Iterator<Item = &Group> {
+        let ids = self.catching_up.iter();
+        ids.filter(|_| self.out_of_service().is_none())
+            .filter_map(|id| self.groups.get(id))
+    }
+
+    /// The counters of the snapshots and entries that this member has sent to lagging followers.
+    pub fn catch_up_stats(&self) -> &CatchUpStats {
+        &self.shared.catch_up_stats
     }
 
     /// A member's address, from any group's configuration or from its messages.

@@ -1,6 +1,7 @@
 //! Tests of whole multi-Raft members (groups, WAL and disk tasks) on simulated disks.
 #![allow(clippy::unwrap_used)]
 
+mod catch_up;
 mod chaos;
 mod data_groups;
 mod degradation;

@@ -7,21 +7,24 @@ use quorate_wire::MemberState;
 
 use crate::harness::*;
 
-fn small(config: &mut Config) {
+pub fn small(config: &mut Config) {
     config.compact_after_entries = 20;
     config.keep_entries = 5;
     config.chunk_bytes = 200;
     config.chunk_window = 3;
     config.segment_bytes = 4 << 10;
+    config.max_append_bytes = 500;
+    config.lag_bound_entries = 30;
+    config.catch_up_timeout = Duration::from_secs(150);
 }
 
-fn fill(net: &mut Net, name: &str, count: usize) {
+pub fn fill(net: &mut Net, name: &str, count: usize) {
     for at in 0..count {
         net.write_ok(name, None, &format!("fill key{at} 100"));
     }
 }
 
-fn installs(net: &mut Net, name: &str) -> usize {
+pub fn installs(net: &mut Net, name: &str) -> usize {
     net.running(name)
         .done
         .iter()
@@ -30,7 +33,7 @@ fn installs(net: &mut Net, name: &str) -> usize {
 }
 
 /// A group of three in which `c` was down during compaction, and a session opened before that.
-fn lagging() -> (Net, u64) {
+pub fn lagging() -> (Net, u64) {
     let mut net = Net::group_of(3, small);
     if net.wait_leader() == "c" {
         net.call("c", Request::Transfer { to: None });
@@ -90,15 +93,17 @@ fn one_snapshot_suffices_however_long_each_of_its_steps_takes() {
         let (mut net, _) = lagging();
         net.stalled_task = Some(step);
         net.start("c");
-        // Several compactions, and longer than the sender repeats its offer.
+        // Several compactions.
         for _ in 0..10 {
             fill(&mut net, "a", 15);
             net.run_for(Duration::from_secs(10));
         }
+        let leader = net.wait_leader();
+        let raft = net.groups(&leader).raft(GROUP).unwrap();
+        assert!(raft.entries().len() < 40, "the held entries are in memory");
         net.stalled_task = None;
         fill(&mut net, "a", 60);
         net.caught_up("c");
-        let leader = net.wait_leader();
         let tasks = net.running(&leader).done.iter();
         let written = tasks.filter(|it| **it == TaskKind::TakeSnapshot).count();
         assert_eq!((written, installs(&mut net, "c")), (1, 1), "{step:?}");
@@ -106,7 +111,7 @@ fn one_snapshot_suffices_however_long_each_of_its_steps_takes() {
         fill(&mut net, "a", 60);
         let raft = net.groups(&leader).raft(GROUP).unwrap();
         assert!(
-            raft.applied() - raft.log_start().index < 40,
+            raft.applied() - raft.offloaded_start() < 40,
             "the log is still held"
         );
     }

@@ -229,6 +229,7 @@ impl World {
                 Effect::LostAckedEntry { index } => {
                     panic!("{id:?} lost {index}: no disk here loses what was synced")
                 }
+                Effect::NeedEntries { .. } => unreachable!("no member offloads entries"),
                 Effect::NeedSnapshot { .. } | Effect::Send { .. } | Effect::Proposed { .. } => {}
             }
         }

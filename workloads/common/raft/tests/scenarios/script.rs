@@ -417,6 +417,7 @@ impl Script {
                     };
                     self.print_line(&format!("{me}: transfer {outcome}"));
                 }
+                Effect::NeedEntries { .. } => unreachable!("no member offloads entries"),
                 Effect::NeedSnapshot { to, at_least } => {
                     self.print_line(&format!(
                         "{me} asks for a snapshot for {} at {at_least} or beyond",

@@ -92,7 +92,7 @@ fn snapshots_are_sent_two_at_a_time_and_leave_no_files() {
 }
 
 #[test]
-fn a_snapshot_is_given_up_when_its_receiver_crashes() {
+fn a_snapshot_outlasts_a_pause_of_its_receiver_but_not_a_long_silence() {
     let mut net = cluster(3, |config| {
         sharded(config);
         (config.max_log_bytes, config.chunk_bytes) = (0, 100);
@@ -110,6 +110,8 @@ fn a_snapshot_is_given_up_when_its_receiver_crashes() {
     };
     net.until("the snapshot is taken", has_file);
     net.crash("c");
-    net.run_for(SECOND * 3);
+    net.run_for(SECOND * 10);
+    assert!(has_file(&net));
+    net.run_for(SECOND * 8);
     assert!(!has_file(&net));
 }
