@@ -18,6 +18,7 @@ pub mod bus;
 mod client_listener;
 mod lifecycle;
 pub mod link;
+mod long_start;
 pub mod metadata;
 pub mod peer;
 mod recovery_watch;

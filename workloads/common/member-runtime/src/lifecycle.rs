@@ -9,6 +9,7 @@
 //!
 //! The health listener serves until the process exits.
 
+use std::os::fd::{AsFd, OwnedFd};
 use std::pin::pin;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
@@ -73,7 +74,9 @@ pub struct Member {
     /// The HTTP listeners. They drain when `stop` is cancelled.
     pub http: HttpListeners,
     pub(crate) volume: OnceLock<Arc<Volume>>,
-    stalled_after: Duration,
+    pub(crate) stalled_after: Duration,
+    /// A duplicate of the health port's socket, for [`Self::start_groups`].
+    health_socket: Mutex<Option<OwnedFd>>,
 }
 
 impl Member {
@@ -114,6 +117,7 @@ impl Member {
             resolver: Arc::new(Resolver::new(settings.hosts_file.clone())),
             volume: OnceLock::new(),
             stalled_after: kind.stalled_after,
+            health_socket: Mutex::default(),
         })
     }
 
@@ -133,7 +137,23 @@ impl Member {
 
     /// Opens the health port.
     pub async fn bind_health(&self) -> Result<TcpListener, BindError> {
-        self.bind_public("health", self.settings.health_port).await
+        // The duplicate of an earlier listener would keep the port in use.
+        drop(self.take_health_socket());
+        let listener = self
+            .bind_public("health", self.settings.health_port)
+            .await?;
+        let socket = listener.as_fd().try_clone_to_owned();
+        *self.health_socket.lock().expect("a panic ends the process") = socket
+            .inspect_err(|error| tracing::warn!(%error, "a long start will not answer /livez"))
+            .ok();
+        Ok(listener)
+    }
+
+    pub(crate) fn take_health_socket(&self) -> Option<OwnedFd> {
+        self.health_socket
+            .lock()
+            .expect("a panic ends the process")
+            .take()
     }
 
     async fn listen(
@@ -148,6 +168,7 @@ impl Member {
 
     /// Serves `/livez`, `/readyz`, `/metrics` and `/status`.
     pub fn serve_health(&self, listener: TcpListener, status: impl StatusSource) {
+        drop(self.take_health_socket());
         let health = Health {
             member: CommonStatus {
                 kind: status,

@@ -102,10 +102,10 @@ impl<M: Machine> MetadataGroup<M> {
             ..Options::new(info.cluster.clone(), core, settings.bind_address)
         };
         let (disks, machine) = (data.disks.clone(), Arc::new(M::default()));
-        let (handle, running) =
-            quorate_multi_raft::start(options, disks, machine, listener, &member.registry)
-                .await
-                .context("data-dir: the member cannot start; check the disk and its free space")?;
+        let (handle, running) = member
+            .start_groups(options, disks, machine, listener)
+            .await
+            .context("data-dir: the member cannot start; check the disk and its free space")?;
         Ok(Self {
             info,
             handle,
