@@ -17,11 +17,9 @@ use tokio::net::TcpListener;
 
 use crate::GROUP;
 use crate::build_variant::Build;
+use crate::memory::MemoryPlan;
 use crate::replica::Replica;
 use crate::settings::MemberSettings;
-
-/// A write reads the record that it replaces. This cache saves that lookup for frequently written keys.
-const ROW_CACHE_BYTES: usize = 8 << 20;
 
 /// A batch costs every member an fsync and several wake-ups, far more than one more request in it.
 const BATCH_DELAY: Duration = Duration::from_millis(4);
@@ -29,7 +27,6 @@ const BATCH_DELAY: Duration = Duration::from_millis(4);
 /// etcd's alert takes the 99th percentile of five minutes, so a single slow probe does not count.
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 
-const WRITE_BUFFER_BYTES: usize = 8 << 20;
 /// Each truncation of the Raft log flushes a small table, and each L0 compaction rewrites the level
 /// below. So L0 collects more tables, and that level stays small. Tables end where the row type
 /// changes, which is the tenth byte of a key. So old history is not rewritten along with the
@@ -100,7 +97,7 @@ pub async fn start(
         ..options(member, settings, build, fd_budget)
     };
     let disks = data.disks.clone();
-    let started = quorate_multi_raft::start(options, disks, replica, listener, &member.registry);
+    let started = member.start_groups(options, disks, replica, listener);
     let (handle, running) = started.await.with_context(|| {
         let dir = settings.data_dir.display();
         format!("data-dir: the member cannot start on {dir}; check the disk and its free space")
@@ -135,9 +132,11 @@ fn open_data(
     fd_budget: FdBudget,
     replica: Arc<Replica>,
 ) -> anyhow::Result<(Data, Option<StoreSpace>)> {
+    let memory = MemoryPlan::new(settings.common.memory_budget());
     let options = RocksOptions {
         max_open_files: i32::try_from(fd_budget.tables)?,
-        write_buffer_bytes: WRITE_BUFFER_BYTES,
+        block_cache_bytes: memory.block_cache,
+        write_buffer_bytes: memory.write_buffer,
         ..RocksOptions::default()
     };
     let (cluster, name) = (&settings.common.cluster, &settings.common.name);
@@ -148,7 +147,7 @@ fn open_data(
     let data = data::open(&settings.data_dir, cluster, name, build.wrap_disk, |dir| {
         let store = RocksStore::open_tuned(dir, &options, COMPACTION_OPTIONS)?;
         space = Some(store.space());
-        replica.observe(Box::new(CachedStore::new(store, ROW_CACHE_BYTES)))
+        replica.observe(Box::new(CachedStore::new(store, memory.row_cache)))
     })?;
     Ok((data, space))
 }
@@ -163,6 +162,7 @@ fn options(
         name: settings.common.name.clone(),
         address: settings.common.peer_address.clone(),
     };
+    let memory = MemoryPlan::new(settings.common.memory_budget());
     let core = Config {
         election_timeout: Duration::from_millis(settings.election_timeout_ms),
         heartbeat_interval: Duration::from_millis(settings.heartbeat_interval_ms),
@@ -172,7 +172,8 @@ fn options(
         request_timeout: settings.request_timeout(),
         max_sessions: settings.max_sessions as u64,
         compact_after_entries: settings.compact_after_entries,
-        compact_after_bytes: settings.compact_after_bytes,
+        compact_after_bytes: memory.compact_after_bytes(settings.compact_after_bytes),
+        max_unapplied_bytes: memory.unapplied_entries,
         keep_entries: settings.keep_entries,
         feature_level: build.feature_level,
         ..Config::new(member_address, fastrand::u64(..))

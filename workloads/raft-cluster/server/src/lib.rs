@@ -14,6 +14,7 @@ mod http;
 mod keep_alive;
 mod local_group;
 mod member;
+mod memory;
 mod mutex;
 mod program;
 mod replica;

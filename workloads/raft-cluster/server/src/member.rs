@@ -33,7 +33,7 @@ pub async fn run(settings: MemberSettings, build: Build) -> anyhow::Result<()> {
     member
         .open_volume(&settings.data_dir, settings.free_space_reserve_bytes)
         .await?;
-    let replica = Replica::new(member.stop.clone());
+    let replica = Replica::new(member.stop.clone(), settings.common.memory_budget());
     replica.errors.register(&member.registry)?;
     let access = Arc::new(Access::new(&member, &settings, replica.clone())?);
     // Bind first, so that a port conflict does not cause an election.

@@ -8,12 +8,14 @@ use quorate_multi_raft_core::{StateMachine, Txn, applied_meta, machine_prefix};
 use quorate_raft::Index;
 use quorate_raft_cluster_core::auth::{self, AuthState};
 use quorate_raft_cluster_core::{Change, Header, KeyValue, View};
+use quorate_server_base::memory_budget::MemoryBudget;
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::GROUP;
 use crate::errors::Errors;
+use crate::memory::MemoryPlan;
 use crate::mutex::lock;
 use crate::watches::Watches;
 
@@ -45,9 +47,9 @@ impl SharedSnapshot {
 }
 
 impl Replica {
-    pub fn new(stop: CancellationToken) -> Arc<Self> {
+    pub fn new(stop: CancellationToken, budget: MemoryBudget) -> Arc<Self> {
         Arc::new(Self {
-            watches: Arc::default(),
+            watches: Watches::new(MemoryPlan::new(budget).watch_feed).into(),
             stop,
             errors: Errors::default(),
             applied: watch::Sender::new(0),

@@ -62,7 +62,7 @@ pub struct MemberSettings {
     /// Number of entries that triggers log compaction
     #[arg(long, default_value_t = limits::COMPACT_AFTER_ENTRIES.default as u64)]
     pub compact_after_entries: u64,
-    /// Log size in bytes that triggers log compaction
+    /// Log size in bytes that triggers log compaction; a small memory budget lowers the default
     #[arg(long, default_value_t = limits::COMPACT_AFTER_BYTES.default as u64)]
     pub compact_after_bytes: u64,
     /// Number of entries kept after compaction, so that slow followers can catch up without a snapshot

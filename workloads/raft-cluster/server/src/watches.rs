@@ -16,11 +16,9 @@ use crate::mutex::lock;
 
 /// The limit on a member's watchers.
 pub const MAX_WATCHERS: usize = 500_000;
-/// The memory for recent changes.
-const FEED_BYTES: usize = 4 << 20;
-/// The same, while the store keeps no history.
-const SOLE_FEED_BYTES: usize = 16 << 20;
-/// The same, until the member gets its first watcher.
+/// The feed of recent changes gets this fraction of its memory while the history can serve older ones.
+const FEED_DIVISOR: usize = 4;
+/// The feed's size until the member gets its first watcher.
 const UNUSED_FEED_BYTES: usize = 64 << 10;
 /// How often a watcher checks whether a snapshot install has ended.
 const INSTALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
@@ -29,8 +27,8 @@ const INSTALL_POLL_INTERVAL: Duration = Duration::from_millis(50);
 static BACKFILL_PERMITS: Semaphore = Semaphore::const_new(2);
 
 /// The watchers of a member.
-#[derive(Default)]
 pub struct Watches {
+    max_feed_bytes: usize,
     state: Mutex<State>,
     /// A watch that resumes before this revision is compacted, or soon will be.
     horizon: watch::Sender<u64>,
@@ -61,16 +59,24 @@ pub enum Update {
 }
 
 impl Watches {
+    pub fn new(max_feed_bytes: usize) -> Self {
+        Self {
+            max_feed_bytes,
+            state: Mutex::default(),
+            horizon: watch::Sender::default(),
+        }
+    }
+
     /// Publishes the changes of a written batch.
     pub fn publish(&self, changes: Vec<Change>, header: &Header) {
         let mut state = lock(&self.state);
         let is_all_stored = state.hub.feed_start() + 1 >= header.history_start;
         let feed_bytes = if header.history_bytes == 0 {
-            SOLE_FEED_BYTES
+            self.max_feed_bytes
         } else if state.last_stream == 0 && is_all_stored {
             UNUSED_FEED_BYTES
         } else {
-            FEED_BYTES
+            self.max_feed_bytes / FEED_DIVISOR
         };
         let woken = state.hub.publish(changes, header.revision, feed_bytes);
         let wakers: Vec<_> = woken.iter().map(|id| state.wakers[id].clone()).collect();

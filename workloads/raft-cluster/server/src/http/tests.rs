@@ -57,7 +57,7 @@ async fn send(
     let routes = Api::new(
         script.clone(),
         settings(),
-        crate::replica::Replica::new(Default::default()),
+        crate::replica::Replica::new(Default::default(), Default::default()),
     )
     .routes();
     let (head, body) = routes.oneshot(request).await.unwrap().into_parts();
