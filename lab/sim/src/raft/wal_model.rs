@@ -40,6 +40,13 @@ impl Image {
         }
     }
 
+    /// Whether the member's state shows that these entries were overwritten, from its log start on.
+    fn is_overwritten(&self, raft: &Raft) -> bool {
+        let start = raft.log_start();
+        let term = self.entries.get(&start.index);
+        term.is_some_and(|term| *term != start.term)
+    }
+
     /// Whether `raft` could have been recovered from this image. Its log may start later because of compaction, and it may
     /// have a higher term without a vote, learned from its entries or its state.
     fn explains(&self, raft: &Raft) -> bool {
@@ -50,12 +57,7 @@ impl Image {
             return false;
         }
         let start = raft.log_start();
-        if self
-            .entries
-            .get(&start.index)
-            .is_some_and(|term| *term != start.term)
-        {
-            // The state shows that the log from there on was overwritten.
+        if self.is_overwritten(raft) {
             return raft.last_index() == start.index;
         }
         let last = self
@@ -130,6 +132,10 @@ impl WalModel {
         if pending.any(|record| matches!(record, Record::Vote { vote, .. } if vote == raft.vote()))
         {
             image.vote = raft.vote();
+        }
+        // It may also end before the record that drops these entries, which is then not written again.
+        if image.is_overwritten(raft) {
+            image.entries.clear();
         }
         self.durable = image;
         self.durable
