@@ -11,6 +11,8 @@ mod broker;
 mod clients;
 pub mod cluster;
 mod consumer_group;
+#[cfg(test)]
+mod counting_disk;
 pub mod declarations;
 mod dedup;
 mod document;

@@ -16,7 +16,7 @@ pub struct Tuning {
     pub max_logs_created_per_tick: usize,
     /// Bytes per read while a coordinator loads its partition.
     pub replay_chunk_bytes: usize,
-    /// Memory limit of a compaction's offset map. Later records wait for the next compaction.
+    /// Memory limit of a compaction's offset map. With more keys, it sorts them on disk.
     pub max_offset_map_bytes: usize,
     /// The number of commands at which the controller adds no further request to a proposal.
     pub max_batch_commands: usize,

@@ -13,6 +13,8 @@ use crate::Offset;
 
 /// The temporary file in which a compaction writes a segment.
 pub const CLEANED_FILE: &str = "clean";
+/// The name that a compaction's sort files have until they are unlinked.
+pub const SORT_FILE: &str = "sort";
 const SUFFIX: &str = ".log";
 /// Bytes per read, unless a batch is larger.
 const CHUNK_BYTES: u64 = 1 << 20;

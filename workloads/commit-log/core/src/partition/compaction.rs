@@ -5,6 +5,7 @@ use quorate_store::LogError;
 
 use super::Partition;
 use crate::Millis;
+use crate::error_log::Task;
 use crate::log::CleanJob;
 
 impl Partition {
@@ -45,7 +46,17 @@ impl Partition {
     }
 
     /// Applies the result of a compaction step.
-    pub fn end_clean(&mut self, clean: CleanJob, result: Result<(), LogError>) -> Option<CleanJob> {
+    pub fn end_clean(
+        &mut self,
+        mut clean: CleanJob,
+        result: Result<(), LogError>,
+    ) -> Option<CleanJob> {
+        if let Some(error) = clean.sort_error.take() {
+            let message = format!(
+                "a compaction cannot sort its keys, and cleans only a part of the log: {error}"
+            );
+            self.errors.record(Task::Storage, message);
+        }
         let ended = self.log.as_mut().ok()?.end_clean(clean, result);
         self.check_storage(ended).ok().flatten()
     }

@@ -8,12 +8,14 @@
 //! horizon: the offset below which tombstones may have been removed. A follower behind it truncates fully (see
 //! `partition::divergence`). Kafka's delete horizon is different: it is the time at which a batch's tombstones expire.
 
+mod external_sort;
 mod segment_writer;
+mod superseded;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io;
 use std::ops::ControlFlow;
 use std::path::PathBuf;
@@ -26,21 +28,16 @@ use super::roll::Seal;
 use super::segment::{self, Segment};
 use super::tail::{self, Summary};
 use super::{Log, corrupt, io_error, recover};
-use crate::planted::planted;
 use crate::tuning::Tuning;
 use crate::{Millis, Offset};
 use segment_writer::SegmentWriter;
+use superseded::Superseded;
 use transactions::CleanedTransactions;
 
-/// Estimated memory per offset map entry, excluding the key.
-const BYTES_PER_KEY: usize = 64;
 /// The minimum dirty bytes that justify rolling the active segment, unless segments are smaller.
 const MIN_DIRTY_BYTES: u64 = 1 << 20;
 /// The largest decompressed batch whose records are inspected.
 pub const MAX_DECOMPRESSED_BYTES: usize = 64 << 20;
-
-/// The latest offset of each key.
-type OffsetMap = BTreeMap<Box<[u8]>, Offset>;
 
 /// The compaction policy of a topic.
 #[derive(Clone, Copy, Debug)]
@@ -88,8 +85,12 @@ pub struct CleanJob {
     first_dirty: Offset,
     /// The aborted transactions from there on.
     dirty_aborted: AbortedFilter,
-    /// The offset map, and the offset where it ends.
-    offset_map: Option<(OffsetMap, Offset)>,
+    /// Set from the first step until the last.
+    superseded: Option<Superseded>,
+    /// The job cleans below this offset. It is known after the first step.
+    until: Offset,
+    /// Why the keys could not be sorted on disk. The job then cleans as far as the offset map reaches.
+    pub(crate) sort_error: Option<LogError>,
     now: Millis,
     /// The time at which tombstones expire that are seen for the first time.
     delete_horizon: Millis,
@@ -194,7 +195,9 @@ impl Log {
             groups,
             first_dirty: self.cleaned,
             dirty_aborted: AbortedFilter::new(self.aborted(self.cleaned, limit)),
-            offset_map: None,
+            superseded: None,
+            until: self.cleaned,
+            sort_error: None,
             now,
             delete_horizon: now.saturating_add(policy.delete_retention),
             keeps_tombstones: false,
@@ -230,7 +233,7 @@ impl Log {
             }
         }
         if clean.groups.is_empty() {
-            self.cleaned = clean.offset_map.map_or(self.cleaned, |(_, until)| until);
+            self.cleaned = clean.until;
             // If this write fails, the range is only compacted again.
             let _ = self.write_bounds(self.start, self.tail.segment.base);
             return Ok(None);
@@ -288,62 +291,30 @@ impl CleanJob {
     /// An I/O error, or corrupt data.
     pub fn run(&mut self) -> Result<(), LogError> {
         self.seals.iter().try_for_each(Seal::run)?;
-        let (latest, until) = match self.offset_map.take() {
-            Some(known) => known,
-            None => self.build_offset_map()?,
+        let (mut superseded, until) = match self.superseded.take() {
+            Some(known) => (known, self.until),
+            None => self.find_superseded()?,
         };
+        self.until = until;
         // Segments beyond the offset map cannot be cleaned yet.
         self.groups.retain(|group| group[0].base < until);
         let mut transactions = std::mem::take(&mut self.transactions);
         let written = self
             .groups
             .front()
-            .map(|group| self.rewrite(group, &latest, until, &mut transactions));
+            .map(|group| self.rewrite(group, &mut superseded, until, &mut transactions));
         self.transactions = transactions;
-        self.offset_map = Some((latest, until));
+        // Freeing a large map takes too long for the event loop, which drops the job.
+        self.superseded = (self.groups.len() > 1).then_some(superseded);
         self.written = written.transpose()?.flatten();
         Ok(())
-    }
-
-    /// Builds the offset map. Returns it with the offset where it ends.
-    fn build_offset_map(&self) -> Result<(OffsetMap, Offset), LogError> {
-        let (mut latest, mut until, mut bytes) = (OffsetMap::new(), self.first_dirty, 0);
-        let mut aborted = self.dirty_aborted.clone();
-        for part in self.groups.iter().flatten() {
-            if part.end <= self.first_dirty {
-                continue;
-            }
-            let stopped = self.scan(part, &mut |batch| {
-                if batch.header.last_offset() < self.first_dirty {
-                    return ControlFlow::Continue(());
-                }
-                let is_visible = aborted.is_visible(batch);
-                batch.for_each_record(MAX_DECOMPRESSED_BYTES, |record, _| {
-                    let Some(key) = record.key.filter(|_| is_visible) else {
-                        return;
-                    };
-                    if latest.insert(key.into(), record.offset).is_none() {
-                        bytes += key.len() + BYTES_PER_KEY;
-                    }
-                });
-                until = batch.header.last_offset() + 1;
-                match bytes < self.max_offset_map_bytes {
-                    true => ControlFlow::Continue(()),
-                    false => ControlFlow::Break(Ok(())),
-                }
-            })?;
-            if stopped {
-                break;
-            }
-        }
-        Ok((latest, until))
     }
 
     /// Rewrites a group without its superseded records. Returns `None` for a single segment that would not change.
     fn rewrite(
         &self,
         group: &[SegmentRange],
-        latest: &OffsetMap,
+        superseded: &mut Superseded,
         until: Offset,
         transactions: &mut CleanedTransactions,
     ) -> Result<Option<CleanedSegment>, LogError> {
@@ -361,6 +332,12 @@ impl CleanJob {
                 if header.last_offset() >= until {
                     return proceed(writer.put(header, batch.bytes));
                 }
+                // The error is not the log's, and must not take it offline.
+                proceed(
+                    superseded
+                        .seek(header.last_offset())
+                        .map_err(io::Error::other),
+                )?;
                 let is_past_horizon = !self.keeps_tombstones
                     && header.delete_horizon().is_some_and(|due| due <= self.now);
                 let is_visible = transactions.aborted.is_visible(batch);
@@ -373,11 +350,7 @@ impl CleanJob {
                         let Some(key) = record.key else {
                             return true;
                         };
-                        let newest = latest.get(key).copied().unwrap_or(0);
-                        let is_latest = match planted!(CompactionDropsLatest) {
-                            true => newest < record.offset || newest == 0,
-                            false => newest <= record.offset,
-                        };
+                        let is_latest = !superseded.contains(key, record.offset);
                         let is_expired_tombstone = record.value.is_none() && is_past_horizon;
                         if is_latest && is_expired_tombstone {
                             tombstone_horizon = tombstone_horizon.max(record.offset + 1);
@@ -411,10 +384,10 @@ impl CleanJob {
             return Ok(None);
         }
         let segment = Segment {
-            base: group[0].base,
             bytes,
             index,
             aborted,
+            ..Segment::new(group[0].base)
         };
         Ok(Some(CleanedSegment {
             summary: summary.map(|summary| summary.for_segment(&segment)),

@@ -1,11 +1,13 @@
 //! Tests of Kafka-style log compaction of a partition.
 
+use std::collections::BTreeMap;
 use std::path::Path;
 
 use quorate_kafka::{BatchHeader, NewRecord, ProducerStamp, build_batch};
 use quorate_store::{FileSystem, MemFs};
 
 use super::*;
+use crate::counting_disk::CountingDisk;
 
 const DIR: &str = "t";
 const DELETE_RETENTION: Millis = 15;
@@ -100,6 +102,9 @@ fn compaction_keeps_the_latest_values_across_crashes() {
                 .begin_clean(limit, Compaction::new(DELETE_RETENTION), round * 10)
                 .unwrap();
             while let Some(mut clean) = next {
+                if seed % 2 == 1 {
+                    clean.max_offset_map_bytes = 200;
+                }
                 let result = clean.run();
                 if rng.u8(..6) == 0 {
                     disk.crash(&mut rng);
@@ -192,4 +197,61 @@ fn producer_state_survives_compaction() {
     let again = build_batch(&[NewRecord::default()], stamp(7));
     let header = BatchHeader::read(&again).unwrap();
     assert_eq!(log.check_sequence(&header), Ok(Some(7)));
+}
+
+/// Writes every key twice, and compacts with an offset map of about 100 keys until nothing is dirty.
+/// Returns the number of compactions, and the bytes read and written per byte of log.
+fn compact_keys(keys: i64, free_bytes: u64) -> (usize, f64, f64) {
+    let disk = Arc::new(CountingDisk::default());
+    disk.fs.set_available(free_bytes);
+    let mut log = Log::replace(disk.clone(), DIR.into(), 0, 32 << 10, 0).unwrap();
+    for first in (0..2 * keys).step_by(10) {
+        let names = Vec::from_iter((first..first + 10).map(|it| (it * 7 % keys).to_be_bytes()));
+        let records = names.iter().map(|key| NewRecord {
+            timestamp: 5,
+            key: Some(key),
+            value: Some(&[0; 50]),
+        });
+        let batch = build_batch(&Vec::from_iter(records), ProducerStamp::NONE);
+        log.append(&Batch::parse(&batch).unwrap(), 1, 0).unwrap();
+    }
+    log.roll().unwrap();
+    flush(&mut log);
+    let size = log.bytes() as f64;
+    let written_before = disk.fs.counters().written;
+    let policy = Compaction {
+        min_dirty_ratio: 0.0,
+        ..Compaction::new(DELETE_RETENTION)
+    };
+    let mut compactions = 0;
+    while let Some(mut job) = log.begin_clean(2 * keys, policy, 0).unwrap() {
+        compactions += 1;
+        job.max_offset_map_bytes = 8 << 10;
+        let mut next = Some(job);
+        while let Some(mut job) = next {
+            let result = job.run();
+            next = log.end_clean(job, result).unwrap();
+        }
+    }
+    let bytes_read = disk.take_bytes_read() as f64;
+    let written = (disk.fs.counters().written - written_before) as f64;
+    assert!(read(&log).into_keys().eq(keys..2 * keys));
+    (compactions, bytes_read / size, written / size)
+}
+
+#[test]
+fn compaction_stays_linear_when_the_keys_exceed_the_offset_map() {
+    for keys in [1000, 10_000] {
+        let (compactions, read, written) = compact_keys(keys, 1 << 40);
+        assert!(
+            compactions == 1 && read < 3.5 && written < 1.6,
+            "{keys} keys: {compactions} compactions read {read} and wrote {written} times the log"
+        );
+    }
+}
+
+#[test]
+fn without_room_to_sort_the_log_is_compacted_in_several_passes() {
+    let (compactions, read, _) = compact_keys(1000, 1 << 20);
+    assert!(compactions > 10 && read > 10.0, "{compactions}, {read}");
 }
