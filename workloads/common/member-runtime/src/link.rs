@@ -45,6 +45,14 @@ impl LinkLimits {
         user_timeout: None,
     };
 
+    /// Like [`Self::STREAM`], with another limit on the queue.
+    pub const fn stream(max_queued_bytes: usize) -> Self {
+        Self {
+            max_queued_bytes,
+            ..Self::STREAM
+        }
+    }
+
     /// For messages that are cheap to send again.
     pub const fn messages(max_queued_bytes: usize) -> Self {
         Self {
