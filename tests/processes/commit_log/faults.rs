@@ -90,7 +90,7 @@ fn a_corrupt_or_truncated_segment_is_refetched() -> Result<()> {
                         true => file.write_all_at(&[whole[DAMAGED_AT] ^ 4], DAMAGED_AT as u64)?,
                         false => file.set_len(DAMAGED_AT as u64)?,
                     }
-                    // A restart checks segments at once, whereas the scrubber takes up to a day.
+                    // A restart checks the segment's length and starts a scrub, which is otherwise due once a day.
                     signal(broker.pid, Signal::KILL)?;
                     log.up.wait("the segment is repaired", DEADLINE, || {
                         Ok(std::fs::read(&segment)?.starts_with(whole))

@@ -5,7 +5,7 @@ use std::ops::Bound::{Excluded, Included, Unbounded};
 
 use super::{Effect, ReplicaManager};
 use crate::cluster::PartitionId;
-use crate::log::Scrub;
+use crate::log::{Log, Scrub};
 use crate::{Millis, Offset};
 
 /// The scrub rate limit, which leaves the disk to clients.
@@ -16,6 +16,9 @@ const BYTES_PER_SECOND: u64 = 8 << 20;
 pub struct ScrubProgress {
     /// The current partition and the next offset to verify.
     current: Option<(PartitionId, Offset)>,
+    /// The current partition's end offset when its scrub began. A scrub that followed new records
+    /// would never leave a busy partition.
+    until: Offset,
     /// The partition that was started last.
     last: PartitionId,
     /// The earliest time of the next step.
@@ -29,6 +32,7 @@ impl ScrubProgress {
         let topic = u128::from(seed.unsigned_abs()) << 64;
         Self {
             current: None,
+            until: 0,
             last: PartitionId { topic, index: 0 },
             due: 0,
         }
@@ -44,6 +48,14 @@ impl ReplicaManager {
         loop {
             let in_flight = self.scrubbing.current.take();
             let (id, from) = in_flight.or_else(|| Some((self.next_to_scrub(now)?, 0)))?;
+            if in_flight.is_none() {
+                self.scrubbing.until = self.log(id).map_or(0, Log::end_offset);
+            }
+            let from = if from < self.scrubbing.until {
+                from
+            } else {
+                Offset::MAX
+            };
             self.scrubbing.last = id;
             let partition = self.partitions.get_mut(&id);
             if let Some(scrub) = partition.and_then(|one| one.begin_scrub(from, now)) {

@@ -109,3 +109,17 @@ fn a_scrub_gets_past_damage_in_a_deleted_batch() {
     }
     assert_eq!(next, 60);
 }
+
+#[test]
+fn a_scrub_ends_although_its_partition_keeps_growing() {
+    let (mut lab, client, _) = with_segments();
+    let segments = lab.segments().len();
+    let mut steps = 0;
+    while let Some((id, mut scrub)) = lab.broker.begin_scrub(lab.now) {
+        scrub.run();
+        lab.broker.end_scrub(id, &scrub, lab.now);
+        lab.request(client, 9, &produce("a", ProducerStamp::NONE));
+        steps += 1;
+        assert!(steps <= segments);
+    }
+}
