@@ -336,12 +336,14 @@ impl Controller {
         if !self.stable_since.is_some_and(is_stable) {
             return Vec::new();
         }
-        self.stable_since = Some(now);
-        let imbalanced = self
-            .state
-            .imbalanced_partitions(MAX_PREFERRED_ELECTIONS)
-            .into_iter();
-        let commands = imbalanced.map(Command::ElectPreferred);
+        let imbalanced = self.state.imbalanced_partitions(MAX_PREFERRED_ELECTIONS);
+        // A rolling restart waits for these elections, so the next round follows a full one soon.
+        let stable_for = match imbalanced.len() < MAX_PREFERRED_ELECTIONS {
+            true => Duration::ZERO,
+            false => self.session_timeout * STABLE_SESSION_TIMEOUTS - self.session_timeout / 4,
+        };
+        self.stable_since = Some(now - stable_for);
+        let commands = imbalanced.into_iter().map(Command::ElectPreferred);
         commands.filter(|one| one.level() <= self.level).collect()
     }
 

@@ -121,6 +121,28 @@ fn a_new_controller_waits_four_sessions_before_each_preferred_election() {
 }
 
 #[test]
+fn a_full_round_of_preferred_elections_is_followed_by_the_next_soon() {
+    let state = PartitionState {
+        replicas: vec![0, 1],
+        isr: [0, 1].into(),
+        leader: 1,
+        ..Default::default()
+    };
+    let topic = Topic {
+        partitions: vec![state; 300],
+        ..Default::default()
+    };
+    let mut it = Fixture::new(ClusterMetadata {
+        topics: [("t".into(), topic)].into(),
+        ..Default::default()
+    });
+    it.regain_leadership(3000);
+    assert_eq!(it.step(7001, Input::Tick).0.len(), 100);
+    assert_eq!(it.step(7251, ended(1)).0.len(), 0);
+    assert_eq!(it.step(7252, Input::Tick).0.len(), 100);
+}
+
+#[test]
 fn a_new_controller_grants_a_full_session_that_no_other_process_renews() {
     let mut it = Fixture::new(one_broker());
     it.step(100, heartbeat(0, 1));
