@@ -114,12 +114,17 @@ impl CounterStore {
         is_there.then(|| (counters.hand_over(from..next, change, now), next))
     }
 
-    /// See [`Counters::drop_handed_over`]. Releases the lock between batches.
-    pub fn drop_handed_over(&self, change: &RingChange, confirmed: &BTreeSet<String>) {
-        for from in (0..self.len()).step_by(4 * BATCH_SIZE) {
-            let places = from..from + 4 * BATCH_SIZE;
-            self.counters().drop_handed_over(places, change, confirmed);
-        }
+    /// Applies [`Counters::drop_handed_over`] to one batch. Returns the index of the next, if any.
+    pub fn drop_handed_over(
+        &self,
+        from: usize,
+        change: &RingChange,
+        confirmed: &BTreeSet<String>,
+    ) -> Option<usize> {
+        let mut counters = self.counters();
+        let next = from + 4 * BATCH_SIZE;
+        counters.drop_handed_over(from..next, change, confirmed);
+        (next < counters.len()).then_some(next)
     }
 
     /// Encodes one batch of long-window counters (window over an hour) for their backup members in `ring`. See

@@ -80,6 +80,11 @@ impl StatusSource for StatusReporter {
             message,
         });
         status.problems.extend(problem);
+        let handover = self
+            .cluster
+            .as_ref()
+            .and_then(|it| it.peers.handover_progress());
+        status.recovery.extend(handover);
         MemberStatus {
             ready,
             summary: vec![

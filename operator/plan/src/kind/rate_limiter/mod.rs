@@ -35,8 +35,9 @@ use constants::{GROUP, NAMES, PORTS, STANDALONE_PORT_COUNT};
 pub use constants::{POOL, RateLimiters};
 pub use validate::{ValidRateLimiter, validate};
 
-/// Startup is quick, because counters are not persisted.
+/// Startup restores the checkpoint of the counters, so each further million of them adds time.
 const STARTUP_TIMEOUT_SECONDS: i32 = 60;
+const STARTUP_SECONDS_PER_MILLION: i32 = 5;
 /// Where the Secret of `spec.policyApi` is mounted.
 const POLICY_FOLDER: &str = "/etc/quorate-policy";
 
@@ -70,6 +71,7 @@ impl StatefulKind for RateLimiters {
                 &PORTS[..STANDALONE_PORT_COUNT]
             }
         };
+        let further_millions = ((valid.limits.max_counters - 1) / 1_000_000) as i32;
         let program = Program {
             binary: Self::BINARY,
             ports: ports.to_vec(),
@@ -78,7 +80,8 @@ impl StatefulKind for RateLimiters {
             secrets: Vec::new(),
             config: config::lines(valid),
             live_file: Some(config::rules(valid)),
-            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
+            startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS
+                + STARTUP_SECONDS_PER_MILLION * further_millions,
             problems: &[],
         };
         let mut program = with_password(program, valid.auth.as_ref());

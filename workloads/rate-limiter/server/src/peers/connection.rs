@@ -3,6 +3,7 @@
 
 use std::collections::HashMap;
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -11,13 +12,16 @@ use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::{DecideRequest, DecideResponse, Ring};
 use quorate_rate_limiter_core::{CounterOp, DecisionMode, OpResult};
 use quorate_server_base::trace::{self, Span, SpanKind, TraceContext};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio::time::timeout;
 
 use super::{LIMITS, trace_frame};
 
 /// Messages queued per peer. Further requests fail at once.
 const QUEUE_CAPACITY: usize = 4096;
+/// Handover chunks queued per peer. A large table would otherwise fill the queue with hundreds of
+/// megabytes, and forwarded requests would time out behind them.
+const MAX_QUEUED_CHUNKS: usize = 8;
 /// The timeout of a forwarded request. It is short because the caller is waiting; Envoy's default timeout is 20 ms.
 /// Unit tests count hits exactly, so a busy machine must not make their requests fall back.
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(if cfg!(test) { 10_000 } else { 100 });
@@ -37,12 +41,15 @@ pub struct PeerConnection {
     queue: mpsc::Sender<Outbound>,
     /// Incremented on every connect and disconnect, so it is odd while connected.
     state: watch::Receiver<u64>,
+    chunk_permits: Arc<Semaphore>,
 }
 
 #[derive(Debug)]
 enum Outbound {
     Request(PendingRequest),
     Notification(Bytes),
+    /// A notification that counts against [`MAX_QUEUED_CHUNKS`].
+    Chunk(Bytes, OwnedSemaphorePermit),
 }
 
 #[derive(Debug)]
@@ -60,7 +67,11 @@ impl PeerConnection {
         let (queue, outbound) = mpsc::channel(QUEUE_CAPACITY);
         let (opened, state) = watch::channel(0);
         tokio::spawn(run_connection(config, to, outbound, opened));
-        Self { queue, state }
+        Self {
+            queue,
+            state,
+            chunk_permits: Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS)),
+        }
     }
 
     /// Forwards operations to the peer, which owns them under ring `version`.
@@ -116,9 +127,10 @@ impl PeerConnection {
         let notification = Bytes::from(notification.encode());
         let sent = async {
             self.opened(generation).await;
+            let place = Arc::clone(&self.chunk_permits).acquire_owned().await.ok()?;
             let permit = self.queue.reserve().await.ok()?;
             let is_open = *self.state.borrow() == generation;
-            is_open.then(|| permit.send(Outbound::Notification(notification)))
+            is_open.then(|| permit.send(Outbound::Chunk(notification, place)))
         };
         matches!(timeout(WRITE_TIMEOUT, sent).await, Ok(Some(())))
     }
@@ -200,6 +212,7 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
                 while let Some(said) = next {
                     let frame = match said {
                         Outbound::Notification(notice) => notice,
+                        Outbound::Chunk(chunk, _place) => chunk,
                         Outbound::Request(asked) => {
                             if let Some(trace) = asked.trace.filter(|_| accepts_traces) {
                                 stream.feed(&trace_frame::encode(trace)).await?;
@@ -229,5 +242,29 @@ async fn exchange(mut stream: PeerStream, queue: &mut mpsc::Receiver<Outbound>) 
                 }
             }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn chunks_wait_for_the_connection_and_leave_the_queue_to_requests() {
+        let (queue, mut outbound) = mpsc::channel(QUEUE_CAPACITY);
+        let (_opened, state) = watch::channel(1);
+        let connection = PeerConnection {
+            queue,
+            state,
+            chunk_permits: Arc::new(Semaphore::new(MAX_QUEUED_CHUNKS)),
+        };
+        let chunk = Notification::Handover(vec![0; 100]);
+        let deliver = || connection.deliver(1, &chunk).now_or_never();
+        assert_eq!((0..20).filter_map(|_| deliver()).count(), MAX_QUEUED_CHUNKS);
+        assert!(connection.send_frame(Bytes::new()));
+        outbound.recv().await;
+        assert_eq!(deliver(), Some(true));
     }
 }

@@ -7,6 +7,8 @@ use std::sync::Arc;
 use futures::future::join_all;
 use quorate_rate_limiter_core::notification::Notification;
 use quorate_rate_limiter_core::ring::{HANDOVER_CONNECT_TIMEOUT, RingChange};
+use quorate_wire::RecoveryProgress;
+use tokio::task::yield_now;
 use tokio::time::timeout;
 
 use super::connection::PeerConnection;
@@ -36,12 +38,26 @@ impl Peers {
         self.has_left.cancelled().await;
     }
 
+    /// How far the current handover has scanned the table.
+    pub fn handover_progress(&self) -> Option<RecoveryProgress> {
+        let done = (*lock(&self.handover_cursor))? as u64;
+        let total = self.store.len() as u64;
+        Some(RecoveryProgress::new(
+            "handing over",
+            "counters",
+            done.min(total),
+            Some(total),
+        ))
+    }
+
     /// Sends chunks to their recipients. A recipient that fails once is skipped afterwards, so that it delays no others.
     pub(super) async fn send_chunks(
         &self,
         chunks: Vec<(String, Vec<u8>)>,
         unreached: &mut BTreeSet<String>,
     ) {
+        // A scan that finds nothing to send must not keep the lease renewal from running.
+        yield_now().await;
         for (recipient, chunk) in chunks {
             let line = lock(&self.connections).get(&recipient).cloned();
             let is_sent = match line {
@@ -77,7 +93,9 @@ impl Peers {
             next = Some(cursor);
             recipients.extend(chunks.iter().map(|(recipient, _)| recipient.clone()));
             self.send_chunks(chunks, &mut unreached).await;
+            *lock(&self.handover_cursor) = next;
         }
+        *lock(&self.handover_cursor) = None;
         if !unreached.is_empty() {
             Operation::Handover.count_error();
             tracing::warn!(
@@ -122,9 +140,12 @@ impl Peers {
         });
         let confirmed = join_all(confirmations).await;
         // Under a later ring, this member may need the counters again.
-        if lock(&self.membership).version() == change.after().version {
-            let confirmed = confirmed.into_iter().flatten().collect();
-            self.store.drop_handed_over(change, &confirmed);
+        let is_current = || lock(&self.membership).version() == change.after().version;
+        let confirmed = confirmed.into_iter().flatten().collect();
+        let mut next = Some(0);
+        while let Some(from) = next.filter(|_| is_current()) {
+            next = self.store.drop_handed_over(from, change, &confirmed);
+            yield_now().await;
         }
     }
 }

@@ -70,6 +70,8 @@ pub struct Peers {
     /// The quota leases that this member holds.
     leases: Mutex<LeaseCache>,
     gossip: Mutex<Gossip>,
+    /// The next index of the counter table, during a handover.
+    handover_cursor: Mutex<Option<usize>>,
     admission_inbox: OnceLock<mpsc::Sender<PeerMessage>>,
     /// Notified when the ring is updated or a peer acknowledges it.
     has_changed: Notify,
@@ -106,6 +108,7 @@ impl Peers {
             membership: Mutex::new(Membership::new(id, has_checkpoint, uptime())),
             config,
             connections: Mutex::default(),
+            handover_cursor: Mutex::default(),
             admission_inbox: OnceLock::new(),
             has_changed: Notify::new(),
             controller,
