@@ -103,6 +103,7 @@ reasons! {
     pub(crate) POD_NOT_STARTING = "PodNotStarting",
     pub(crate) POD_UNSCHEDULABLE = "PodUnschedulable",
     pub(crate) POOL_OVERCOMMITTED = "PoolOvercommitted",
+    pub(crate) PRODUCER_MEMORY_FULL = wire::commit_log::PRODUCER_MEMORY_FULL,
     pub(crate) RANGES_UNAVAILABLE = wire::kv_store::RANGES_UNAVAILABLE,
     pub(crate) REBUILDING = "Rebuilding",
     pub(crate) RECOVERY_BLOCKED = wire::cache::RECOVERY_BLOCKED,

@@ -245,6 +245,11 @@ fn draw_tuning(rng: &mut Rng) -> Tuning {
     } else {
         shipped.max_batch_commands
     };
+    let summary_interval_bytes = if controller_rng.bool() {
+        draw_size(controller_rng, 1024) as u64
+    } else {
+        shipped.summary_interval_bytes
+    };
     let mut size = |max: usize, shipped: usize| {
         if rng.bool() {
             draw_size(rng, max)
@@ -260,5 +265,7 @@ fn draw_tuning(rng: &mut Rng) -> Tuning {
         replay_chunk_bytes: size(1024, shipped.replay_chunk_bytes),
         max_offset_map_bytes: size(2048, shipped.max_offset_map_bytes),
         max_batch_commands,
+        summary_interval_bytes,
+        ..shipped
     }
 }

@@ -73,3 +73,13 @@ pub const MAX_FETCH_BYTES: Limit = Limit {
     max: 1024 * MIB,
     unit: Unit::Bytes,
 };
+
+/// Maximum number of series in each offset metric. It is not in [`LIMITS`]: brokers before 0.6.0
+/// reject the key, so the operator writes it only if it is set.
+pub const MAX_OFFSET_SERIES: Limit = Limit {
+    field: "limits.maxOffsetSeries",
+    default: 1000,
+    min: 0,
+    max: 50_000,
+    unit: Unit::Count,
+};

@@ -30,6 +30,9 @@ pub const DATA_OFFLINE: &str = "DataOffline";
 /// Problem code: the old segments of a partition cannot be deleted.
 pub const RETENTION_FAILING: &str = "RetentionFailing";
 
+/// Problem code: new idempotent producers are refused, because active ones fill their memory.
+pub const PRODUCER_MEMORY_FULL: &str = "ProducerMemoryFull";
+
 /// Problem code: the schema registry cannot decode records of its topic.
 pub const SCHEMAS_SKIPPED: &str = "SchemasSkipped";
 

@@ -146,6 +146,10 @@ pub struct CommitLogLimits {
     pub max_request_bytes: i64,
     /// Maximum size of the records in a fetch response, in bytes. A larger batch is sent alone.
     pub max_fetch_bytes: i64,
+    /// Maximum number of series that a broker exports in each of the metrics of high watermarks and committed offsets. 1000
+    /// when absent.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub max_offset_series: Option<i64>,
 }
 
 /// How partitions move between brokers.
@@ -192,6 +196,7 @@ impl Default for CommitLogLimits {
             max_clients: limits::MAX_CLIENTS.default,
             max_request_bytes: limits::MAX_REQUEST_BYTES.default,
             max_fetch_bytes: limits::MAX_FETCH_BYTES.default,
+            max_offset_series: None,
         }
     }
 }
@@ -202,4 +207,5 @@ fn topic_rules(schema: &mut schemars::Schema) {
 
 fn limit_rules(schema: &mut schemars::Schema) {
     attach_bounds(schema, "limits", &limits::LIMITS);
+    attach_bounds(schema, "limits", &[limits::MAX_OFFSET_SERIES]);
 }

@@ -31,12 +31,21 @@ internal_api!(10_000, CompactRequest, ErrorCode);
 internal_api!(10_001, PauseRequest, PauseResponse);
 internal_api!(10_002, DescribeLogsRequest, Vec<LogDescription>);
 internal_api!(10_003, DeclarationsVersionRequest, i64);
+internal_api!(10_004, SalvageRequest, ErrorCode);
 
 quorate_kafka::message! {
     /// Compacts the receiver's replicas of a topic, whatever their dirty ratio.
     struct CompactRequest {
         /// The topic id.
         topic: u128,
+    }
+
+    /// Asks a leader to truncate its corrupt log at the damage.
+    struct SalvageRequest {
+        /// The topic id.
+        topic: u128,
+        /// The partition index.
+        index: i32,
     }
 
     /// Asks for the version of the receiver's declarations.

@@ -17,6 +17,7 @@ pub mod declarations;
 mod dedup;
 mod document;
 mod error_log;
+mod executor;
 mod group_coordinator;
 mod groups;
 pub mod internal_apis;
@@ -36,10 +37,11 @@ mod topic_configs;
 mod transaction_coordinator;
 mod tuning;
 
-pub use broker::{BadRequest, Broker, IsrStats, supported_apis};
+pub use broker::{BadRequest, Broker, IsrStats, ProducerStats, supported_apis};
 pub use clients::{ClientId, Frame};
 pub use cluster::PartitionId;
 pub use error_log::{Errors, Task};
+pub use executor::{Executor, Sequential};
 pub use group_coordinator::{ConsumerPosition, GroupOverview};
 pub use log::{CleanJob, Flush, Scrub};
 pub use offsets_topic::partition_for as coordinator_partition;
@@ -47,7 +49,8 @@ pub use offsets_topic::partition_for as coordinator_partition;
 pub use planted::{Bug, plant};
 pub use quorate_kafka::ErrorCode;
 pub use replica_manager::{
-    Flushes, PRODUCER_RESERVE, PageEnd, ProduceOutcome, ReadJob, RecordPage,
+    Flushes, PRODUCER_RESERVE, PageEnd, ProduceOutcome, ReadJob, RecordPage, RecoveryCounters,
+    SalvageJob,
 };
 pub use security::{Access, Identity, Policy, Users};
 pub use settings::{OFFSETS_RETENTION, RETENTION_CHECK_INTERVAL, Settings, TopicSettings};

@@ -13,6 +13,7 @@ mod disk_space;
 mod external_address;
 mod http;
 mod limits;
+mod log_threads;
 mod member;
 mod registry;
 

@@ -13,10 +13,12 @@ use quorate_member_runtime::{ClientListener, Member};
 use quorate_server_base::auth::Authenticator;
 use quorate_server_base::client_tls::watch_client_ca;
 use quorate_store::{Disk, RealFs};
+use quorate_wire::RecoveryProgress;
 use tokio::sync::watch;
 
 use crate::data::{self, Metrics, Mode, Options};
 use crate::http::{Api, check_password};
+use crate::log_threads::LogThreads;
 use crate::settings::MemberSettings;
 use crate::status::{BrokerStatus, StatusReporter};
 use crate::{KIND, auth, backup, cluster, declarations, disk_space, external_address, limits};
@@ -48,7 +50,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             .map(|file| watch_client_ca("client-ca-file", file))
             .transpose()?,
         heartbeat: member.heartbeat.clone(),
-        metrics: Metrics::new(&member.registry)?,
+        metrics: Metrics::new(&member.registry, settings.max_offset_series)?,
     };
 
     let (folder, id) = (settings.data_dir.display(), settings.broker_id());
@@ -70,6 +72,7 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             &backups,
             Arc::clone(&disk),
             settings.broker_settings(),
+            status.starting.clone(),
         )
         .await;
         // An interrupted restore must not be followed by an empty broker.
@@ -77,8 +80,22 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
             return Ok(());
         }
     }
-    let mut broker = Broker::open(Arc::clone(&disk), settings.broker_settings(), data::now())
-        .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
+    // Only a restore has begun to serve the status. The operator would take one without the
+    // metadata group for that of an empty disk.
+    let threads = LogThreads(|done, total| {
+        member.heartbeat.touch();
+        let progress = RecoveryProgress::new("opening its logs", "partitions", done, Some(total));
+        status.starting.send_replace(Some(progress));
+    });
+    let tuning = limits::tuning(&settings);
+    let mut broker = Broker::open_with(
+        Arc::clone(&disk),
+        settings.broker_settings(),
+        tuning,
+        &threads,
+        data::now(),
+    )
+    .with_context(|| format!("data-dir: cannot load the data in {folder}"))?;
     if let Some(policy) = settings.policy() {
         broker.require_authentication(policy);
     }

@@ -114,6 +114,9 @@ pub struct MemberSettings {
     /// Maximum record bytes in a fetch response; a larger batch is sent alone
     #[arg(long, default_value_t = limits::MAX_FETCH_BYTES.default as usize)]
     pub max_fetch_bytes: usize,
+    /// Maximum number of series in each of the metrics of high watermarks and committed offsets
+    #[arg(long, default_value_t = limits::MAX_OFFSET_SERIES.default as usize)]
+    pub max_offset_series: usize,
 }
 
 impl MemberSettings {
@@ -231,6 +234,7 @@ impl Settings for MemberSettings {
             );
         }
         check_limits(self, &limits::LIMITS, &[], errors);
+        check_limits(self, &[limits::MAX_OFFSET_SERIES], &[], errors);
     }
 }
 
@@ -274,6 +278,7 @@ mod tests {
             ("--health-port=9092", "--health-port"),
             ("--max-clients=0", "must be 1 to 1048576"),
             ("--retention-ms=1", "--retention-ms"),
+            ("--max-offset-series=50001", "--max-offset-series"),
             ("--brokers=0", "--brokers"),
             ("--brokers=3", "--peer-address"),
         ] {

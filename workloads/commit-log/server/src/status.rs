@@ -7,11 +7,12 @@ use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::commit_log::{
-    CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD, RETENTION_FAILING, SCHEMAS_SKIPPED,
+    CommitLogMemberStatus, DATA_OFFLINE, PARTITIONS_UNREAD, PRODUCER_MEMORY_FULL,
+    RETENTION_FAILING, SCHEMAS_SKIPPED,
 };
 use quorate_wire::{
-    DISK_FULL, LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RestartBlocker,
-    SummaryPair,
+    DISK_FULL, LeadershipDeficit, MemberProblem, MemberState, MemberStatus, RecoveryProgress,
+    RestartBlocker, SummaryPair,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -22,6 +23,8 @@ use crate::declarations;
 /// The status of a process, which may restore a backup before its broker starts.
 pub struct BrokerStatus {
     about: MemberInfo,
+    /// The progress of the restore, and then of opening the logs.
+    pub starting: watch::Sender<Option<RecoveryProgress>>,
     pub started: OnceLock<StatusReporter>,
 }
 
@@ -29,6 +32,7 @@ impl BrokerStatus {
     pub fn new(about: MemberInfo) -> Self {
         Self {
             about,
+            starting: watch::Sender::new(None),
             started: OnceLock::new(),
         }
     }
@@ -37,7 +41,10 @@ impl BrokerStatus {
 impl StatusSource for BrokerStatus {
     fn status(&self) -> MemberStatus {
         self.started.get().map_or_else(
-            || self.about.status(String::new(), false),
+            || MemberStatus {
+                recovery: Vec::from_iter(self.starting.borrow().clone()),
+                ..self.about.status(String::new(), false)
+            },
             StatusReporter::status,
         )
     }
@@ -105,6 +112,13 @@ impl StatusSource for StatusReporter {
             status.problems.push(MemberProblem { code, message });
         }
         status.problems.extend(unassigned(&report));
+        if report.refuses_producers {
+            status.problems.push(MemberProblem {
+                code: PRODUCER_MEMORY_FULL.into(),
+                message: "new idempotent producers are refused, because those of the last 15 minutes fill their share of memory: raise resources.requests.memory, or reuse producers".into(),
+            });
+        }
+        status.recovery.extend(report.recovery);
         if self.has_external_listener && !report.has_external_address {
             status.problems.push(MemberProblem {
                 code: "NoExternalAddress".into(),

@@ -11,7 +11,7 @@ pub fn describe(surface: &mut Surface) -> anyhow::Result<()> {
     quorate_member_runtime::backup::surface::describe(surface)?;
     surface.routes(http::table());
     surface.routes(cluster::admin_table());
-    Metrics::new(&surface.registry)?;
+    Metrics::new(&surface.registry, 0)?;
     disk_space::gauge(&surface.registry)?;
     Ok(())
 }

@@ -22,6 +22,7 @@ const CODES: &[&str] = &[
     wire::cache::SNAPSHOT_FAILED,
     wire::commit_log::DATA_OFFLINE,
     wire::commit_log::PARTITIONS_UNREAD,
+    wire::commit_log::PRODUCER_MEMORY_FULL,
     wire::commit_log::RETENTION_FAILING,
     wire::commit_log::SCHEMAS_SKIPPED,
     wire::kv_store::RANGES_UNAVAILABLE,

@@ -61,6 +61,9 @@ pub(super) fn lines(valid: &ValidCommitLog) -> String {
     if let Some(rate) = valid.rebalance.bytes_per_second {
         let _ = writeln!(others, "rebalanceBytesPerSecond: {rate}");
     }
+    if let Some(series) = valid.limits.max_offset_series {
+        let _ = writeln!(others, "maxOffsetSeries: {series}");
+    }
     if valid.external_listener.is_some() {
         let _ = writeln!(others, "externalPort: {}", EXTERNAL_PORT.number);
     }

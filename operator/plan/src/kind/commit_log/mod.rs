@@ -39,7 +39,7 @@ pub use validate::{ValidCommitLog, validate};
 const STARTUP_TIMEOUT_SECONDS: i32 = 600;
 
 /// Problems that affect only some partitions or clients.
-const PROBLEMS: [Problem; 6] = [
+const PROBLEMS: [Problem; 7] = [
     Problem {
         code: Reason::DATA_OFFLINE,
         affects_readiness: true,
@@ -50,6 +50,10 @@ const PROBLEMS: [Problem; 6] = [
     },
     Problem {
         code: Reason::RETENTION_FAILING,
+        affects_readiness: false,
+    },
+    Problem {
+        code: Reason::PRODUCER_MEMORY_FULL,
         affects_readiness: false,
     },
     Problem {

@@ -144,7 +144,7 @@ fn load(
     let mut members = BTreeSet::new();
     for chunk in &copy.chunks {
         let batches = read(&chunk.name)?;
-        append_as_follower(log, &batches, epoch, now)?;
+        append_as_follower(log, &batches, epoch, chunk.log_end.end, now)?;
         if log.end_offset() != chunk.log_end.end {
             return Err(format!("chunk {} lacks offset {}", chunk.name, log.end_offset()).into());
         }

@@ -211,6 +211,9 @@ impl Broker {
         }
         self.lifecycle
             .send_heartbeat(&mut self.channel, || self.replicas.log_ends());
+        if self.replicas.needs_new_epoch() {
+            self.lifecycle.request_fencing(&mut self.channel);
+        }
         let isr_changes = self.replicas.isr_proposals(now);
         if !isr_changes.is_empty() {
             self.channel.notify_controller(isr_changes);

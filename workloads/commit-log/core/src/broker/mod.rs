@@ -32,21 +32,24 @@ use quorate_kafka::Request;
 use quorate_kafka::apis::{MetadataRequest, OffsetCommitRequest, ProduceRequest, Quorum};
 use quorate_store::{Disk, LogError};
 
-use crate::Millis;
 use crate::clients::{ClientId, Clients, Frame, RequestContext};
 use crate::cluster::{Outcome, PartitionId};
 use crate::declarations::Declarations;
+use crate::executor::{Executor, Sequential};
 use crate::group_coordinator::GroupCoordinator;
 use crate::lifecycle::{BrokerLifecycle, ClusterChannel};
 use crate::log::{CleanJob, Flush, Scrub};
-use crate::replica_manager::{Effect, Flushes, ProduceOutcome, ReadJob, ReplicaManager};
+use crate::replica_manager::{
+    Effect, Flushes, ProduceOutcome, ReadJob, ReplicaManager, SalvageJob,
+};
 use crate::security::{Identity, Policy, Session, Users};
 use crate::settings::Settings;
 use crate::transaction_coordinator::{Output, TransactionCoordinator};
 use crate::tuning::Tuning;
+use crate::{Millis, Offset};
 
 pub use apis::{BadRequest, supported_apis};
-pub use queries::IsrStats;
+pub use queries::{IsrStats, ProducerStats};
 
 /// The callback of a controller request. It gets `None` on a timeout.
 type ControllerCallback = Box<dyn FnOnce(&mut Broker, Option<Vec<Outcome>>, Millis) + Send>;
@@ -88,6 +91,20 @@ impl Broker {
     /// # Errors
     /// An I/O error, or a corrupt identity or manifest file.
     pub fn open(disk: Disk, settings: Settings, now: Millis) -> Result<Self, LogError> {
+        Self::open_with(disk, settings, Tuning::default(), &Sequential, now)
+    }
+
+    /// Like [`Broker::open`], with memory limits that already apply to the logs that `executor` opens.
+    ///
+    /// # Errors
+    /// As for [`Broker::open`].
+    pub fn open_with(
+        disk: Disk,
+        settings: Settings,
+        tuning: Tuning,
+        executor: &impl Executor,
+        now: Millis,
+    ) -> Result<Self, LogError> {
         let mut rng = fastrand::Rng::with_seed(settings.seed);
         let lifecycle = BrokerLifecycle::open(Arc::clone(&disk), settings.clone(), &mut rng, now)?;
         Ok(Self {
@@ -99,7 +116,14 @@ impl Broker {
             quorum: None,
             users: Users::default(),
             channel: ClusterChannel::new(now),
-            replicas: ReplicaManager::open(disk, settings.clone(), lifecycle.session(), now)?,
+            replicas: ReplicaManager::open(
+                disk,
+                settings.clone(),
+                tuning,
+                executor,
+                lifecycle.session(),
+                now,
+            )?,
             groups: GroupCoordinator::new(settings.clone(), rng.fork(), now),
             lifecycle,
             settings,
@@ -117,8 +141,16 @@ impl Broker {
     /// # Errors
     /// An I/O error.
     pub fn close(&mut self) -> Result<(), LogError> {
+        self.close_with(&Sequential)
+    }
+
+    /// Like [`Broker::close`], with the logs closed by `executor`.
+    ///
+    /// # Errors
+    /// An I/O error.
+    pub fn close_with(&mut self, executor: &impl Executor) -> Result<(), LogError> {
         self.lifecycle.end_session();
-        match self.replicas.close()? {
+        match self.replicas.close(executor)? {
             true => self.lifecycle.mark_clean_shutdown(),
             false => Ok(()),
         }
@@ -266,12 +298,24 @@ impl Broker {
         self.replicas.partitions().get(&id)?.fault()
     }
 
+    /// Starts the truncation of a corrupt log that an administrator has requested. [`SalvageJob::run`] does the work.
+    pub fn begin_salvage(&mut self, now: Millis) -> Option<SalvageJob> {
+        self.replicas.begin_salvage(now)
+    }
+
+    /// Brings the truncated log online, and returns its end offset.
+    pub fn end_salvage(&mut self, job: SalvageJob, now: Millis) -> Option<Offset> {
+        let end = self.replicas.end_salvage(job)?;
+        self.reconcile_replicas(now);
+        Some(end)
+    }
+
     /// Runs the timers that are due. Returns the next deadline.
     pub fn tick(&mut self, now: Millis) -> Millis {
         self.replicas.expire_delayed(now);
         self.groups.expire_delayed(&mut self.clients, now);
         self.run_effects(now);
-        if self.replicas.has_missing_logs() {
+        if self.replicas.has_pending_logs() {
             self.reconcile_replicas(now);
         }
         if self.lifecycle.begin_heartbeat(now) {

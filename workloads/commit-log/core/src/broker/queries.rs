@@ -11,7 +11,7 @@ use crate::cluster::{PartitionId, PartitionState};
 use crate::error_log::{Errors, Task};
 use crate::group_coordinator::GroupOverview;
 use crate::partition::Partition;
-use crate::replica_manager::RecordPage;
+use crate::replica_manager::{RecordPage, RecoveryCounters};
 use crate::{Millis, Offset, internal_topics, offsets_topic};
 
 /// ISR health of the partitions that a broker leads. Only the leader counts a partition, so the counts add up across brokers.
@@ -25,7 +25,47 @@ pub struct IsrStats {
     pub under_min_isr: usize,
 }
 
+/// The idempotent producer state of a broker's logs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ProducerStats {
+    /// One for each producer and partition.
+    pub states: usize,
+    /// Idle states that were dropped early to save memory, since the process started.
+    pub forgotten: u64,
+    /// Batches of new producers that were refused at the limit, since the process started.
+    pub refused_batches: u64,
+}
+
 impl Broker {
+    pub fn producer_stats(&self) -> ProducerStats {
+        let memory = &self.replicas.memory;
+        ProducerStats {
+            states: memory.producers,
+            forgotten: memory.forgotten_producers,
+            refused_batches: memory.refused_batches,
+        }
+    }
+
+    pub fn recovery_counters(&self) -> RecoveryCounters {
+        self.replicas.counters
+    }
+
+    /// Whether a coordinator is replaying a partition.
+    pub fn is_replaying(&self) -> bool {
+        self.groups.is_replaying() || self.transactions.is_replaying()
+    }
+
+    /// The bytes that the truncation of corrupt logs has verified; `None` unless one runs.
+    pub fn salvaged_bytes(&self) -> Option<u64> {
+        self.replicas.salvaged_bytes()
+    }
+
+    /// The number of partitions that move to this broker and are not in sync yet.
+    pub fn incoming_partitions(&self) -> usize {
+        let own = self.settings.broker;
+        self.count(|state, _| state.adding.contains(&own) && !state.isr.contains(&own))
+    }
+
     pub fn id(&self) -> i32 {
         self.settings.broker
     }

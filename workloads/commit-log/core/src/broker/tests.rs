@@ -25,6 +25,7 @@ mod peers;
 mod produce;
 mod quotas;
 mod reassignments;
+mod recovery;
 mod relay;
 mod requests;
 mod sasl;

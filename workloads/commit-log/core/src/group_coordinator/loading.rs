@@ -15,7 +15,15 @@ use crate::Millis;
 use crate::offsets_topic::{self, partition_for};
 use crate::partition::Partition;
 use crate::planted::planted;
-use crate::replica_manager::ReplicaManager;
+use crate::replica_manager::{Replay, ReplicaManager};
+
+/// A partition that is being replayed in one leader epoch.
+pub struct Loading {
+    served: (PartitionId, i32),
+    replay: Replay,
+    /// Holds its groups until all are loaded. Timers must not expire a group that is incomplete.
+    state: Box<GroupCoordinator>,
+}
 
 impl GroupCoordinator {
     /// Loads an offsets partition once this broker leads it and the high watermark covers all earlier epochs. Unloads it when the
@@ -37,6 +45,9 @@ impl GroupCoordinator {
         let partition = replicas.partitions().get(&id);
         let epoch = partition.and_then(|partition| partition.epoch().ok());
         let served = epoch.map(|epoch| (id, epoch));
+        let loading = self.loading.remove(&id.index);
+        let loading =
+            loading.filter(|it| Some(it.served) == served && replicas.can_continue(&it.replay));
         if self.loaded.get(&id.index).copied() == served {
             return;
         }
@@ -56,10 +67,15 @@ impl GroupCoordinator {
         }
         if partition.is_some_and(Partition::has_committed_previous_epochs)
             && let Some(served) = served
-            && self.load_offsets(replicas, id, now).is_ok()
+            && let Some(loading) = loading.or_else(|| self.begin_loading(replicas, served, now))
         {
-            self.loaded.insert(id.index, served);
+            self.continue_loading(replicas, loading, now);
         }
+    }
+
+    /// Whether it is replaying a partition.
+    pub fn is_replaying(&self) -> bool {
+        !self.loading.is_empty()
     }
 
     /// Checks that this broker is a group's coordinator and has loaded it.
@@ -100,19 +116,39 @@ impl GroupCoordinator {
             .any(|index| is_led(index) && !self.loaded.contains_key(&index))
     }
 
-    /// Replays an offsets partition.
-    fn load_offsets(
+    fn begin_loading(
+        &self,
+        replicas: &ReplicaManager,
+        served: (PartitionId, i32),
+        now: Millis,
+    ) -> Option<Loading> {
+        Some(Loading {
+            served,
+            replay: replicas.begin_replay(served.0)?,
+            state: Box::new(Self::new(self.settings.clone(), self.rng.clone(), now)),
+        })
+    }
+
+    /// Replays the next part of an offsets partition, and serves its groups after the last.
+    fn continue_loading(
         &mut self,
         replicas: &mut ReplicaManager,
-        id: PartitionId,
+        mut loading: Loading,
         now: Millis,
-    ) -> Result<(), ErrorCode> {
-        // An earlier attempt may have failed halfway.
-        self.pending.remove_partition(id.index);
+    ) {
+        let index = loading.served.0.index;
         let mut errors = ErrorLog::default();
-        let replayed = replicas.replay(id, |batch| self.load(id.index, batch, &mut errors, now));
+        let replayed = replicas.replay(&mut loading.replay, now, |batch| {
+            loading.state.load(index, batch, &mut errors, now)
+        });
         replicas.errors.append(&mut errors);
-        replayed?;
+        match replayed {
+            Ok(true) => {}
+            Ok(false) => return drop(self.loading.insert(index, loading)),
+            // The partition has recorded the error. Its next change starts another attempt.
+            Err(_) => return,
+        }
+        let mut state = *loading.state;
         // Topics may have been deleted or recreated while these groups had no coordinator.
         let topics = &replicas.metadata().topics;
         let is_current = |topic: &String, offset: &CommittedOffset| {
@@ -120,15 +156,18 @@ impl GroupCoordinator {
                 .get(topic)
                 .is_some_and(|it| [0, it.id].contains(&offset.topic_id))
         };
-        self.pending.retain(is_current);
-        self.offsets.retain(|group, known| {
-            if partition_for(group) == id.index {
-                known.retain(|(topic, _), offset| is_current(topic, offset));
-            }
+        state.pending.retain(is_current);
+        state.offsets.retain(|_, known| {
+            known.retain(|(topic, _), offset| is_current(topic, offset));
             !known.is_empty()
         });
+        self.pending.remove_partition(index);
+        self.pending.extend(state.pending);
+        self.offsets.extend(state.offsets);
+        self.groups.extend(state.groups);
+        self.consumer_groups.extend(state.consumer_groups);
         self.recount_offset_bytes();
-        Ok(())
+        self.loaded.insert(index, loading.served);
     }
 
     fn load(&mut self, index: i32, batch: &Batch<'_>, errors: &mut ErrorLog, now: Millis) {

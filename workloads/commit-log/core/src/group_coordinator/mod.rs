@@ -50,6 +50,8 @@ pub struct GroupCoordinator {
     group_bytes: usize,
     /// The offsets partitions that this coordinator has loaded, with the leader epoch.
     loaded: BTreeMap<i32, (PartitionId, i32)>,
+    /// The offsets partitions that it is still replaying.
+    loading: BTreeMap<i32, loading::Loading>,
     /// The committed offsets, by group.
     offsets: BTreeMap<String, records::Offsets>,
     pending: pending_offsets::PendingOffsets,
@@ -74,6 +76,7 @@ impl GroupCoordinator {
             group_bytes: 0,
             consumer_groups: BTreeMap::new(),
             loaded: BTreeMap::new(),
+            loading: BTreeMap::new(),
             offsets: BTreeMap::new(),
             offset_bytes: 0,
             pending: Default::default(),

@@ -70,6 +70,12 @@ impl PendingOffsets {
         });
     }
 
+    /// Adds the offsets of another offsets partition.
+    pub fn extend(&mut self, other: Self) {
+        self.offsets.extend(other.offsets);
+        self.keys.extend(other.keys);
+    }
+
     /// Drops everything that an offsets partition holds.
     pub fn remove_partition(&mut self, index: i32) {
         self.keys.retain(|key, _| key.0 != index);

@@ -134,14 +134,19 @@ impl BrokerLifecycle {
         log_ends: impl FnOnce() -> Vec<PartitionLogEnd>,
     ) {
         if self.is_shutting_down {
-            return channel.notify_controller(vec![Command::Fence(BrokerSession {
-                broker: self.settings.broker,
-                session: self.session,
-            })]);
+            return self.request_fencing(channel);
         }
         let version = self.metadata.version;
         channel.send_heartbeat(BrokerHeartbeat { version });
         self.register(channel, log_ends);
+    }
+
+    /// Asks to be fenced, which ends this broker's leader epochs. A later heartbeat unfences it.
+    pub fn request_fencing<C>(&self, channel: &mut ClusterChannel<C>) {
+        channel.notify_controller(vec![Command::Fence(BrokerSession {
+            broker: self.settings.broker,
+            session: self.session,
+        })]);
     }
 
     /// Adopts metadata if it is newer, and registers if the metadata lacks this process. Returns the previous metadata.

@@ -37,9 +37,9 @@ impl Log {
             });
             let Ok((_, None)) = scanned else { return };
             let found = replayed.roll();
-            assert_eq!(
-                (found.base, &found.index),
-                (segment.base, &segment.index),
+            assert!(
+                found.base == segment.base
+                    && (segment.is_thinned() || found.index == segment.index),
                 "{dir}: the offset index"
             );
             if is_whole {

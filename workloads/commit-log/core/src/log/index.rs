@@ -44,7 +44,16 @@ impl Index {
         self.max_timestamp = self.max_timestamp.max(header.max_timestamp);
     }
 
-    /// The last entry at or before `offset`. The offset's batch starts less than [`INDEX_INTERVAL_BYTES`] after it.
+    /// Keeps only entries that are at least `interval` bytes apart. Returns how many it removed.
+    pub fn thin(&mut self, interval: u64) -> usize {
+        let before = self.entries.len();
+        self.entries
+            .dedup_by(|entry, kept| entry.position < kept.position + interval as i64);
+        self.entries.shrink_to_fit();
+        before - self.entries.len()
+    }
+
+    /// The last entry at or before `offset`. The offset's batch starts within the segment's `index_reach` of it.
     pub fn before(&self, offset: Offset) -> Option<&IndexEntry> {
         self.last(|mark| mark.offset <= offset)
     }

@@ -14,6 +14,8 @@
 //! [`crate::cluster`]). A sole in-sync replica has no such peer, so its flushes **checkpoint**: they sync the recovery point
 //! after the records.
 //!
+//! Recovery scans only what no summary covers. Reads and scrubs find corruption in the rest.
+//!
 //! The batch checksum excludes the offset and leader epoch. Every read validates them against the adjacent batches.
 
 mod audit;
@@ -24,6 +26,8 @@ mod fetch;
 mod index;
 mod isolation;
 mod max_timestamp;
+mod memory;
+mod partial_summary;
 mod producers;
 mod read;
 mod reader;
@@ -32,6 +36,7 @@ mod recover;
 mod recovery_point;
 mod retention;
 mod roll;
+mod salvage;
 mod scrub;
 mod segment;
 mod tail;
@@ -50,6 +55,7 @@ use quorate_store::{Disk, File, LogError, Position};
 
 use crate::{Millis, Offset};
 use bounds::Bounds;
+use partial_summary::{PartialSummary, Summarized};
 use recent::RecentAppends;
 use recovery_point::RecoveryPoint;
 use roll::{Seal, Seals};
@@ -60,7 +66,7 @@ pub use cleaner::{CleanJob, Compaction, MAX_DECOMPRESSED_BYTES};
 pub use fetch::Fetched;
 pub use read::TimestampAndOffset;
 pub use reader::{LogReader, LogSnapshot};
-pub use retention::Retention;
+pub use retention::{MAX_DELETED_BYTES, Retention};
 pub use scrub::Scrub;
 
 /// A smaller batch is copied to patch its header. For a larger one, two writes cost less.
@@ -80,6 +86,10 @@ pub struct Log {
     /// Replaced whenever a segment file is rewritten or deleted; see [`LogSnapshot`].
     layout: Arc<()>,
     tail: Tail,
+    /// The position of the active segment's last batch, unless it came from a summary.
+    last_position: Option<u64>,
+    summarized: Summarized,
+    summary_interval: u64,
     /// The active segment.
     file: Box<dyn File>,
     /// A second handle to the active segment. An in-flight [`Flush`] holds it.
@@ -113,6 +123,7 @@ pub struct Flush {
     end: Offset,
     /// Set if the flush also checkpoints the recovery point.
     recovery_point: Option<RecoveryPoint>,
+    partial_summary: Option<Box<PartialSummary>>,
 }
 
 impl Flush {
@@ -239,6 +250,11 @@ impl Log {
         self.tail.producers.get(id).is_some()
     }
 
+    /// Notes that the batch just appended was committed earlier, and is only being copied.
+    pub fn backdate_producer(&mut self, header: &BatchHeader, now: Millis) {
+        self.tail.producers.backdate(header, now);
+    }
+
     /// The leader epoch of the last record; `None` if there never was one.
     pub fn last_epoch(&self) -> Option<i32> {
         self.tail.epochs.0.last().map(|last| last.epoch)
@@ -288,6 +304,7 @@ impl Log {
             return Err(self.io_error(error));
         }
         self.tail.append(&header, Marker::of(batch), now);
+        self.last_position = Some(at);
         self.recent.record(&header, now);
         Ok(header.base_offset)
     }
@@ -315,6 +332,7 @@ impl Log {
             bytes: self.tail.segment.bytes,
             end: self.tail.end,
             recovery_point: checkpoints.then(|| self.recovery_point.clone()),
+            partial_summary: self.due_partial_summary(),
         })
     }
 
@@ -341,6 +359,9 @@ impl Log {
             "records are appended, then flushed, then checkpointed"
         );
         self.record_synced(flush.segment, flush.bytes);
+        if let Some(partial) = flush.partial_summary {
+            self.write_partial_summary(&partial);
+        }
         Ok(())
     }
 

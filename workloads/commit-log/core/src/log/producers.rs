@@ -10,6 +10,9 @@ use crate::{Millis, Offset};
 const BATCHES_PER_PRODUCER: usize = 5;
 /// `producer.id.expiration.ms`: an idle producer's state is dropped after this time.
 const PRODUCER_ID_EXPIRATION: Millis = 24 * 3600 * 1000;
+/// A broker that is short of memory forgets producers after this time. It is the longest
+/// transaction timeout, and three times the longest default delivery timeout of the common clients.
+const MIN_IDLE: Millis = 15 * 60 * 1000;
 /// Limit on idempotent producers per log. Above it, the least recently active tenth is evicted.
 const MAX_PRODUCERS: usize = 10_000;
 
@@ -96,6 +99,7 @@ impl ProducerStates {
             if producer.sent.len() == BATCHES_PER_PRODUCER {
                 producer.sent.remove(0);
             }
+            producer.sent.reserve_exact(1);
             producer.sent.push(BatchMetadata {
                 first: header.base_sequence,
                 last: header.last_sequence(),
@@ -134,8 +138,30 @@ impl ProducerStates {
 
     /// Drops the state of idle producers.
     pub fn expire(&mut self, now: Millis) {
+        self.retain_since(now - PRODUCER_ID_EXPIRATION);
+    }
+
+    /// Like [`Self::expire`], after the shortest time that is safe.
+    pub fn forget_idle(&mut self, now: Millis) {
+        self.retain_since(now - MIN_IDLE);
+    }
+
+    fn retain_since(&mut self, time: Millis) {
         self.0
-            .retain(|_, producer| producer.is_open || producer.seen > now - PRODUCER_ID_EXPIRATION);
+            .retain(|_, producer| producer.is_open || producer.seen > time);
+    }
+
+    /// Dates a producer's last activity by its batch. A replica that copies a week of records would
+    /// otherwise take all their producers for active. Clients choose the timestamp, so it can make
+    /// a producer idle, but not expire it.
+    pub fn backdate(&mut self, header: &BatchHeader, now: Millis) {
+        if let Some(producer) = self.0.get_mut(&header.producer_id) {
+            producer.seen = header.max_timestamp.clamp(now - MIN_IDLE, now);
+        }
+    }
+
+    pub fn count(&self) -> usize {
+        self.0.len()
     }
 
     /// A snapshot for the segment summary file.

@@ -185,7 +185,7 @@ impl Log {
 /// How many bytes to read from the index entry at `position`. A large read ends at another entry.
 /// It then holds no partial batch, and the next read has no batches to skip.
 fn read_length(segment: &Segment, position: u64, max_bytes: usize) -> usize {
-    let unaligned = INDEX_INTERVAL_BYTES as usize + max_bytes.max(BatchHeader::BYTES);
+    let unaligned = segment.index_reach as usize + max_bytes.max(BatchHeader::BYTES);
     if segment.bytes - position <= unaligned as u64 {
         return unaligned;
     }
@@ -198,7 +198,7 @@ fn read_length(segment: &Segment, position: u64, max_bytes: usize) -> usize {
         return aligned as usize;
     }
     // A batch that starts after this would have an entry, so the rest is a batch that does not fit.
-    let last_start = last_entry_within(unaligned) + INDEX_INTERVAL_BYTES;
+    let last_start = last_entry_within(unaligned) + segment.index_reach;
     unaligned.min(last_start as usize + BatchHeader::BYTES)
 }
 

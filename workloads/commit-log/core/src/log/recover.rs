@@ -10,10 +10,11 @@ use std::sync::Arc;
 use quorate_store::{Disk, File, LogError, Position, RecoveryPointFile};
 
 use super::bounds::Bounds;
+use super::partial_summary::{PartialSummary, Summarized};
 use super::recovery_point::RecoveryPoint;
 use super::tail::Tail;
 use super::{Log, corrupt, io_error, position, segment, tail};
-use crate::{Millis, Offset};
+use crate::{Millis, Offset, Tuning};
 
 /// Bytes per rewrite.
 const CHUNK_BYTES: u64 = 1 << 20;
@@ -48,13 +49,23 @@ pub fn open(
     let mut file = disk.open(&path).map_err(io)?;
     let length = file.len().map_err(io)?;
     let mut torn = 0;
+    let mut last_position = None;
+    let mut summarized = Summarized::default();
     let has_summary = tail.load_summary(&*disk, &dir, length);
     if has_summary {
         // The segment may have grown after the summary file was written, and then lost that part.
         check_recovery_point(&path, last, length, recovery_point, None)?;
     } else {
-        let scanned = segment::scan(&*file, 0..length, &mut |_, batch| {
-            tail.recover_batch(batch, now)
+        let partial = recovery_point
+            .and_then(|point| PartialSummary::read(&*disk, &dir, (last, &*file), point));
+        if let Some(summary) = partial {
+            tail.apply_summary(summary);
+        }
+        summarized.reach = (last, tail.segment.bytes);
+        let scanned = segment::scan(&*file, tail.segment.bytes..length, &mut |at, batch| {
+            tail.recover_batch(batch, now)?;
+            last_position = Some(at);
+            ControlFlow::Continue(())
         });
         let (end, damage) = scanned.map_err(io)?;
         // Check before truncating, so that a corrupt log is left untouched.
@@ -72,7 +83,7 @@ pub fn open(
         true => synced.record(end)?,
         false => synced.checkpoint(end)?,
     }
-    let log = Log {
+    let mut log = Log {
         to_flush: Some(disk.open(&path).map_err(io)?),
         disk,
         dir,
@@ -87,6 +98,9 @@ pub fn open(
         flushed_bytes: (last, tail.segment.bytes),
         checkpointed: tail.end,
         tail,
+        last_position,
+        summarized,
+        summary_interval: Tuning::default().summary_interval_bytes,
         file,
         recovery_point: RecoveryPoint::new(synced),
         cleaned: bounds.cleaned,
@@ -95,6 +109,10 @@ pub fn open(
         has_failed: false,
         generation: Arc::default(),
     };
+    // An idle log has no flush that would spare the next recovery this scan.
+    if let Some(partial) = log.due_partial_summary() {
+        log.write_partial_summary(&partial);
+    }
     Ok((log, torn))
 }
 

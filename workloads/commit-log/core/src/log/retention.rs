@@ -11,6 +11,9 @@ use crate::{Millis, Offset};
 /// A wholly deleted active segment is rolled if it is above one part in this many of `segment.bytes`.
 const MIN_ROLLED_FRACTION: u64 = 128;
 
+/// Unlinking takes time for each byte, so one step on the event loop stops after this many.
+pub const MAX_DELETED_BYTES: u64 = 256 << 20;
+
 /// A log's retention limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Retention {
@@ -99,14 +102,19 @@ impl Log {
         self.delete_segments_before_start()
     }
 
-    /// The log forgets a segment only once its file is gone, so a failed deletion is tried again.
+    /// Whether a whole segment below the log start offset still has its file.
+    pub fn has_segment_to_delete(&self) -> bool {
+        let next = self.segments().nth(1);
+        next.is_some_and(|next| next.base <= self.start)
+    }
+
+    /// The log forgets a segment only once its file is gone, so the next call continues a deletion
+    /// that has failed or reached [`MAX_DELETED_BYTES`].
     fn delete_segments_before_start(&mut self) -> Result<(), LogError> {
-        while let Some(old) = self.closed.front()
-            && self
-                .segments()
-                .nth(1)
-                .is_some_and(|next| next.base <= self.start)
-        {
+        let mut deleted = 0;
+        while deleted < MAX_DELETED_BYTES && self.has_segment_to_delete() {
+            let old = &self.closed[0];
+            deleted += old.bytes;
             // The summary goes first: a listed segment may lack it, but not its records.
             tail::remove_summary(&*self.disk, &self.dir, old.base)
                 .and_then(|()| self.disk.remove(&segment::path(&self.dir, old.base)))

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use quorate_kafka::{Batch, BatchError};
 use quorate_store::File;
 
-use super::index::Index;
+use super::index::{INDEX_INTERVAL_BYTES, Index};
 use super::transactions::AbortedTxn;
 use crate::Offset;
 
@@ -28,6 +28,8 @@ pub struct Segment {
     pub bytes: u64,
     /// Its offset and time index.
     pub index: Index,
+    /// Every batch starts less than this many bytes after an index entry.
+    pub index_reach: u64,
     /// The aborted transactions whose markers it holds, in order.
     pub aborted: Vec<AbortedTxn>,
 }
@@ -39,8 +41,14 @@ impl Segment {
             base,
             bytes: 0,
             index: Index::default(),
+            index_reach: INDEX_INTERVAL_BYTES,
             aborted: Vec::new(),
         }
+    }
+
+    /// Whether index entries were dropped to save memory.
+    pub fn is_thinned(&self) -> bool {
+        self.index_reach > INDEX_INTERVAL_BYTES
     }
 }
 

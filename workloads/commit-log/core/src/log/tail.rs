@@ -146,6 +146,7 @@ impl Tail {
 
     /// Starts a new active segment and returns the old one.
     pub fn roll(&mut self) -> Segment {
+        self.segment.index.entries.shrink_to_fit();
         std::mem::replace(&mut self.segment, Segment::new(self.end))
     }
 
@@ -172,7 +173,13 @@ impl Tail {
         let Some(known) = Summary::read(disk, dir, self.segment.base, bytes) else {
             return false;
         };
-        self.segment.bytes = bytes;
+        self.apply_summary(known);
+        true
+    }
+
+    /// Adopts the state of a summary of the active segment.
+    pub fn apply_summary(&mut self, known: Summary) {
+        self.segment.bytes = known.bytes as u64;
         self.segment.index = known.index;
         self.end = known.end;
         self.transactions = known.transactions;
@@ -181,7 +188,6 @@ impl Tail {
         }
         self.epochs = LeaderEpochCache(known.epochs);
         self.producers = known.producers.into();
-        true
     }
 }
 

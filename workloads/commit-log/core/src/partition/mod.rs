@@ -88,6 +88,8 @@ pub struct Partition {
     purgatory: Purgatory,
     /// The replicas that a move has added and that are not in sync. Their copying is throttled.
     throttled: Vec<i32>,
+    /// Whether this replica is in the ISR.
+    is_in_sync: bool,
     /// Why the last attempt to delete segments failed.
     retention_error: Option<String>,
     pub(crate) errors: ErrorLog,
@@ -113,6 +115,7 @@ impl Partition {
             scrubbed: None,
             purgatory: Purgatory::default(),
             throttled: Vec::new(),
+            is_in_sync: false,
             retention_error: None,
             errors: ErrorLog::default(),
         }
@@ -130,6 +133,7 @@ impl Partition {
             return false;
         }
         self.revision = partition_state.revision;
+        self.is_in_sync = partition_state.isr.contains(&own);
         self.throttled = partition_state
             .adding
             .difference(&partition_state.isr)
@@ -222,6 +226,16 @@ impl Partition {
         self.log
             .as_ref()
             .map_err(|_| ErrorCode::KAFKA_STORAGE_ERROR)
+    }
+
+    /// Its log, if it is online.
+    pub(crate) fn log_mut(&mut self) -> Option<&mut Log> {
+        self.log.as_mut().ok()
+    }
+
+    /// Whether this replica is in the ISR.
+    pub fn is_in_sync(&self) -> bool {
+        self.is_in_sync
     }
 
     /// The error that took the log offline.
@@ -466,7 +480,9 @@ impl Partition {
         // The leader sends batches only to a follower whose log is a prefix of its own.
         let agrees = matches!(piece.action, ReplicaAction::Append(_));
         let taken = match piece.action {
-            ReplicaAction::Append(batches) => append_as_follower(log, &batches, piece.epoch, now),
+            ReplicaAction::Append(batches) => {
+                append_as_follower(log, &batches, piece.epoch, piece.high_watermark, now)
+            }
             ReplicaAction::Truncate(common) => divergence::truncate_to_epoch(log, &common, now),
             ReplicaAction::TruncateFully(first) => {
                 let started = log.truncate_fully(first, now);
@@ -549,6 +565,11 @@ impl Partition {
         let position = lead.position(follower)?;
         let agrees = divergence::find_divergence(self.log().ok()?, position).is_none();
         agrees.then_some((lead.epoch, position.end))
+    }
+
+    /// The log start offset that a follower has reported.
+    pub fn follower_start(&self, follower: i32) -> Option<Offset> {
+        Some(self.leader_state().ok()?.position(follower)?.start)
     }
 
     /// The next replication data for a follower, within the size limit unless a single batch is larger. `batches` were already
@@ -656,10 +677,12 @@ fn is_behind(log: &Log, follower: &ReplicaPosition) -> bool {
 }
 
 /// Appends replicated batches unchanged. Skips those already present, and stops at the first gap or epoch mismatch.
+/// Those below `committed` were acknowledged without this replica.
 pub fn append_as_follower(
     log: &mut Log,
     batches: &[u8],
     epoch: i32,
+    committed: Offset,
     now: Millis,
 ) -> Result<(), LogError> {
     let mut rest = batches;
@@ -695,6 +718,9 @@ pub fn append_as_follower(
             break;
         }
         log.append(&batch, header.leader_epoch, now)?;
+        if header.last_offset() < committed {
+            log.backdate_producer(header, now);
+        }
     }
     Ok(())
 }

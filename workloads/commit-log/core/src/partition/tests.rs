@@ -153,7 +153,7 @@ fn an_overlapping_empty_batch_is_appended_from_the_log_end() {
     let header = quorate_kafka::BatchHeader::read(&own).unwrap();
     for (last, end) in [(1, 2), (6, 7)] {
         let gap = header.at(0, 1).spanning_to(last).empty_batch();
-        append_as_follower(&mut log, &gap, 1, 0).unwrap();
+        append_as_follower(&mut log, &gap, 1, 0, 0).unwrap();
         assert_eq!(log.end_offset(), end);
     }
 }

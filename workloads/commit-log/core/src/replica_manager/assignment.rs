@@ -3,16 +3,19 @@
 //! The manifest (the file `kept`) in a topic's directory lists its local partitions. It is written after their logs exist, so a
 //! log that goes missing is detected.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 
 use quorate_store::LogError;
 
+use super::log_memory::LogMemory;
 use super::replication::Announcements;
+use super::salvage::Salvage;
 use super::{Effect, ReplicaManager};
 use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, PartitionState, Topic};
 use crate::error_log::Task;
+use crate::executor::Executor;
 use crate::log::{Log, is_full};
 use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
 use crate::partition::Partition;
@@ -32,7 +35,11 @@ quorate_kafka::message! {
 
 impl ReplicaManager {
     /// Opens all local logs. They get their roles when the metadata arrives.
-    pub(super) fn open_partitions(&mut self, now: Millis) -> Result<(), LogError> {
+    pub(super) fn open_partitions(
+        &mut self,
+        executor: &impl Executor,
+        now: Millis,
+    ) -> Result<(), LogError> {
         let io = |source| LogError::Io {
             file: TOPICS_DIR.into(),
             source,
@@ -40,6 +47,7 @@ impl ReplicaManager {
         self.disk
             .create_dir_all(Path::new(TOPICS_DIR))
             .map_err(io)?;
+        let mut ids = Vec::new();
         for name in self.disk.list(Path::new(TOPICS_DIR)).map_err(io)? {
             let Ok(topic) = u128::from_str_radix(&name, 16) else {
                 continue;
@@ -53,17 +61,38 @@ impl ReplicaManager {
                 self.disk.remove_dir_all(&topic_dir(topic)).map_err(io)?;
                 continue;
             };
-            for index in kept.partitions {
-                let id = PartitionId { topic, index };
-                let segment_bytes = self.settings.topic.segment_bytes;
-                let log = Log::open(Arc::clone(&self.disk), log_dir(id), segment_bytes, now);
-                let partition = match log {
-                    // The log is intact. As an offline replica, it would be emptied or wait for a restart.
-                    Err(error) if is_full(&error) => return Err(error),
-                    log => Partition::new(log.map(|(log, _)| log)),
-                };
-                self.partitions.insert(id, partition);
+            // Besides the manifest, it may hold logs whose deletion was interrupted.
+            if self.disk.list(&topic_dir(topic)).map_err(io)?.len() > kept.partitions.len() + 1 {
+                self.to_delete.insert(topic);
             }
+            ids.extend(
+                kept.partitions
+                    .into_iter()
+                    .map(|index| PartitionId { topic, index }),
+            );
+        }
+        let memory = Mutex::new(LogMemory::default());
+        let (disk, tuning) = (&self.disk, &self.tuning);
+        let segment_bytes = self.settings.topic.segment_bytes;
+        let logs = executor.map(ids, |id| {
+            let opened = Log::open(Arc::clone(disk), log_dir(id), segment_bytes, now);
+            let log = opened.map(|(mut log, _)| {
+                // The summaries hold what the last process had dropped to stay within its memory.
+                let mut memory = memory.lock().expect("a panic ends the process");
+                memory.add(&log);
+                memory.trim(&mut log, tuning, now);
+                log
+            });
+            (id, log)
+        });
+        self.memory = memory.into_inner().expect("a panic ends the process");
+        for (id, log) in logs {
+            let partition = match log {
+                // The log is intact. As an offline replica, it would be emptied or wait for a restart.
+                Err(error) if is_full(&error) => return Err(error),
+                log => Partition::new(log),
+            };
+            self.partitions.insert(id, partition);
         }
         Ok(())
     }
@@ -120,6 +149,7 @@ impl ReplicaManager {
         let before = std::mem::replace(&mut self.metadata, Arc::clone(&state));
         let own = self.settings.broker;
         self.has_missing_logs = false;
+        self.is_deleting = false;
         if !is_member {
             self.partitions.values_mut().for_each(Partition::resign);
             return self.complete_all_delayed(now);
@@ -189,20 +219,16 @@ impl ReplicaManager {
             self.partitions.remove(id);
             self.uncreated.remove(id);
             self.awaiting_leader.remove(id);
+            self.salvages.remove(id);
+            self.to_delete.insert(id.topic);
         }
-        let topics: BTreeSet<_> = gone.iter().map(|id| id.topic).collect();
-        // The next start removes whatever cannot be removed now.
-        for topic in topics {
-            if let Err(error) = self.delete_unassigned_logs(topic) {
-                let message = format!("cannot delete in {}: {error}", topic_dir(topic).display());
-                self.errors.record(Task::Retention, message);
-            }
-        }
+        self.delete_unassigned_logs();
+        self.is_deleting = !self.to_delete.is_empty();
     }
 
-    /// Whether some assigned replicas have no log yet. Applying the metadata again creates more of them.
-    pub fn has_missing_logs(&self) -> bool {
-        self.has_missing_logs
+    /// Whether logs remain to be created or deleted. Applying the metadata again continues with them.
+    pub fn has_pending_logs(&self) -> bool {
+        self.has_missing_logs || self.is_deleting
     }
 
     /// Creates a limited number of a topic's missing logs. Returns how many.
@@ -221,16 +247,25 @@ impl ReplicaManager {
         if missing.is_empty() {
             return 0;
         }
-        let (count, mut created) = (missing.len(), Vec::new());
-        for id in missing {
-            let disk = Arc::clone(&self.disk);
+        let count = missing.len();
+        let created = Mutex::new(BTreeMap::new());
+        let disk = &self.disk;
+        (self.for_each)(count, &|at| {
+            let id = missing[at];
             // An earlier attempt may have left files behind.
-            let log = Log::replace(disk, log_dir(id), 0, settings.segment_bytes, now);
-            if log.is_err() {
-                self.uncreated.insert(id);
-            }
-            created.push((id, log));
-        }
+            let log = Log::replace(
+                Arc::clone(disk),
+                log_dir(id),
+                0,
+                settings.segment_bytes,
+                now,
+            );
+            let mut created = created.lock().expect("a panic ends the process");
+            created.insert(id, log);
+        });
+        let created = created.into_inner().expect("a panic ends the process");
+        let failed = created.iter().filter(|(_, log)| log.is_err());
+        self.uncreated.extend(failed.map(|(id, _)| *id));
         let there = ids
             .iter()
             .filter(|id| !later.contains(id) && !self.uncreated.contains(id));
@@ -291,25 +326,8 @@ impl ReplicaManager {
         is_written
     }
 
-    /// Deletes the directories of a topic's partitions that are no longer assigned.
-    fn delete_unassigned_logs(&self, topic: u128) -> std::io::Result<()> {
-        let folder = topic_dir(topic);
-        let rest = self.partitions.range(PartitionId::all_of(topic));
-        let partitions: BTreeSet<_> = rest.map(|(id, _)| id.index).collect();
-        if partitions.is_empty() {
-            self.disk.remove(&folder.join(MANIFEST_FILE))?;
-            self.disk.sync_dir(&folder)?;
-            return self.disk.remove_dir_all(&folder);
-        }
-        let names: BTreeSet<_> = partitions.iter().map(i32::to_string).collect();
-        self.write_manifest(topic).map_err(std::io::Error::other)?;
-        let old = self.disk.list(&folder)?.into_iter();
-        let mut old = old.filter(|name| name != MANIFEST_FILE && !names.contains(name));
-        old.try_for_each(|name| self.disk.remove_dir_all(&folder.join(name)))
-    }
-
     /// Lists a topic's local partitions durably.
-    fn write_manifest(&self, topic: u128) -> Result<(), LogError> {
+    pub(super) fn write_manifest(&self, topic: u128) -> Result<(), LogError> {
         let partitions = self
             .partitions
             .range(PartitionId::all_of(topic))
@@ -375,6 +393,11 @@ impl ReplicaManager {
     }
 
     fn empty_replica(&mut self, id: PartitionId, now: Millis) -> bool {
+        // Another replica has been elected since the truncation was requested.
+        if matches!(self.salvages.get(&id), Some(Salvage::Running(_))) {
+            return false;
+        }
+        self.salvages.remove(&id);
         // The replica may have failed because the manifest was not written. The next start would then delete the new log.
         if !self.add_to_manifest(id) {
             return false;
@@ -402,7 +425,7 @@ impl ReplicaManager {
     }
 
     /// Whether another broker can lead this partition.
-    fn has_other_candidate(&self, id: PartitionId) -> bool {
+    pub(super) fn has_other_candidate(&self, id: PartitionId) -> bool {
         self.partition_state_of(id).is_some_and(|state| {
             let mut others = state
                 .replicas

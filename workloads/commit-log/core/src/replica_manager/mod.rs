@@ -9,13 +9,17 @@ mod browse;
 mod catch_up;
 mod cleaner;
 mod delete_records;
+mod deletion;
 mod fetch;
 mod free_space;
 mod list_offsets;
+mod log_memory;
 mod produce;
 mod read_job;
+mod replay;
 mod replication;
 mod retention;
+mod salvage;
 mod scrub;
 mod transactions;
 mod unknown_producers;
@@ -24,12 +28,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::sync::Arc;
 
-use quorate_kafka::{Batch, ErrorCode, Request};
+use quorate_kafka::{ErrorCode, Request};
 use quorate_store::{Disk, LogError};
 
 use crate::clients::{Frame, RequestContext, RequestId};
 use crate::cluster::{ClusterMetadata, LogEnd, Message, PartitionId, PartitionLogEnd};
 use crate::error_log::{ErrorLog, Errors, Task};
+use crate::executor::Executor;
 use crate::log::{Flush, Log};
 use crate::partition::{Acks, Partition, ResponseSlot};
 use crate::settings::Settings;
@@ -41,6 +46,8 @@ pub use browse::{PageEnd, RecordPage};
 pub use free_space::PRODUCER_RESERVE;
 pub use produce::ProduceOutcome;
 pub use read_job::ReadJob;
+pub use replay::Replay;
+pub use salvage::SalvageJob;
 pub use transactions::Verdict;
 
 /// One round of flush jobs. They run off the event loop, and may run in parallel.
@@ -60,11 +67,24 @@ pub enum Effect {
     Heartbeat,
 }
 
+/// Counts of recovery work since the process started.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct RecoveryCounters {
+    /// Replicas outside the ISR that began to copy their leader into an empty log.
+    pub full_copies: u64,
+    /// Record bytes received for replicas outside the ISR.
+    pub catch_up_bytes: u64,
+    /// Record bytes that coordinators have read to load their partitions.
+    pub replayed_bytes: u64,
+}
+
 /// The local replicas and their delayed operations.
 pub struct ReplicaManager {
     disk: Disk,
     settings: Settings,
     pub(crate) tuning: Tuning,
+    /// [`Executor::for_each`], with which new logs are created.
+    for_each: fn(usize, &(dyn Fn(usize) + Sync)),
     /// The metadata that was applied last.
     metadata: Arc<ClusterMetadata>,
     partitions: BTreeMap<PartitionId, Partition>,
@@ -72,6 +92,10 @@ pub struct ReplicaManager {
     pub(crate) has_controller: bool,
     /// Whether some assigned replicas have no log yet.
     has_missing_logs: bool,
+    /// The topics that have logs which are no longer assigned.
+    to_delete: BTreeSet<u128>,
+    /// Whether the last metadata applied left some of those logs for the next step.
+    is_deleting: bool,
     /// Offline replicas whose log could not be created. They never held a record.
     uncreated: BTreeSet<PartitionId>,
     /// The partitions that may need a flush.
@@ -103,8 +127,13 @@ pub struct ReplicaManager {
     deadlines: BTreeSet<(Millis, RequestId)>,
     retention_check_at: Millis,
     free_space: free_space::FreeSpace,
-    /// Partitions whose active segment is still to be checked against `segment.ms`.
-    to_roll: BTreeSet<PartitionId>,
+    /// The partitions that the current retention check has not finished.
+    to_retain: BTreeSet<PartitionId>,
+    pub(crate) memory: log_memory::LogMemory,
+    /// When the coordinators' replays take their next step.
+    replays_due: BTreeMap<PartitionId, Millis>,
+    salvages: BTreeMap<PartitionId, salvage::Salvage>,
+    pub(crate) counters: RecoveryCounters,
     /// The partition that was compacted last.
     last_cleaned: Option<PartitionId>,
     /// The id and the deadline of a backup's pause, until compaction resumes.
@@ -118,9 +147,11 @@ pub struct ReplicaManager {
 
 impl ReplicaManager {
     /// Opens the logs on the disk. They get their roles when the metadata arrives.
-    pub fn open(
+    pub fn open<E: Executor>(
         disk: Disk,
         settings: Settings,
+        tuning: Tuning,
+        executor: &E,
         session: i64,
         now: Millis,
     ) -> Result<Self, LogError> {
@@ -129,11 +160,14 @@ impl ReplicaManager {
             free_space: free_space::FreeSpace::new(Arc::clone(&disk)),
             disk,
             settings,
-            tuning: Tuning::default(),
+            tuning,
+            for_each: E::for_each,
             metadata: Arc::default(),
             partitions: BTreeMap::new(),
             has_controller: true,
             has_missing_logs: false,
+            to_delete: BTreeSet::new(),
+            is_deleting: false,
             uncreated: BTreeSet::new(),
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),
@@ -153,7 +187,11 @@ impl ReplicaManager {
             fetch_budget: usize::MAX,
             delayed_delete_records: BTreeMap::new(),
             deadlines: BTreeSet::new(),
-            to_roll: BTreeSet::new(),
+            to_retain: BTreeSet::new(),
+            memory: Default::default(),
+            replays_due: BTreeMap::new(),
+            salvages: BTreeMap::new(),
+            counters: RecoveryCounters::default(),
             last_cleaned: None,
             compaction_pause: None,
             scrubbing: scrub::ScrubProgress::new(session),
@@ -161,21 +199,18 @@ impl ReplicaManager {
             effects: VecDeque::new(),
             errors: ErrorLog::default(),
         };
-        replicas.open_partitions(now)?;
+        replicas.open_partitions(executor, now)?;
         Ok(replicas)
     }
 
     /// Closes the healthy logs cleanly. Returns whether all logs were healthy.
-    pub fn close(&mut self) -> Result<bool, LogError> {
-        let mut is_healthy = true;
-        for partition in std::mem::take(&mut self.partitions).into_values() {
-            if partition.fault().is_some() {
-                is_healthy = false;
-            } else {
-                partition.close()?;
-            }
-        }
-        Ok(is_healthy)
+    pub fn close(&mut self, executor: &impl Executor) -> Result<bool, LogError> {
+        let (healthy, offline): (Vec<_>, Vec<_>) = std::mem::take(&mut self.partitions)
+            .into_values()
+            .partition(|partition| partition.fault().is_none());
+        let closed = executor.map(healthy, Partition::close);
+        closed.into_iter().collect::<Result<(), _>>()?;
+        Ok(offline.is_empty())
     }
 
     /// Takes the oldest queued effect.
@@ -257,35 +292,17 @@ impl ReplicaManager {
         appended.map(|(_, end)| end)
     }
 
-    /// Visits the committed batches of a partition that this broker leads, for a coordinator that loads it.
-    pub fn replay(
-        &mut self,
-        id: PartitionId,
-        mut visit: impl FnMut(&Batch<'_>),
-    ) -> Result<(), ErrorCode> {
-        let partition = self
-            .partitions
-            .get_mut(&id)
-            .ok_or(ErrorCode::NOT_LEADER_OR_FOLLOWER)?;
-        let mut next = partition.log()?.start_offset();
-        loop {
-            let bytes = partition.read(next, self.tuning.replay_chunk_bytes, true)?;
-            if bytes.is_empty() {
-                return Ok(());
-            }
-            for batch in Batch::all(&bytes) {
-                visit(&batch);
-                next = batch.header.last_offset() + 1;
-            }
-        }
-    }
-
     /// Starts a flush of every partition with new records.
     pub fn begin_flush(&mut self, now: Millis) -> Flushes {
         let mut flushes = Flushes::new();
         for id in std::mem::take(&mut self.dirty) {
             let partition = self.partitions.get_mut(&id);
-            match partition.and_then(Partition::begin_flush) {
+            let flush = partition.and_then(|partition| {
+                let log = partition.log_mut()?;
+                log.set_summary_interval(self.tuning.summary_interval_bytes);
+                partition.begin_flush()
+            });
+            match flush {
                 Some(flush) => flushes.push((id, flush)),
                 None => self.complete_delayed(id, now),
             }
@@ -324,6 +341,9 @@ impl ReplicaManager {
     /// Completes the delayed operations that have timed out.
     pub fn expire_delayed(&mut self, now: Millis) {
         self.moves_resume_at.take_if(|at| *at <= now);
+        let replays = self.replays_due.extract_if(.., |_, due| *due <= now);
+        self.effects
+            .extend(replays.map(|(id, _)| Effect::PartitionChanged(id)));
         while let Some((_, request_id)) = self
             .deadlines
             .first()
@@ -344,6 +364,7 @@ impl ReplicaManager {
             .map(|(due, _)| *due)
             .into_iter()
             .chain(self.moves_resume_at)
+            .chain(self.replays_due.values().copied())
             .min()
     }
 
@@ -361,12 +382,13 @@ impl ReplicaManager {
         self.unknown_producers.expire(now);
         self.resend_positions(now);
         if self.retention_check_at <= now {
-            self.apply_retention(now);
+            self.begin_retention_check();
             self.repairing.clear();
             self.retention_check_at = now + self.settings.retention_check_interval;
         }
-        self.roll_segments(now);
-        match self.has_missing_logs || !self.to_roll.is_empty() {
+        self.apply_retention(now);
+        self.limit_log_memory(now);
+        match self.has_pending_logs() || !self.to_retain.is_empty() || self.memory.is_trimming() {
             true => now,
             false => self.retention_check_at.min(self.resend_at),
         }

@@ -207,6 +207,7 @@ impl ReplicaManager {
             )?;
         }
         self.check_first_batch(topic, batch)?;
+        self.admit_producer(topic, batch.index, records)?;
         let fits = self
             .free_space
             .take(records.len(), super::free_space::PRODUCER_RESERVE);

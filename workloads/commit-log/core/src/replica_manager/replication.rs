@@ -12,6 +12,7 @@ use crate::cluster::{
     AlterIsr, Command, Message, PartitionData, PartitionId, ReplicaAction, ReplicaFetch,
     ReplicaFetchResponse,
 };
+use crate::log::Log;
 
 /// The leader's state for one follower broker.
 #[derive(Debug, Default)]
@@ -132,10 +133,18 @@ impl ReplicaManager {
                 // The log start offset still applies, and frees space. The next resend fetches the batches again.
                 data.action = ReplicaAction::Append(Default::default());
             }
-            let partition = self.partitions.get_mut(&id);
-            if partition.is_some_and(|partition| partition.apply_from_leader(from, data, now))
-                && fits
-            {
+            let Some(partition) = self.partitions.get_mut(&id) else {
+                continue;
+            };
+            let lagging_size =
+                (!partition.is_in_sync()).then(|| partition.log().map_or(0, Log::bytes));
+            let received = data.action.batch_bytes();
+            let is_applied = partition.apply_from_leader(from, data, now);
+            if let Some(size) = lagging_size.filter(|_| is_applied && received > 0) {
+                self.counters.catch_up_bytes += received as u64;
+                self.counters.full_copies += u64::from(size == 0);
+            }
+            if is_applied && fits {
                 self.dirty.insert(id);
                 self.schedule_replication(id);
             }
@@ -156,6 +165,8 @@ impl ReplicaManager {
         for (to, follower) in waiting {
             follower.behind.extend(follower.catch_up.ready.keys());
             let (mut partition_data, mut bytes) = (Vec::new(), 0);
+            let mut syncs_left = self.tuning.max_logs_created_per_tick;
+            let mut postponed = Vec::new();
             while bytes < self.tuning.max_response_bytes
                 && let Some(id) = follower.next()
             {
@@ -173,22 +184,33 @@ impl ReplicaManager {
                     follower.catch_up.request(id, partition.is_throttled(*to));
                     continue;
                 }
-                let Some(data) =
+                let Some(mut data) =
                     partition.read_for_follower(*to, self.tuning.max_partition_bytes, ready)
                 else {
                     // Leadership moved or the log is offline. The next flush round fails its delayed operations.
                     self.dirty.insert(id);
                     continue;
                 };
-                if let ReplicaAction::Append(batches) = &data.action {
-                    bytes += batches.len();
+                // A truncation or a new log start offset needs fsyncs on the follower's event loop.
+                // Thousands in one response would delay its heartbeats until it is fenced.
+                let needs_sync = next.is_none() || partition.follower_start(*to) < Some(data.start);
+                if needs_sync && syncs_left > 0 {
+                    syncs_left -= 1;
+                } else if needs_sync && data.action.batch_bytes() > 0 {
+                    // Producers wait for the batches, so only the start offset is held back.
+                    data.start = 0;
+                } else if needs_sync {
+                    postponed.push(id);
+                    continue;
                 }
+                bytes += data.action.batch_bytes();
                 partition_data.push(PartitionData {
                     topic: id.topic,
                     index: id.index,
                     ..data
                 });
             }
+            follower.behind.extend(postponed);
             if !partition_data.is_empty() {
                 let request = std::mem::take(&mut follower.request);
                 let response = ReplicaFetchResponse {
@@ -210,7 +232,10 @@ impl ReplicaManager {
             let changed = std::mem::take(&mut leader.changed).into_iter();
             let positions = changed.filter_map(|id| {
                 let partition = self.partitions.get(&id)?;
-                let is_followed = partition.leader() == Some(*to);
+                // Creating logs keeps the event loop busy, and producers would wait for this broker
+                // in every ISR that it had joined. The next resend reports the position.
+                let is_deferred = self.has_missing_logs && !partition.is_in_sync();
+                let is_followed = partition.leader() == Some(*to) && !is_deferred;
                 partition
                     .position(id.topic, id.index)
                     .filter(|_| is_followed)
@@ -262,6 +287,15 @@ impl ReplicaManager {
             }))
         });
         proposals.collect()
+    }
+}
+
+impl ReplicaAction {
+    fn batch_bytes(&self) -> usize {
+        match self {
+            Self::Append(batches) => batches.len(),
+            Self::Truncate(_) | Self::TruncateFully(_) => 0,
+        }
     }
 }
 

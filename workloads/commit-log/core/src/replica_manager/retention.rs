@@ -4,45 +4,71 @@ use super::ReplicaManager;
 use crate::Millis;
 use crate::cluster::PartitionId;
 use crate::error_log::Task;
+use crate::log::{Log, MAX_DELETED_BYTES, Retention};
 
-/// Each roll creates a file on the event loop, which must keep sending heartbeats.
-const MAX_ROLLS_PER_TICK: usize = 16;
+/// A check reads the first batch header of the active segment, which may have to come from the disk.
+const MAX_CHECKS_PER_TICK: usize = 128;
 /// Bounds on how long `retention.ms` is suspended after a restore. The user needs time to read or
 /// keep the records of an old backup, but the topic grows meanwhile.
 const MIN_RESTORE_GRACE: Millis = 3_600_000;
 const MAX_RESTORE_GRACE: Millis = 24 * MIN_RESTORE_GRACE;
 
 impl ReplicaManager {
-    /// Applies retention to all local partitions.
-    pub(super) fn apply_retention(&mut self, now: Millis) {
+    /// Makes all local partitions due for retention.
+    pub(super) fn begin_retention_check(&mut self) {
         for (name, topic) in &self.metadata.topics {
-            let Ok(settings) = self.settings.topic.with_overrides(&topic.settings) else {
+            if self.settings.topic.with_overrides(&topic.settings).is_err() {
                 let message =
                     format!("the topic {name} has a config that this broker does not support");
                 self.errors.record(Task::Retention, message);
                 continue;
-            };
-            let mut retention = settings.effective_retention();
-            if topic.restored_at > 0 {
-                retention.age = retention.age.filter(|&age| {
-                    now >= topic.restored_at + age.clamp(MIN_RESTORE_GRACE, MAX_RESTORE_GRACE)
-                });
             }
-            let of_topic = self.partitions.range_mut(PartitionId::all_of(topic.id));
-            for (id, partition) in of_topic {
-                self.to_roll.insert(*id);
-                partition.delete_old_segments(retention, now);
-                if partition.needs_flush() {
-                    self.dirty.insert(*id);
-                }
+            let of_topic = self.partitions.range(PartitionId::all_of(topic.id));
+            self.to_retain.extend(of_topic.map(|(id, _)| *id));
+        }
+    }
+
+    /// Applies retention and `segment.ms` to some of the partitions that are due. Each change needs
+    /// fsyncs on the event loop, which must keep sending heartbeats.
+    pub(super) fn apply_retention(&mut self, now: Millis) {
+        let mut changed = 0;
+        let mut freed = 0;
+        for _ in 0..MAX_CHECKS_PER_TICK {
+            if changed >= self.tuning.max_logs_created_per_tick || freed >= MAX_DELETED_BYTES {
+                return;
+            }
+            let Some(id) = self.to_retain.pop_first() else {
+                return;
+            };
+            let retention = self.retention_of(id, now);
+            let (Some(retention), Some(partition)) = (retention, self.partitions.get_mut(&id))
+            else {
+                continue;
+            };
+            let size_before = partition.log().map_or(0, Log::bytes);
+            partition.delete_old_segments(retention, now);
+            let has_rolled = partition.roll(now);
+            if has_rolled || partition.needs_flush() {
+                self.dirty.insert(id);
+            }
+            let Ok(log) = partition.log() else { continue };
+            freed += size_before - log.bytes();
+            changed += usize::from(log.has_unsealed_segments() || log.bytes() < size_before);
+            if log.has_segment_to_delete() && partition.retention_error().is_none() {
+                self.to_retain.insert(id);
             }
         }
     }
 
-    /// Applies `segment.ms` to some of the partitions that are due for a check.
-    pub(super) fn roll_segments(&mut self, now: Millis) {
-        let due = std::iter::from_fn(|| self.to_roll.pop_first());
-        let rolled = due.filter(|id| self.partitions.get_mut(id).is_some_and(|one| one.roll(now)));
-        self.dirty.extend(rolled.take(MAX_ROLLS_PER_TICK));
+    fn retention_of(&self, id: PartitionId, now: Millis) -> Option<Retention> {
+        let (_, topic) = self.metadata.topic(id.topic)?;
+        let settings = self.settings.topic.with_overrides(&topic.settings).ok()?;
+        let mut retention = settings.effective_retention();
+        if topic.restored_at > 0 {
+            retention.age = retention.age.filter(|&age| {
+                now >= topic.restored_at + age.clamp(MIN_RESTORE_GRACE, MAX_RESTORE_GRACE)
+            });
+        }
+        Some(retention)
     }
 }

@@ -26,7 +26,7 @@ use crate::internal_topics::TRANSACTION_STATE;
 use crate::offsets_topic::partition_for;
 use crate::replica_manager::ReplicaManager;
 use metadata::ProducerIds;
-use shard::{Context, Shard};
+use shard::{Context, Loading, Shard};
 
 pub use requests::MAX_TRANSACTION_TIMEOUT_MS;
 pub use shard::Output;
@@ -36,6 +36,8 @@ pub use shard::Output;
 pub struct TransactionCoordinator {
     /// The loaded partitions, by index.
     shards: BTreeMap<i32, Shard>,
+    /// The partitions that it is still replaying.
+    loading: BTreeMap<i32, Loading>,
     producer_ids: ProducerIds,
     awaits_producer_ids: bool,
     outputs: VecDeque<Output>,
@@ -77,6 +79,9 @@ impl TransactionCoordinator {
             .get(&id)
             .filter(|one| one.fault().is_none() && one.has_committed_previous_epochs());
         let epoch = partition.and_then(|one| one.epoch().ok());
+        let loading = self.loading.remove(&id.index);
+        let loading =
+            loading.filter(|it| Some(it.epoch) == epoch && replicas.can_continue(&it.replay));
         if self.shards.get(&id.index).map(|shard| shard.epoch) != epoch {
             self.outputs.extend(
                 self.shards
@@ -84,10 +89,24 @@ impl TransactionCoordinator {
                     .into_iter()
                     .flat_map(Shard::unload),
             );
-            let loaded = epoch.and_then(|epoch| Shard::load(replicas, id, epoch, now));
-            self.shards.extend(loaded.map(|shard| (id.index, shard)));
+            if let Some(mut loading) = loading.or_else(|| Loading::begin(replicas, id, epoch?)) {
+                match loading.step(replicas, now) {
+                    Ok(true) => {
+                        let loaded = Shard::load(replicas, id, loading, now);
+                        self.shards.extend(loaded.map(|shard| (id.index, shard)));
+                    }
+                    Ok(false) => drop(self.loading.insert(id.index, loading)),
+                    // The partition has recorded the error. Its next change starts another attempt.
+                    Err(_) => {}
+                }
+            }
         }
         self.with_shard(replicas, id.index, now, Shard::release);
+    }
+
+    /// Whether it is replaying a partition.
+    pub fn is_replaying(&self) -> bool {
+        !self.loading.is_empty()
     }
 
     /// Handles a leader's report that a marker is committed.

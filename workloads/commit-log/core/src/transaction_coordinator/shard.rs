@@ -10,7 +10,7 @@ use crate::cluster::{Message, PartitionId};
 use crate::error_log::Task;
 use crate::internal_topics::{TRANSACTION_STATE, decode, encode};
 use crate::planted::planted;
-use crate::replica_manager::ReplicaManager;
+use crate::replica_manager::{Replay, ReplicaManager};
 use crate::{Millis, Offset};
 
 /// `transactional.id.expiration.ms`.
@@ -81,25 +81,47 @@ pub struct Shard {
     timers: BTreeSet<(Millis, String)>,
 }
 
-impl Shard {
-    /// Replays a partition; `None` if it cannot be read. Timeouts start again, because brokers' clocks may differ.
-    pub fn load(
-        replicas: &mut ReplicaManager,
-        id: PartitionId,
-        epoch: i32,
-        now: Millis,
-    ) -> Option<Self> {
-        let mut latest = BTreeMap::new();
-        let replayed = replicas.replay(id, |batch| {
+/// A partition that is being replayed in one leader epoch.
+pub struct Loading {
+    pub epoch: i32,
+    pub replay: Replay,
+    /// The last value of each transactional id, and the offset after it.
+    latest: BTreeMap<String, (Vec<u8>, Offset)>,
+}
+
+impl Loading {
+    pub fn begin(replicas: &ReplicaManager, id: PartitionId, epoch: i32) -> Option<Self> {
+        Some(Self {
+            epoch,
+            replay: replicas.begin_replay(id)?,
+            latest: BTreeMap::new(),
+        })
+    }
+
+    /// Replays the next part. Returns whether it was the last.
+    pub fn step(&mut self, replicas: &mut ReplicaManager, now: Millis) -> Result<bool, ErrorCode> {
+        replicas.replay(&mut self.replay, now, |batch| {
             for record in batch.records().map_while(Result::ok) {
                 let name = String::from_utf8_lossy(record.key.unwrap_or_default()).into_owned();
                 match record.value {
-                    Some(value) => latest.insert(name, (value.to_vec(), record.offset + 1)),
-                    None => latest.remove(&name),
+                    Some(value) => self
+                        .latest
+                        .insert(name, (value.to_vec(), record.offset + 1)),
+                    None => self.latest.remove(&name),
                 };
             }
-        });
-        replayed.ok()?;
+        })
+    }
+}
+
+impl Shard {
+    /// Decodes a replayed partition; `None` if that fails. Timeouts start again, because brokers' clocks may differ.
+    pub fn load(
+        replicas: &mut ReplicaManager,
+        id: PartitionId,
+        Loading { epoch, latest, .. }: Loading,
+        now: Millis,
+    ) -> Option<Self> {
         let mut shard = Self {
             id,
             epoch,

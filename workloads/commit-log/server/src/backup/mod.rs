@@ -3,6 +3,7 @@
 
 mod client;
 
+use std::cell::Cell;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
@@ -14,7 +15,8 @@ use quorate_member_runtime::backup::{
     Backup, BackupStore, Backups, ChunkSink, Contents, Index, PartWriter,
 };
 use quorate_store::Disk;
-use quorate_wire::BackupPart;
+use quorate_wire::{BackupPart, RecoveryProgress};
+use tokio::sync::watch;
 
 use crate::data::{BrokerHandle, now};
 use client::BrokerClient;
@@ -56,11 +58,34 @@ fn export(client: &BrokerClient, base: Option<Index>, put: ChunkSink<'_>) -> Res
 }
 
 /// Restores the pending backup, while the liveness probe keeps passing.
-pub async fn restore(member: &Member, backups: &Backups, disk: Disk, settings: Settings) {
+pub async fn restore(
+    member: &Member,
+    backups: &Backups,
+    disk: Disk,
+    settings: Settings,
+    progress: watch::Sender<Option<RecoveryProgress>>,
+) {
     let load = move |source: &Backup| {
         let index = BackupIndex::decode(source.index()?.data.into())
             .context("its index cannot be decoded; it may have a newer format")?;
-        let read = |name: &str| Ok(source.chunk(name)?);
+        let logs = index.logs.values().flat_map(|logs| logs.values());
+        let total = logs
+            .flat_map(|log| &log.chunks)
+            .map(|it| it.bytes as u64)
+            .sum();
+        let done = Cell::new(0);
+        let read = |name: &str| {
+            let chunk = source.chunk(name)?;
+            done.set(done.get() + chunk.len() as u64);
+            let unit = RecoveryProgress::BYTES;
+            progress.send_replace(Some(RecoveryProgress::new(
+                "restoring a backup",
+                unit,
+                done.get(),
+                Some(total),
+            )));
+            Ok(chunk)
+        };
         backup::restore(&disk, &settings, &index, &read, now).map_err(anyhow::Error::from_boxed)
     };
     let mut restoring = std::pin::pin!(backups.restore(load));

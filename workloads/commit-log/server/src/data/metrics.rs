@@ -52,12 +52,17 @@ pub struct Metrics {
     open_transactions: IntGauge,
     under_replicated: IntGauge,
     under_min_isr: IntGauge,
+    producer_states: IntGauge,
+    forgotten_producers: IntCounter,
+    refused_producer_batches: IntCounter,
+    full_copies: IntCounter,
+    catch_up_bytes: IntCounter,
     offsets: OffsetMetrics,
 }
 
 impl Metrics {
     /// Registers them.
-    pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
+    pub fn new(registry: &Registry, max_offset_series: usize) -> Result<Self, prometheus::Error> {
         let add = Registrar::new(registry, "quorate_commit_log");
         let histogram = |name, help, first| add.histogram(name, help, first, 18);
         let errors = add.counters(
@@ -169,7 +174,27 @@ impl Metrics {
                 "moving_partitions",
                 "Partitions of the cluster that are being reassigned",
             )?,
-            offsets: OffsetMetrics::new(registry)?,
+            producer_states: add.gauge(
+                "producer_states",
+                "Idempotent producer states in memory: one for each producer and partition",
+            )?,
+            forgotten_producers: add.counter(
+                "forgotten_producer_states_total",
+                "Producer states dropped after at least 15 idle minutes, because memory was short",
+            )?,
+            refused_producer_batches: add.counter(
+                "refused_producer_batches_total",
+                "Batches of new idempotent producers refused because active ones fill their memory",
+            )?,
+            full_copies: add.counter(
+                "full_copies_total",
+                "Replicas outside the ISR that began to copy their leader into an empty log",
+            )?,
+            catch_up_bytes: add.counter(
+                "catch_up_bytes_total",
+                "Record bytes received for replicas outside the ISR",
+            )?,
+            offsets: OffsetMetrics::new(registry, max_offset_series)?,
         })
     }
 
@@ -191,6 +216,18 @@ impl Metrics {
         self.lagging.set(report.under_replicated as i64);
         self.unassigned.set(report.unassigned as i64);
         self.clients.set(report.clients as i64);
+    }
+
+    /// Copies the counters that the broker keeps itself.
+    pub fn publish_counters(&self, broker: &Broker) {
+        let raise = |counter: &IntCounter, value: u64| counter.inc_by(value - counter.get());
+        let producers = broker.producer_stats();
+        self.producer_states.set(producers.states as i64);
+        raise(&self.forgotten_producers, producers.forgotten);
+        raise(&self.refused_producer_batches, producers.refused_batches);
+        let recovery = broker.recovery_counters();
+        raise(&self.full_copies, recovery.full_copies);
+        raise(&self.catch_up_bytes, recovery.catch_up_bytes);
     }
 
     /// Updates the ISR and offset gauges.

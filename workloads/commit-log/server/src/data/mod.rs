@@ -11,8 +11,10 @@ mod offset_metrics;
 mod peers;
 mod principal;
 mod read;
+mod recovery_progress;
 mod replay_throttle;
 mod response_writer;
+mod salvage;
 mod scrub;
 mod shard;
 #[cfg(test)]
@@ -34,6 +36,7 @@ use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::required_task::required;
 use quorate_server_base::tls::Tls;
+use quorate_wire::RecoveryProgress;
 use quorate_wire::commit_log::CommitLogSize;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, watch};
@@ -122,6 +125,9 @@ pub struct Report {
     pub failing_retention: Vec<String>,
     /// Partitions with no live replica. They count in the metric only: every restart of a sole replica's broker causes some.
     pub without_live_replica: usize,
+    /// Whether new idempotent producers were recently refused for lack of memory.
+    pub refuses_producers: bool,
+    pub recovery: Vec<RecoveryProgress>,
 }
 
 /// The running data thread.
@@ -203,7 +209,7 @@ async fn serve(
         Mode::Standalone(controller) => {
             shard.borrow_mut().transport = Some(Transport::Standalone(controller))
         }
-        Mode::Cluster(links, own) => peers::connect(&shard, *links, own),
+        Mode::Cluster(links, own) => peers::connect(&shard, *links, own, options.max_held_bytes),
     }
     spawn_local(required(
         "broker timers",
@@ -214,6 +220,7 @@ async fn serve(
     let reading = spawn_local(read::run(Rc::clone(&shard)));
     let cleaning = spawn_local(cleaner::run(Rc::clone(&shard)));
     let scrubbing = spawn_local(scrub::run(Rc::clone(&shard)));
+    let salvaging = spawn_local(salvage::run(Rc::clone(&shard)));
     let client_tls = options
         .tls
         .clone()
@@ -242,6 +249,7 @@ async fn serve(
         ended = reading => return ended?,
         ended = cleaning => return ended?,
         ended = scrubbing => return ended?,
+        ended = salvaging => return ended?,
     };
     let deadline = tokio::time::sleep(options.drain_timeout);
     // Controlled shutdown: keep serving until leadership has moved, so that clients learn the new leaders.

@@ -10,8 +10,6 @@ use quorate_commit_log_core::{Broker, Millis};
 use quorate_server_base::metrics::{Registry, register};
 
 const REFRESH_INTERVAL: Millis = 2_000;
-/// Limit per gauge. Clients choose the label values, so they must not be able to grow a scrape without bound.
-const MAX_SERIES: usize = 1_000;
 /// Limit on one label value. Every valid topic name fits.
 const MAX_LABEL_BYTES: usize = 255;
 
@@ -25,8 +23,8 @@ pub struct OffsetMetrics {
 }
 
 impl OffsetMetrics {
-    /// Registers the gauges.
-    pub fn new(registry: &Registry) -> Result<Self, prometheus::Error> {
+    /// Registers the gauges. Clients choose the label values, so `max_series` bounds each gauge.
+    pub fn new(registry: &Registry, max_series: usize) -> Result<Self, prometheus::Error> {
         let high_watermarks = IntGaugeVec::new(
             Opts::new(
                 "quorate_commit_log_high_watermark",
@@ -46,8 +44,8 @@ impl OffsetMetrics {
             "High watermarks and committed offsets that are not exported because of the series limit",
         );
         Ok(Self {
-            high_watermarks: BoundedGauges::new(register(registry, high_watermarks)?),
-            committed: BoundedGauges::new(register(registry, committed)?),
+            high_watermarks: BoundedGauges::new(register(registry, high_watermarks)?, max_series),
+            committed: BoundedGauges::new(register(registry, committed)?, max_series),
             omitted: register(registry, omitted)?,
             refresh_at: 0,
         })
@@ -68,17 +66,19 @@ impl OffsetMetrics {
     }
 }
 
-/// A gauge vector with at most [`MAX_SERIES`] series, whose last label is the partition.
+/// A gauge vector with a limited number of series, whose last label is the partition.
 #[derive(Clone)]
 struct BoundedGauges {
     gauges: IntGaugeVec,
+    max_series: usize,
     exported: BTreeSet<Vec<String>>,
 }
 
 impl BoundedGauges {
-    fn new(gauges: IntGaugeVec) -> Self {
+    fn new(gauges: IntGaugeVec, max_series: usize) -> Self {
         Self {
             gauges,
+            max_series,
             exported: BTreeSet::new(),
         }
     }
@@ -91,7 +91,7 @@ impl BoundedGauges {
         let (mut exported, mut omitted) = (BTreeSet::new(), 0);
         for (names, partition, offset) in offsets {
             let is_too_long = names.iter().any(|name| name.len() > MAX_LABEL_BYTES);
-            if is_too_long || exported.len() == MAX_SERIES {
+            if is_too_long || exported.len() == self.max_series {
                 omitted += 1;
                 continue;
             }
@@ -113,10 +113,14 @@ impl BoundedGauges {
 mod tests {
     use super::*;
 
+    const MAX_SERIES: usize = 20;
+
     #[test]
     fn offset_series_are_bounded_and_stale_ones_are_removed() {
         let registry = Registry::new();
-        let mut gauges = OffsetMetrics::new(&registry).unwrap().high_watermarks;
+        let mut gauges = OffsetMetrics::new(&registry, MAX_SERIES)
+            .unwrap()
+            .high_watermarks;
         let series = || {
             let text = quorate_server_base::metrics::text(&registry).unwrap();
             let lines = text.lines();

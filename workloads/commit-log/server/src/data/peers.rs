@@ -16,8 +16,13 @@ const MAX_MESSAGE_BYTES: usize = 256 << 20;
 /// Limit on incoming broker connections, including dead ones that are not closed yet.
 const MAX_CONNECTIONS: usize = 512;
 
-/// Starts the inter-broker connections of this broker.
-pub fn connect(shard: &Rc<RefCell<Shard>>, links: ClusterLinks, broker_id: i32) {
+/// Starts the inter-broker connections of this broker. Each queues up to `max_queued_bytes`.
+pub fn connect(
+    shard: &Rc<RefCell<Shard>>,
+    links: ClusterLinks,
+    broker_id: i32,
+    max_queued_bytes: usize,
+) {
     let ClusterLinks {
         peers,
         prefix,
@@ -26,7 +31,8 @@ pub fn connect(shard: &Rc<RefCell<Shard>>, links: ClusterLinks, broker_id: i32) 
         mut from_controller,
     } = links;
     // Lost messages need no handling, because the protocol resends.
-    let bus = Bus::new(peers, LinkLimits::STREAM);
+    let limits = LinkLimits::stream(max_queued_bytes);
+    let bus = Bus::new(peers, limits);
     let receiver = Rc::clone(shard);
     bus.listen(
         listener,

@@ -17,12 +17,16 @@ use quorate_wire::commit_log::CommitLogSize;
 use tokio::sync::Notify;
 
 use super::memory_budget::{MemoryBudget, Reservation};
+use super::recovery_progress::ProgressTracker;
 use super::replay_throttle::ReplayThrottle;
 use super::transport::Transport;
 use super::{Metrics, Report, now};
+use crate::log_threads::LogThreads;
 
 /// Limit on concurrent reads of cold data.
 const MAX_READS: usize = 8;
+/// How long a refused producer keeps the problem in the status.
+const REFUSAL_REPORT_TIME: Millis = 60_000;
 
 /// Finished flush jobs with their results.
 pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
@@ -102,6 +106,9 @@ pub struct Shard {
     reported: i64,
     /// The number of unassigned partitions in the last report.
     unassigned: usize,
+    progress: ProgressTracker,
+    /// The number of refused producer batches in the last report, and when it last rose.
+    refusals: Option<(u64, Millis)>,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
 }
 
@@ -121,6 +128,8 @@ impl Shard {
             next_tick: 0,
             reported: 0,
             unassigned: 0,
+            progress: ProgressTracker::default(),
+            refusals: None,
             clients: BTreeMap::new(),
         }
     }
@@ -262,6 +271,7 @@ impl Shard {
             );
         }
         let (unassigned, first_unassigned) = self.unassigned();
+        let refuses_producers = self.refuses_producers();
         let failing_retention = self
             .broker
             .failing_retention()
@@ -305,10 +315,22 @@ impl Shard {
             offline: errors.chain(leaderless).collect(),
             failing_retention: failing_retention.collect(),
             without_live_replica: self.broker.partitions_without_live_replica(),
+            refuses_producers,
+            recovery: self.progress.update(&self.broker),
         };
         self.metrics.publish(&report);
+        self.metrics.publish_counters(&self.broker);
         self.metrics.publish_partitions(&self.broker, now());
         report
+    }
+
+    fn refuses_producers(&mut self) -> bool {
+        let refused = self.broker.producer_stats().refused_batches;
+        if refused > self.refusals.map_or(0, |(count, _)| count) {
+            self.refusals = Some((refused, now()));
+        }
+        self.refusals
+            .is_some_and(|(_, at)| now() < at + REFUSAL_REPORT_TIME)
     }
 
     /// The number of unassigned partitions and a description of the first. Logs a warning when the number becomes nonzero.
@@ -332,7 +354,8 @@ impl Shard {
     }
 
     pub fn close(&mut self) -> io::Result<()> {
-        self.broker.close().map_err(io::Error::other)
+        let threads = LogThreads(|_, _| {});
+        self.broker.close_with(&threads).map_err(io::Error::other)
     }
 
     /// Sends what the broker has queued, and wakes the tasks that have work.

@@ -63,7 +63,7 @@ impl Member {
             tls: None,
             client_ca: None,
             heartbeat: Heartbeat::default(),
-            metrics: Metrics::new(&Registry::new()).unwrap(),
+            metrics: Metrics::new(&Registry::new(), 1000).unwrap(),
         };
         let stop = CancellationToken::new();
         Self {

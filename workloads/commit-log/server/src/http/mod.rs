@@ -87,8 +87,8 @@ impl Api {
             .into_router()
             .layer(crate::registry::extensions(api.broker.clone(), skipped_schemas))
             .fallback(|uri: Uri| async move {
-                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /topics/{topic}/compact, /groups, /groups/{group}, \
-                    /groups/{group}/poll, /groups/{group}/leave and /subjects";
+                let api = "/topics, /topics/{topic}, /topics/{topic}/records, /topics/{topic}/compact, \
+                    /topics/{topic}/salvage, /groups, /groups/{group}, /groups/{group}/poll, /groups/{group}/leave and /subjects";
                 no_such_path(uri.path(), api)
             })
             .method_not_allowed_fallback(method_not_allowed)
@@ -173,6 +173,7 @@ pub fn table() -> RouteTable<Arc<Api>> {
         .routes(routes!(topics::list, topic_admin::create))
         .routes(routes!(topics::describe, topic_admin::delete))
         .routes(routes!(topic_admin::compact))
+        .routes(routes!(topic_admin::salvage))
         .routes(routes!(records::records, produce::produce))
         .routes(routes!(groups::list))
         .routes(routes!(groups::describe))

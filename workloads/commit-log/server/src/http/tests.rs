@@ -335,6 +335,11 @@ fn topics_are_created_compacted_and_deleted() {
             "{body}"
         );
     }
+    let salvages = [(0, true), (0, false), (99, true)].map(|(partition, accepts)| {
+        let body = json!({ "partition": partition, "acceptDataLoss": accepts });
+        server.send("POST /topics/a/salvage", &body).0
+    });
+    assert_eq!(salvages, [409, 400, 400]);
     let requests = [
         "POST /topics/a/compact",
         "POST /topics/b/compact",

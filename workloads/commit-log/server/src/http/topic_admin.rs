@@ -1,4 +1,4 @@
-//! The HTTP routes that create, delete and compact topics. Any broker accepts them.
+//! The HTTP routes that create, delete, compact and salvage topics. Any broker accepts them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use ::http::{StatusCode, Uri};
 use axum::extract::{Request, State};
 use axum::{Extension, Json};
 use quorate_commit_log_core::cluster::acls::Operation;
-use quorate_commit_log_core::internal_apis::CompactRequest;
+use quorate_commit_log_core::internal_apis::{CompactRequest, SalvageRequest};
 use quorate_commit_log_core::{Access, ErrorCode};
 use quorate_kafka::apis::{
     ConfigEntry, CreateTopicsRequest, DeleteTopic, DeleteTopicsRequest, NewTopic,
@@ -210,6 +210,72 @@ pub async fn compact(
         }
     }
     Ok(StatusCode::ACCEPTED)
+}
+
+#[derive(Deserialize, ToSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+#[schema(as = Salvage)]
+struct SalvageBody {
+    partition: u16,
+    /// Must be true: every record from the damage on is deleted.
+    accept_data_loss: bool,
+}
+
+/// Truncates a corrupt partition that has no other complete replica at its first damage.
+#[utoipa::path(
+    post, path = "/topics/{topic}/salvage", operation_id = "salvage_partition",
+    params(("topic" = String, Path, example = "orders")),
+    request_body = SalvageBody,
+    responses(
+        (status = 202, description = "The truncation is scheduled"),
+        (status = 409, description = "The partition is not corrupt, or another replica can replace it"),
+    ),
+)]
+pub async fn salvage(
+    State(api): State<Arc<Api>>,
+    Extension(access): Extension<Access>,
+    topic: Name,
+    request: Request,
+) -> Result<StatusCode, HttpError> {
+    let topic = name(topic, "topic")?;
+    require(
+        access.topic(Operation::Delete, &topic),
+        "No ACL allows Delete on the topic.",
+    )?;
+    let body: SalvageBody = json_body(request).await?;
+    if !body.accept_data_loss {
+        let detail = "It must be true, because every record from the damage on is deleted.";
+        return Err(bad_request("acceptDataLoss", detail).into());
+    }
+    let metadata = api.metadata().await?;
+    let topic = metadata
+        .topics
+        .get(&topic)
+        .ok_or_else(|| no_topic(&topic))?;
+    let state = topic.partitions.get(usize::from(body.partition));
+    let state =
+        state.ok_or_else(|| bad_request("partition", "The topic has no such partition."))?;
+    let leader = state.leader;
+    if leader < 0 {
+        return Err(
+            unavailable("The partition has no leader. Start the broker that has its log.").into(),
+        );
+    }
+    let request = SalvageRequest {
+        topic: topic.id,
+        index: body.partition.into(),
+    };
+    let response = api.broker.internal_request(leader, 0, &request).await;
+    match response.unwrap_or(ErrorCode::REQUEST_TIMED_OUT) {
+        ErrorCode::NONE => Ok(StatusCode::ACCEPTED),
+        ErrorCode::INVALID_REQUEST => Err(conflict(
+            "not-salvageable",
+            "The partition needs no truncation",
+            "Its leader has found no corruption, or another replica has all its records.",
+        )
+        .into()),
+        error => Err(unknown_outcome(error).into()),
+    }
 }
 
 fn unknown_outcome(error: ErrorCode) -> ApiError {

@@ -26,7 +26,7 @@ use super::verification::Write;
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext};
 use crate::internal_apis::{
-    CompactRequest, DeclarationsVersionRequest, DescribeLogsRequest, PauseRequest,
+    CompactRequest, DeclarationsVersionRequest, DescribeLogsRequest, PauseRequest, SalvageRequest,
 };
 use crate::security::{Authorize, Decision, Session};
 
@@ -140,6 +140,7 @@ static INTERNAL_HANDLERS: &[ApiHandler] = &[
     api!(CompactRequest, |b, request, _, _| Some(b.replicas.request_compaction(request.topic))),
     api!(DeclarationsVersionRequest, |b, _, _, _| Some(b.declarations.version)),
     api!(PauseRequest, |b, request, _, now| Some(b.pause(&request, now))),
+    api!(SalvageRequest, |b, request, _, _| Some(b.replicas.request_salvage(&request).err().unwrap_or_default())),
     api!(DescribeLogsRequest, |b, request, _, _| Some(b.replicas.describe_logs(request))),
 ];
 

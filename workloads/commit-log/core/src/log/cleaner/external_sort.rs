@@ -6,7 +6,6 @@
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
-use std::hash::{DefaultHasher, Hasher};
 use std::io::{self, ErrorKind};
 use std::ops::Range;
 use std::path::Path;
@@ -18,7 +17,7 @@ use crate::{Offset, PRODUCER_RESERVE};
 /// A merge holds one block of each run. It stays within the memory limit up to this many runs.
 const BLOCKS_PER_RUN: usize = 1024;
 /// The length and the checksum of a block.
-const BLOCK_HEADER_BYTES: usize = 16;
+const BLOCK_HEADER_BYTES: usize = 12;
 /// The key length and the offset of an entry.
 const ENTRY_HEADER_BYTES: usize = 12;
 
@@ -182,9 +181,6 @@ fn decode(bytes: &[u8]) -> (&[u8], Offset) {
     (&rest[..length], Offset::from_le_bytes(*offset))
 }
 
-/// The file never outlives the process, so the hash need not be stable across builds.
-fn checksum(bytes: &[u8]) -> [u8; 8] {
-    let mut hasher = DefaultHasher::new();
-    hasher.write(bytes);
-    hasher.finish().to_le_bytes()
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    crc32fast::hash(bytes).to_le_bytes()
 }

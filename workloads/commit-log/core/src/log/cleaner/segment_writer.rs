@@ -94,6 +94,7 @@ impl SegmentWriter {
         }
         self.flush()?;
         self.file.sync()?;
+        self.index.entries.shrink_to_fit();
         Ok((self.at, self.index))
     }
 }
