@@ -100,6 +100,16 @@ impl<'a> Import<'a> {
         self.store.write(Batch { writes })
     }
 
+    /// Starts the groups at a feature level, in place of a metadata record.
+    pub fn start_at_level(&mut self, level: u32) -> Result<(), StateError> {
+        let meta = Meta {
+            level,
+            ..Meta::default()
+        };
+        self.meta = Some(self.new_meta(&meta.encode())?);
+        Ok(())
+    }
+
     /// Writes state machine pairs unchanged, into the imported group or into a data group that the
     /// commit also creates. Without a metadata record, the groups start at the first feature level.
     pub fn write_group(
