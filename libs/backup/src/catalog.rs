@@ -1,19 +1,22 @@
 //! Whole backups: opening, listing and verification.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Result, anyhow, bail, ensure};
 use bytes::Bytes;
 use object_store::ObjectStoreExt;
 use quorate_wire::{BackupSummary, DataSettings, is_backup_name};
 
 use crate::manifest::Manifest;
+use crate::reader::PartReader;
 use crate::store::{BackupStore, StoreError};
 
 /// The file that marks a backup whose last verification failed.
 const DAMAGED: &str = "damaged.txt";
 
 /// A backup that has all its manifests.
+#[derive(Clone)]
 pub struct Backup {
     pub(crate) store: BackupStore,
     name: String,
@@ -41,11 +44,35 @@ impl Backup {
                 .map(|part| part.contents.time)
                 .min()
                 .unwrap_or_default(),
-            bytes: parts()
-                .flat_map(|part| [part.bytes, part.chunk_bytes.unwrap_or(0)])
-                .fold(0, u64::saturating_add),
+            bytes: self.stored_bytes(),
             failed_verification: self.is_marked_damaged()?,
         })
+    }
+
+    /// Its name with a digest of its data, which tells it from another backup of that name.
+    pub fn identity(&self) -> String {
+        format!("{} (SHA-256 {:.16})", self.name, self.manifests[0].sha256)
+    }
+
+    /// Its size in the store.
+    pub fn stored_bytes(&self) -> u64 {
+        (self.manifests.iter().chain(&self.attachment))
+            .flat_map(|part| [part.bytes, part.chunk_bytes.unwrap_or(0)])
+            .fold(0, u64::saturating_add)
+    }
+
+    /// How much has been read or skipped through its [`BackupStore`].
+    pub fn bytes_read(&self) -> u64 {
+        self.store.bytes_read.load(Relaxed)
+    }
+
+    /// Reads a backup of one part, from 0 or from a [`crate::Block::offset`].
+    pub fn read_from(&self, offset: u64) -> Result<PartReader<'_>> {
+        let [manifest] = &self.manifests[..] else {
+            bail!("it has several parts");
+        };
+        self.store.bytes_read.store(offset, Relaxed);
+        Ok(PartReader::new(&self.store, &self.name, manifest, offset))
     }
 
     /// Passes all records to `visit`, a block at a time. They are verified only when this returns `Ok`.

@@ -1,12 +1,13 @@
 //! Reads an object in chunks, and resumes after a broken connection.
 
 use std::io::{Read, Seek, SeekFrom};
+use std::sync::atomic::Ordering::Relaxed;
 
 use anyhow::Result;
 use bytes::Bytes;
 use futures::TryStreamExt;
 use object_store::path::Path;
-use object_store::{GetOptions, GetRange, GetResultPayload, ObjectStoreExt};
+use object_store::{GetOptions, GetRange, GetResultPayload};
 
 use crate::blocks::BLOCK_BYTES;
 use crate::store::BackupStore;
@@ -25,14 +26,19 @@ pub(crate) struct Download<'a> {
 impl<'a> Download<'a> {
     /// `None` if the object does not exist.
     pub fn start(store: &'a BackupStore, path: Path) -> Result<Option<Self>> {
-        let object = store.find(store.objects.get(&path))?;
+        Self::start_at(store, path, 0)
+    }
+
+    /// Like [`Self::start`], from an offset below the object's size.
+    pub fn start_at(store: &'a BackupStore, path: Path, offset: u64) -> Result<Option<Self>> {
+        let object = store.find(store.objects.get_opts(&path, from(offset)))?;
         Ok(object.map(|object| Self {
             size: object.meta.size,
             store,
             path,
             payload: object.payload,
-            offset: 0,
-            request_offset: 0,
+            offset,
+            request_offset: offset,
         }))
     }
 
@@ -40,18 +46,16 @@ impl<'a> Download<'a> {
         let chunk = match self.read() {
             // `object_store` counts its retry time from the start of a request, so it gives up at once late in a download.
             Err(_) if self.offset > self.request_offset => {
-                let options = GetOptions {
-                    range: Some(GetRange::Offset(self.offset)),
-                    ..GetOptions::default()
-                };
-                let rest = self.store.objects.get_opts(&self.path, options);
+                let rest = self.store.objects.get_opts(&self.path, from(self.offset));
                 self.payload = self.store.wait(rest)?.payload;
                 self.request_offset = self.offset;
                 self.read()?
             }
             result => result?,
         };
-        self.offset += chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
+        let bytes = chunk.as_ref().map_or(0, |chunk| chunk.len() as u64);
+        self.offset += bytes;
+        self.store.bytes_read.fetch_add(bytes, Relaxed);
         Ok(chunk)
     }
 
@@ -67,5 +71,12 @@ impl<'a> Download<'a> {
                     .wait(async { Ok((!chunk.is_empty()).then(|| chunk.into())) })
             }
         }
+    }
+}
+
+fn from(offset: u64) -> GetOptions {
+    GetOptions {
+        range: (offset > 0).then_some(GetRange::Offset(offset)),
+        ..GetOptions::default()
     }
 }

@@ -172,12 +172,18 @@ impl BackupStore {
 
     /// The names and sizes of a resource's chunks.
     fn list_chunks(&self, suffix: &str) -> Result<BTreeMap<String, u64>> {
-        let listing = self.objects.list(Some(&self.chunk_folder(suffix)));
-        let objects: Vec<_> = self.find(listing.try_collect())?.unwrap_or_default();
-        Ok(objects
-            .iter()
-            .filter_map(|it| Some((it.location.filename()?.into(), it.size)))
-            .collect())
+        let mut listing = self.objects.list(Some(&self.chunk_folder(suffix)));
+        let mut chunks = BTreeMap::new();
+        // The listing grows with the data, so each step has its own timeout.
+        while let Some(object) = self.find(listing.try_next())?.flatten() {
+            chunks.extend(
+                object
+                    .location
+                    .filename()
+                    .map(|it| (it.into(), object.size)),
+            );
+        }
+        Ok(chunks)
     }
 
     /// The underscore keeps it from being taken for a backup.

@@ -4,6 +4,7 @@
 //!
 //! ```text
 //! NAME/part-0.data   key-value records in compressed, checksummed blocks
+//! NAME/part-0.1.data, ...   their continuation, beyond the largest upload that S3 accepts
 //! NAME/part-0.json   the manifest, written only after the data was read back and verified
 //! NAME/damaged.txt   why the last verification failed, if it did
 //! _chunks-ID/NAME.SHA256.SIZE   data that the incremental backups of one resource share
@@ -21,6 +22,7 @@ mod download;
 mod incremental;
 mod manifest;
 mod part;
+mod reader;
 mod reloading_bucket;
 mod retention;
 mod s3;
@@ -28,12 +30,14 @@ mod settings;
 mod store;
 #[cfg(test)]
 mod tests;
+mod upload;
 
 pub use bucket::Bucket;
 pub use catalog::Backup;
 pub use incremental::{ChunkSink, Index};
 pub use manifest::Contents;
 pub use part::{Sink, encode_part};
+pub use reader::{Block, PartReader};
 pub use reloading_bucket::ReloadingBucket;
 pub use s3::S3Credentials;
 pub use settings::compare_settings;

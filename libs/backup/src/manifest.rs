@@ -9,6 +9,8 @@ use serde_json::Value;
 pub(crate) const FORMAT: u64 = 1;
 /// The version of a part with chunks. An older reader would verify it without them.
 pub(crate) const INCREMENTAL_FORMAT: u64 = 2;
+/// The version of a part whose data is in several objects.
+pub(crate) const SEGMENTED_FORMAT: u64 = 3;
 
 /// What a part holds.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,16 +56,27 @@ pub(crate) struct Manifest {
     /// The stored size of its chunks, if it is incremental.
     #[serde(rename = "chunkBytes", skip_serializing_if = "Option::is_none")]
     pub chunk_bytes: Option<u64>,
+    /// The sizes of the objects that hold its data, if there are several.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub segments: Vec<u64>,
 }
 
 impl Manifest {
+    pub fn segment_sizes(&self) -> &[u64] {
+        if self.segments.is_empty() {
+            std::slice::from_ref(&self.bytes)
+        } else {
+            &self.segments
+        }
+    }
+
     /// Checks the version first, because a newer manifest may have other fields.
     pub fn parse(json: &[u8]) -> Result<Self> {
         let json: Value = serde_json::from_slice(json).context("its manifest is corrupt")?;
         let format = json["format"].as_u64().unwrap_or(FORMAT);
         ensure!(
-            format <= INCREMENTAL_FORMAT,
-            "it has the newer format {format}, and this version reads up to {INCREMENTAL_FORMAT}; use a newer version"
+            format <= SEGMENTED_FORMAT,
+            "it has the newer format {format}, and this version reads up to {SEGMENTED_FORMAT}; use a newer version"
         );
         serde_json::from_value(json).context("its manifest is corrupt")
     }

@@ -1,20 +1,17 @@
 //! Writes and reads one part of a backup as a stream, in bounded memory.
 
 use anyhow::{Context, Result, ensure};
-use bytes::{Bytes, BytesMut};
-use object_store::{ObjectStoreExt, WriteMultipart};
+use bytes::Bytes;
+use object_store::ObjectStoreExt;
 use quorate_wire::BackupPart;
 use ring::digest::{self, SHA256};
 
 use crate::blocks::{self, BLOCK_BYTES};
-use crate::download::Download;
-use crate::manifest::{Contents, FORMAT, INCREMENTAL_FORMAT, Manifest};
+use crate::manifest::{Contents, FORMAT, INCREMENTAL_FORMAT, Manifest, SEGMENTED_FORMAT};
+use crate::reader::PartReader;
 use crate::store::BackupStore;
+use crate::upload::Upload;
 
-/// S3 accepts 10,000 chunks, so a part can have 156 GiB.
-const CHUNK_BYTES: usize = 16 << 20;
-/// A volume has no such limit, and small members have little memory to spare.
-const VOLUME_CHUNK_BYTES: usize = 1 << 20;
 const MAX_MANIFEST_BYTES: u64 = 1 << 20;
 
 /// Receives the key and the value of each record.
@@ -64,34 +61,30 @@ impl BackupStore {
         if self.manifest(name, part.index)?.is_some() {
             return Ok(());
         }
-        let upload = self.wait(
-            self.objects
-                .put_multipart(&self.file(name, part.index, "data")?),
-        )?;
-        let buffer_bytes = self
-            .volume
-            .as_ref()
-            .map_or(CHUNK_BYTES, |_| VOLUME_CHUNK_BYTES);
-        let mut upload = WriteMultipart::new_with_chunk_size(upload, buffer_bytes);
-        let mut emit = |block| {
-            upload.put(block);
-            self.wait(upload.wait_for_capacity(2))
-        };
-        let (bytes, sha256) = match encode_blocks(export, &mut emit) {
+        let mut upload = Upload::start(self, name, part.index)?;
+        let (bytes, sha256) = match encode_blocks(export, &mut |block| upload.put(block)) {
             Ok(uploaded) => uploaded,
             Err(error) => {
-                let _ = self.wait(upload.abort());
+                upload.abort();
                 return Err(error);
             }
         };
-        self.wait(upload.finish())?;
+        let mut segments = upload.finish()?;
+        // Each part gets the oldest format that can describe it, so that older releases read it.
+        let format = if segments.len() > 1 {
+            SEGMENTED_FORMAT
+        } else {
+            segments.clear();
+            chunk_bytes.map_or(FORMAT, |_| INCREMENTAL_FORMAT)
+        };
         let manifest = Manifest {
-            format: chunk_bytes.map_or(FORMAT, |_| INCREMENTAL_FORMAT),
+            format,
             chunk_bytes,
             part,
             contents,
             bytes,
             sha256,
+            segments,
         };
         self.read_part(name, &manifest, &mut |_| Ok(()))
             .context("the upload failed verification")?;
@@ -120,33 +113,10 @@ impl BackupStore {
         manifest: &Manifest,
         visit: &mut dyn FnMut(Vec<(Bytes, Bytes)>) -> Result<()>,
     ) -> Result<()> {
-        let index = manifest.part.index;
-        let object = Download::start(self, self.file(name, index, "data")?)?;
-        let mut object = object
-            .with_context(|| format!("it is incomplete: the data of part {index} is missing"))?;
-        let (size, expected) = (object.size, manifest.bytes);
-        ensure!(
-            size >= expected,
-            "part {index} is truncated: it has {size} of {expected} bytes"
-        );
-        ensure!(
-            size == expected,
-            "part {index} is corrupt: it has {size} bytes instead of {expected}"
-        );
-        let (mut input, mut digest) = (BytesMut::new(), digest::Context::new(&SHA256));
-        while let Some(chunk) = object.next_chunk()? {
-            digest.update(&chunk);
-            input.extend_from_slice(&chunk);
-            while let Some(records) =
-                blocks::decode(&mut input).with_context(|| format!("part {index} is corrupt"))?
-            {
-                visit(records)?;
-            }
+        let mut reader = PartReader::new(self, name, manifest, 0);
+        while let Some(block) = reader.next_block()? {
+            visit(block.records)?;
         }
-        ensure!(
-            input.is_empty() && hex(digest) == manifest.sha256,
-            "part {index} is corrupt: its SHA-256 differs from the manifest"
-        );
         Ok(())
     }
 }
@@ -200,5 +170,6 @@ pub fn encode_part(
         bytes,
         sha256,
         chunk_bytes: None,
+        segments: Vec::new(),
     })?)
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -13,9 +14,10 @@ use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::s3::{self, S3Credentials, Timeouts};
+use crate::upload::S3_SEGMENT_BYTES;
 
-/// The limit on one transfer, with its retries.
-const TIMEOUT: Duration = Duration::from_secs(600);
+/// The limit on one transfer of bounded size, with its retries.
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(600);
 
 /// A failed call to the store. It says nothing about the state of a backup.
 #[derive(Debug)]
@@ -35,6 +37,10 @@ pub struct BackupStore {
     pub(crate) objects: Arc<dyn ObjectStore>,
     pub(crate) prefix: Path,
     pub(crate) volume: Option<std::path::PathBuf>,
+    /// The size at which a part's data continues in another object.
+    pub(crate) segment_bytes: u64,
+    /// The data that this store and its clones have downloaded.
+    pub(crate) bytes_read: Arc<AtomicU64>,
     stop: CancellationToken,
 }
 
@@ -44,6 +50,7 @@ impl BackupStore {
         let objects = LocalFileSystem::new_with_prefix(folder)?;
         Ok(Self {
             volume: Some(folder.into()),
+            segment_bytes: u64::MAX,
             ..Self::new(objects.with_fsync(true), prefix)?
         })
     }
@@ -58,6 +65,8 @@ impl BackupStore {
             objects: Arc::new(objects),
             prefix: Path::parse(prefix)?,
             volume: None,
+            segment_bytes: S3_SEGMENT_BYTES,
+            bytes_read: Arc::default(),
             stop: CancellationToken::new(),
         })
     }
@@ -80,10 +89,25 @@ impl BackupStore {
         Ok(self.folder(name)?.join(format!("part-{part}.{extension}")))
     }
 
+    pub(crate) fn segment(&self, name: &str, part: usize, segment: usize) -> Result<Path> {
+        match segment {
+            0 => self.file(name, part, "data"),
+            _ => self.file(name, part, &format!("{segment}.data")),
+        }
+    }
+
     pub(crate) fn wait<T>(&self, call: impl Future<Output = object_store::Result<T>>) -> Result<T> {
+        self.wait_up_to(TIMEOUT, call)
+    }
+
+    pub(crate) fn wait_up_to<T>(
+        &self,
+        timeout: Duration,
+        call: impl Future<Output = object_store::Result<T>>,
+    ) -> Result<T> {
         let call = self
             .stop
-            .run_until_cancelled(tokio::time::timeout(TIMEOUT, call));
+            .run_until_cancelled(tokio::time::timeout(timeout, call));
         let message = match Handle::current().block_on(call) {
             Some(Ok(Ok(value))) => return Ok(value),
             // The store's message already includes its causes.

@@ -64,6 +64,36 @@ fn records_return_in_order_and_a_finished_part_is_not_overwritten() {
 }
 
 #[test]
+fn a_large_part_continues_in_further_objects_and_can_be_read_from_any_block() {
+    with_store(|store, folder| {
+        write(store, "small", (0, 1), 100_000);
+        assert_eq!(store.manifest("small", 0).unwrap().unwrap().format, 1);
+        let mut store = store.clone();
+        store.segment_bytes = store.open("small").unwrap().stored_bytes() / 4;
+        write(&store, "a", (0, 1), 100_000);
+        let manifest = store.manifest("a", 0).unwrap().unwrap();
+        assert_eq!((manifest.format, manifest.segments.len()), (3, 4));
+
+        let backup = store.open("a").unwrap();
+        let blocks_from = |offset| {
+            let mut reader = backup.read_from(offset).unwrap();
+            let blocks = std::iter::from_fn(|| reader.next_block().unwrap());
+            Vec::from_iter(blocks.map(|it| (it.offset, it.records)))
+        };
+        let all = blocks_from(0);
+        let keys = all.iter().flat_map(|it| &it.1).map(|it| it.0.to_vec());
+        assert!(keys.eq((0..100_000u32).map(u32::to_be_bytes)));
+        for (at, (offset, _)) in all.iter().enumerate() {
+            assert!(blocks_from(*offset) == all[at..]);
+            assert_eq!(backup.bytes_read(), backup.stored_bytes());
+        }
+
+        fs::remove_file(folder.join("a/part-0.3.data")).unwrap();
+        assert!(error_of(&store, "a").contains("is missing"));
+    });
+}
+
+#[test]
 fn every_truncation_every_changed_byte_and_a_newer_format_are_refused() {
     with_store(|store, folder| {
         write(store, "a", (0, 1), 20);
@@ -77,8 +107,8 @@ fn every_truncation_every_changed_byte_and_a_newer_format_are_refused() {
             fs::write(&file, changed).unwrap();
             assert!(error_of(store, "a").contains("is corrupt"));
         }
-        fs::write(folder.join("a/part-0.json"), r#"{"format": 3}"#).unwrap();
-        assert!(error_of(store, "a").contains("newer format 3"));
+        fs::write(folder.join("a/part-0.json"), r#"{"format": 4}"#).unwrap();
+        assert!(error_of(store, "a").contains("newer format 4"));
         assert!(error_of(store, "../a").contains("lower-case letters"));
     });
 }

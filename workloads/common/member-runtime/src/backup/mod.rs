@@ -8,5 +8,5 @@ pub mod surface;
 
 pub use group::{GroupSnapshot, group_routes, group_snapshot, restore_route};
 pub use quorate_backup::{Backup, BackupStore, ChunkSink, Contents, Index, Sink, encode_part};
-pub use service::{Backups, PartWriter, Snapshot};
+pub use service::{Backups, PartWriter, ProgressGuard, RESTORING, Snapshot};
 pub use settings::BackupSettings;

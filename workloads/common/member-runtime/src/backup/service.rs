@@ -13,7 +13,7 @@ use quorate_server_base::http::body;
 use quorate_server_base::http::problem::{ApiError, busy};
 use quorate_wire::{
     BackupDestination, BackupPart, BackupProgress, BackupRequest, BackupSummary, DataSettings,
-    MemberProblem, MemberStatus, RESTORE_FAILED, RestoreSource,
+    MemberProblem, MemberStatus, RESTORE_FAILED, RecoveryProgress, RestoreSource,
 };
 use serde::de::DeserializeOwned;
 use tokio::task::spawn_blocking;
@@ -32,6 +32,8 @@ const RESTORE_RETRY_DELAY: (Duration, Duration) =
     (Duration::from_secs(2), Duration::from_secs(300));
 /// An S3 error includes the response, and ends up in the resource's status.
 const MAX_ERROR_CHARS: usize = 800;
+/// The activity of a member that loads a backup.
+pub const RESTORING: &str = "restoring a backup";
 
 /// A consistent view of a member's data.
 pub trait Snapshot {
@@ -83,6 +85,18 @@ pub struct Backups {
 struct State {
     progress: BackupProgress,
     restore_error: Option<String>,
+    /// The activity that reads a backup now.
+    reading: Option<(&'static str, Backup)>,
+}
+
+/// Keeps the reading of a backup in the member's status until it is dropped.
+#[must_use]
+pub struct ProgressGuard(Backups);
+
+impl Drop for ProgressGuard {
+    fn drop(&mut self) {
+        self.0.state().reading = None;
+    }
 }
 
 impl Backups {
@@ -237,8 +251,7 @@ impl Backups {
                 None => Err(anyhow::anyhow!("backup-file cannot be read")),
             };
             let Err(error) = result else { break };
-            tracing::error!(error = describe(&error), "the restore failed");
-            self.state().restore_error = Some(describe(&error));
+            self.report_restore_error(&error);
             let retry_at = Instant::now()
                 + (started.elapsed() * 10).clamp(RESTORE_RETRY_DELAY.0, RESTORE_RETRY_DELAY.1);
             while Instant::now() < retry_at && current() == before && !self.stop.is_cancelled() {
@@ -256,21 +269,8 @@ impl Backups {
     ) -> Result<()> {
         let (backups, name, started) = (self.clone(), source.name.clone(), Instant::now());
         let loaded = spawn_blocking(move || {
-            let backup = backups
-                .settings
-                .restore_store(&source.location)?
-                .until(backups.stop)
-                .open(&source.name)?;
-            ensure!(
-                backup.kind() == backups.kind,
-                "it is the backup of a {}",
-                backup.kind()
-            );
-            compare_settings(
-                backup.settings(),
-                &backups.started_with,
-                &source.accept_changes,
-            )?;
+            let backup = backups.open(&source)?;
+            let _progress = backups.show_progress(RESTORING, &backup);
             load(&backup).map(|()| !backup.settings().is_empty())
         });
         let compared_settings = loaded
@@ -285,6 +285,45 @@ impl Backups {
         progress.restored = Some(name);
         progress.compared_settings = compared_settings;
         Ok(())
+    }
+
+    /// Opens the backup that the file names, for a restore that continues after [`Self::restore`]. Blocks.
+    pub fn open_restore_source(&self) -> Result<Option<Backup>> {
+        let source = self.settings.config()?.restore;
+        source.map(|source| self.open(&source)).transpose()
+    }
+
+    fn open(&self, source: &RestoreSource) -> Result<Backup> {
+        let store = self.settings.restore_store(&source.location)?;
+        let backup = store.until(self.stop.clone()).open(&source.name)?;
+        ensure!(
+            backup.kind() == self.kind,
+            "it is the backup of a {}",
+            backup.kind()
+        );
+        compare_settings(
+            backup.settings(),
+            &self.started_with,
+            &source.accept_changes,
+        )?;
+        Ok(backup)
+    }
+
+    /// Shows how much of `backup` has been read in the member's status, in place of an earlier activity.
+    pub fn show_progress(&self, activity: &'static str, backup: &Backup) -> ProgressGuard {
+        self.state().reading = Some((activity, backup.clone()));
+        ProgressGuard(self.clone())
+    }
+
+    /// Logs the error, and reports it as a problem of the member until it is cleared.
+    pub fn report_restore_error(&self, error: &anyhow::Error) {
+        tracing::error!(error = describe(error), "the restore failed");
+        self.state().restore_error = Some(describe(error));
+    }
+
+    /// Ends the problem that [`Self::report_restore_error`] has reported.
+    pub fn clear_restore_error(&self) {
+        self.state().restore_error = None;
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -317,6 +356,13 @@ impl<S: StatusSource> StatusSource for WithBackups<S> {
                 code: RESTORE_FAILED.into(),
                 message,
             }));
+        if let Some((activity, backup)) = &state.reading {
+            let done = backup.bytes_read();
+            // A kind may read some of the data twice.
+            let total = Some(backup.stored_bytes()).filter(|total| done <= *total);
+            let progress = RecoveryProgress::new(activity, RecoveryProgress::BYTES, done, total);
+            status.recovery.push(progress);
+        }
         status
     }
 
