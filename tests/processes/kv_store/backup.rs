@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::SeqCst};
 
 use anyhow::{Result, ensure};
 use quorate_testkit::condition;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::client::{Client, encode, fill, small_ranges, wait_status};
 use crate::local_host::{DEADLINE, LocalHost};
@@ -26,7 +26,14 @@ fn back_up_and_restore(replicas: u32, has_faults: bool) -> Result<()> {
     };
     host.create(spec("backup", json!({ "volume": volume })))?;
     let client = Client::all(&host)?.remove(0);
-    let keys = fill(&host, &client)?;
+    let mut keys = fill(&host, &client)?;
+    if has_faults {
+        // Enough ranges for the restore to outlast a poll.
+        for key in (0..300).map(|it| format!("m{it:03}")) {
+            client.put(&key, &key.repeat(60))?;
+            keys.push(key);
+        }
+    }
     let (count, is_done) = (AtomicU64::new(0), AtomicBool::new(false));
     let increment = || {
         let value = encode(&(count.fetch_add(1, SeqCst) + 1).to_string());
@@ -64,12 +71,17 @@ fn back_up_and_restore(replicas: u32, has_faults: bool) -> Result<()> {
                     .is_some_and(|ready| ready.1 == "RestoreFailed"))
             })?;
         std::fs::write(&file, data)?;
+        interrupt_restore(&host)?;
     }
     host.create(restore)?;
     wait_status(&host, "the restored ranges are replicated", |status| {
         status["ranges"].as_u64() >= Some(3) && status["underReplicatedRanges"].as_u64() <= Some(0)
     })?;
     if has_faults {
+        wait_status(&host, "no member holds all ranges", |status| {
+            let mut members = status["members"].as_array().into_iter().flatten();
+            members.all(|it| it["ranges"].as_u64() < status["ranges"].as_u64())
+        })?;
         host.up
             .while_killed(&host.up.members()?, DEADLINE, || Ok(()))?;
     }
@@ -96,6 +108,19 @@ fn back_up_and_restore(replicas: u32, has_faults: bool) -> Result<()> {
             > last_version
     );
     Ok(())
+}
+
+/// Checks that a partly restored store refuses clients, and kills its members.
+fn interrupt_restore(host: &LocalHost) -> Result<()> {
+    let admin = Client::admin(host)?;
+    host.up.wait("some ranges are restored", DEADLINE, || {
+        Ok(admin.json(200, "GET /admin/ranges", &Value::Null)?["ranges"][3].is_object())
+    })?;
+    let members = host.up.members()?;
+    let client = Client(format!("http://{}:7070", members[0].address));
+    let refusal = client.expect(503, "GET /kv/k00", &[], "")?;
+    ensure!(refusal.body().contains("being restored"), "{refusal:?}");
+    host.up.while_killed(&members, DEADLINE, || Ok(()))
 }
 
 #[test]

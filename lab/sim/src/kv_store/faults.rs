@@ -78,6 +78,8 @@ impl Parameters {
         group.crashes_in_tasks = crashes && rng.u8(..4) == 0;
         // Some seeds raise the feature level under load.
         group.upgrade_at = ms(rng.u64(..4).saturating_sub(1) * 400);
+        // No later level changes what the clients can do.
+        group.feature_level = level::STREAMS;
         if rng.u8(..4) == 0 {
             // Until the upgrade, ranges then prepare in sequence.
             group.feature_level = level::PARALLEL_COMMIT;

@@ -138,6 +138,13 @@ impl World {
     fn execute(&mut self, at: usize, effect: Effect) {
         match effect {
             Effect::Reply { token, result } => self.on_result(token, result),
+            #[cfg(test)]
+            Effect::CallResult { token, result } if self.kind.restore.is_some() => {
+                self.kind
+                    .restore
+                    .get_or_insert_default()
+                    .insert(token, result);
+            }
             Effect::CallResult { result, .. } => self.on_backup_result(result),
             Effect::Send { to, message } => {
                 let target = self.node_named(&to.name).expect("the receiver exists");

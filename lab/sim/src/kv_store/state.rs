@@ -49,6 +49,9 @@ pub struct KvStore {
         u64,
         Result<quorate_kv_store_core::api::Response, quorate_kv_store_core::api::Error>,
     >,
+    /// Set in a test of a restore, which the model does not follow.
+    #[cfg(test)]
+    pub(super) restore: Option<super::restore::CallResults>,
     pub(super) served_in_a_row: usize,
     pub(super) oracle: Oracle,
     pub(super) log: CommandLog,
@@ -81,6 +84,8 @@ impl KvStore {
             requests: BTreeMap::new(),
             #[cfg(test)]
             results: BTreeMap::new(),
+            #[cfg(test)]
+            restore: None,
             served_in_a_row: 0,
             oracle: Oracle::new(parameters.replication_factor),
             log: CommandLog::default(),

@@ -18,6 +18,9 @@ pub struct KvStoreMemberStatus {
     /// caught-up voters. The operator does not restart them.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub required_members: Vec<String>,
+    /// Whether the member refuses clients because a backup is being restored.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restoring: bool,
     /// The state of all ranges. Only the metadata group's leader reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub placement: Option<KvStorePlacement>,

@@ -16,7 +16,7 @@
 //!   thus never appears behind a reader, and positions do not repeat after a restore.
 //! - Appends with the same subject lock the same slot, so they enter the log in commit order.
 //! - Each entry names the one before it, and the head names the last, also in a backup. A broken
-//!   link therefore always means that an entry has expired.
+//!   link therefore always means that an entry has expired or was trimmed.
 
 use bytes::Bytes;
 
@@ -49,7 +49,7 @@ pub struct LogPage {
     pub is_at_head: bool,
 }
 
-/// The entry after the reader's position has expired.
+/// The entry after the reader's position has expired or was trimmed.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Trimmed;
 
@@ -101,6 +101,11 @@ impl Changelog {
             max_items,
             max_bytes,
         }
+    }
+
+    /// The keys of all entries. Deleting the first ones trims the log.
+    pub fn entries(self) -> std::ops::Range<Bytes> {
+        self.key(ENTRY, &[])..self.head_key()
     }
 
     /// Interprets the first page of a strong [`Self::scan`].

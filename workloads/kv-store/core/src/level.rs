@@ -6,5 +6,8 @@ pub const PARALLEL_COMMIT: u32 = 2;
 /// Batches can append to changelogs, and DynamoDB tables can have streams.
 pub const STREAMS: u32 = 3;
 
+/// A restore loads its backup through the ranges' logs, and a range reports the size of a span.
+pub const REPLICATED_RESTORE: u32 = 4;
+
 /// The highest level that this build supports.
-pub const LATEST: u32 = STREAMS;
+pub const LATEST: u32 = REPLICATED_RESTORE;

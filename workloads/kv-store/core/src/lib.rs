@@ -16,6 +16,7 @@ pub mod node;
 pub mod placement;
 mod planted;
 pub mod range;
+pub mod restore;
 pub mod transaction;
 
 pub use machine::Machine;

@@ -1,20 +1,20 @@
-//! Backup and restore. A backup's records are the live keys in order, each with its encoded record.
+//! Backups. A backup's records are the live keys in order, each with its encoded record.
 
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use axum::Router;
 use prost::Message;
-use quorate_kv_store_core::backup::{Export, Restore};
-use quorate_kv_store_core::keys;
-use quorate_kv_store_core::placement::{FIRST_RANGE, restored_metadata};
-use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot, restore_route};
-use quorate_multi_raft_core::{Import, metadata};
+use quorate_kv_store_core::backup::Export;
+use quorate_kv_store_core::{keys, range};
+use quorate_member_runtime::backup::{Backups, Sink, Snapshot, restore_route};
+use quorate_multi_raft_core::metadata;
 
 use crate::handle::Handle;
+use crate::restore;
 use crate::settings::MemberSettings;
 
-/// How long one range may be unavailable before the backup fails, at least.
+/// How long one range may be unavailable before a backup fails or a restore reports it, at least.
 const MIN_RANGE_TIMEOUT: Duration = Duration::from_secs(20);
 /// A backup waits for earlier transactions: two rounds of prepares, a decision and a resolution.
 const TRANSACTION_STEPS: u32 = 4;
@@ -27,10 +27,11 @@ pub(crate) fn routes(
     store: Handle,
     settings: &MemberSettings,
 ) -> Router {
-    let split_bytes = settings.split_bytes;
-    let range_timeout = MIN_RANGE_TIMEOUT.max(settings.request_timeout() * TRANSACTION_STEPS);
+    let range_bytes = settings.split_bytes / 2;
+    let range_timeout = range_timeout(settings);
+    let service = backups.clone();
     let restore = restore_route(backups, raft, metadata::GROUP, move |backup, import| {
-        load(backup, import, split_bytes / 2)
+        restore::prepare(&service, backup, import, range_bytes)
     });
     backups
         .routes(move || {
@@ -67,21 +68,8 @@ impl Snapshot for ClusterSnapshot {
 
 impl ClusterSnapshot {
     fn run(&self, export: &mut Export, timeout: Duration, sink: Sink<'_>) -> Result<()> {
-        let runtime = tokio::runtime::Handle::current();
         while let Some(request) = export.request() {
-            let started = Instant::now();
-            let response = loop {
-                match runtime.block_on(self.store.call(request.clone())) {
-                    Err(_) if started.elapsed() < timeout => std::thread::sleep(RETRY_DELAY),
-                    result => break result,
-                }
-            };
-            let response = response.with_context(|| {
-                format!(
-                    "the range at {} did not answer",
-                    keys::display(request.key())
-                )
-            })?;
+            let response = call_blocking(&self.store, &request, timeout)?;
             for entry in export.on_response(response)? {
                 sink(&entry.key, &entry.record.encode_to_vec())?;
             }
@@ -90,17 +78,26 @@ impl ClusterSnapshot {
     }
 }
 
-fn load(backup: &Backup, import: &mut Import<'_>, range_bytes: u64) -> Result<()> {
-    // Versions grow by less than one per microsecond, so the original cluster has not reached this.
-    let version = SystemTime::UNIX_EPOCH.elapsed()?.as_micros().try_into()?;
-    let mut restore = Restore::new(FIRST_RANGE, range_bytes, version);
-    backup.read(|records| {
-        for (group, rows) in restore.push(records)? {
-            import.write_group(group, rows)?;
+pub(crate) fn range_timeout(settings: &MemberSettings) -> Duration {
+    MIN_RANGE_TIMEOUT.max(settings.request_timeout() * TRANSACTION_STEPS)
+}
+
+/// Repeats a request until its range answers, or `timeout` has passed.
+pub(crate) fn call_blocking(
+    store: &Handle,
+    request: &range::Request,
+    timeout: Duration,
+) -> Result<range::Response> {
+    let runtime = tokio::runtime::Handle::current();
+    let started = Instant::now();
+    let response = loop {
+        match runtime.block_on(store.call(request.clone())) {
+            Err(_) if started.elapsed() < timeout => std::thread::sleep(RETRY_DELAY),
+            result => break result,
         }
-        Ok(())
-    })?;
-    let ((group, rows), ranges) = restore.finish();
-    import.write_group(group, rows)?;
-    Ok(import.write_group(metadata::GROUP, restored_metadata(&ranges))?)
+    };
+    response.with_context(|| {
+        let key = keys::display(request.key());
+        format!("the range at {key} did not answer")
+    })
 }

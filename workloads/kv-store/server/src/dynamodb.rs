@@ -69,20 +69,19 @@ impl Store for Handle {
     }
 }
 
-/// The listener's router, and the future that runs backfills and purges.
+/// The listener's router, and the API whose background jobs the caller runs.
 pub fn routes(
     node: Handle,
     access_keys: Option<Authenticator>,
     reads: ReadBudget,
     settings: &MemberSettings,
-) -> (Router, impl Future<Output = ()> + use<>) {
+) -> (Router, DynamoDb) {
     let config = Config {
         is_strict: settings.dynamodb_strict_validation,
         has_encrypted_volumes: settings.dynamodb_encrypted_volumes,
         has_scheduled_backups: settings.dynamodb_scheduled_backups,
     };
     let dynamodb = DynamoDb::new(Arc::new(node.clone()), settings.request_timeout(), config);
-    let jobs = dynamodb.clone().run_jobs();
     let admission = Admission::new(settings.max_pending_requests, MAX_PENDING_BYTES);
     let router = Router::new()
         // DynamoDB answers `GET /`, and health checks rely on that.
@@ -90,14 +89,14 @@ pub fn routes(
         .fallback(path_fallback)
         .method_not_allowed_fallback(method_not_allowed)
         .with_state(Arc::new(Listener {
-            dynamodb,
+            dynamodb: dynamodb.clone(),
             config,
             node,
             access_keys,
             admission,
             reads,
         }));
-    (router, jobs)
+    (router, dynamodb)
 }
 
 /// SDKs show the cause of a refusal only if it has the form of a DynamoDB error.

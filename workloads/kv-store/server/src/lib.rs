@@ -15,6 +15,7 @@ mod metrics;
 mod node_metrics;
 mod range_list;
 mod read_budget;
+mod restore;
 mod settings;
 mod status;
 mod storage;

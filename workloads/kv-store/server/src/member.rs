@@ -26,6 +26,7 @@ use crate::driver::{self, Driver};
 use crate::handle::{Event, Handle};
 use crate::metrics::RequestMetrics;
 use crate::read_budget::ReadBudget;
+use crate::restore::{Loader, except_while_restoring};
 use crate::settings::MemberSettings;
 use crate::status::StatusReporter;
 use crate::storage::{FdBudget, Storage};
@@ -120,6 +121,15 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         status.node.clone(),
         member.heartbeat.clone(),
     ));
+    let node_status = status.node.clone();
+    let loader = Loader {
+        backups: backups.clone(),
+        store: handle.clone(),
+        groups: groups.clone(),
+        status: node_status.clone(),
+        range_timeout: backup::range_timeout(&settings),
+    };
+    tokio::spawn(loader.run());
     let driver = spawn_blocking(move || driver.run(inbox));
 
     member.serve_health(health_port, backups.report_in(status));
@@ -141,7 +151,8 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
         routes,
         password,
     ));
-    let (routes, background) = dynamodb::routes(handle.clone(), access_keys, reads, &settings);
+    let (routes, api) = dynamodb::routes(handle.clone(), access_keys, reads, &settings);
+    let background = except_while_restoring(node_status, move || api.clone().run_jobs());
     // The routes verify SigV4 themselves.
     member.serve_clients(ClientListener {
         name: "dynamodb",

@@ -30,6 +30,7 @@ pub(super) fn decide(
             drain(resource)
                 .step(group, before)
                 .and(await_placement(resource, group))
+                .and_unless_busy(|| await_restore(group.view()))
         },
         restarts: Some(|it, view| restart_rules(&it.resource, view)),
     };
@@ -92,6 +93,18 @@ fn await_placement(resource: &KvStore, group: &Group<'_>) -> Step {
             Reason::WAITING,
             format!("{count} ranges are under-replicated"),
         ),
+    }
+}
+
+/// Keeps the resource from being Ready until the members have loaded its backup. They need their
+/// backup file to name it until then.
+fn await_restore(view: &View<'_>) -> Step {
+    let members = view.members.values();
+    let mut statuses = members.filter_map(|it| it.kind_status::<KvStoreMemberStatus>());
+    if statuses.any(|it| it.restoring) {
+        Step::waits(Reason::FORMING, "the members restore the backup")
+    } else {
+        Step::default()
     }
 }
 

@@ -121,7 +121,7 @@ impl<'a> LocalRanges<'a> {
         Ok(Some(range))
     }
 
-    /// The replica that holds a position.
+    /// The replica that holds a position, unless a restore has yet to fill it.
     pub fn find(
         &mut self,
         position: Position<'_>,
@@ -147,8 +147,8 @@ impl<'a> LocalRanges<'a> {
         let Some(group) = group else {
             return Ok(None);
         };
-        Ok(self
-            .get(group)?
-            .filter(|range| position.is_in(range.descriptor())))
+        Ok(self.get(group)?.filter(|range| {
+            position.is_in(range.descriptor()) && range.view.state.restore.is_none()
+        }))
     }
 }

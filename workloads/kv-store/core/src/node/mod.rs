@@ -103,6 +103,7 @@ impl Node {
             has_routes: self.ctx.routes.iter().len() > 0,
             ranges: self.placement.status(&self.ctx),
             restart_blockers: self.placement.restart_blockers(&self.ctx),
+            restore: self.placement.restore_status(&self.ctx),
             eventual: self.eventual.stats(),
             queued_requests: self.executor.queued_requests() as u64,
             retries: self.router.retries,
@@ -222,6 +223,11 @@ impl Node {
     fn on_request(&mut self, token: Token, request: Request) -> Result<(), StateError> {
         if let Err(error) = request.validate() {
             self.ctx.reply(token, Err(error));
+            return Ok(());
+        }
+        if self.placement.is_restoring() {
+            let why = "the store is being restored from a backup; wait until it is Ready";
+            self.ctx.reply(token, Err(Error::Unavailable(why.into())));
             return Ok(());
         }
         if request.is_leaderless() {

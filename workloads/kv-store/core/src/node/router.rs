@@ -225,7 +225,7 @@ impl Call {
             Failure::Unknown | Failure::NotLeader => {
                 "no leader of the key's range answered in time; it needs a majority of its replicas"
             }
-            Failure::Frozen => "the key's range is being merged",
+            Failure::Frozen => "the key's range is being merged or restored",
             Failure::Busy => "the queue of the range's leader is full",
             Failure::ReadOnly => "free space is below the reserve",
             Failure::Contended => "other requests held the key until the timeout",

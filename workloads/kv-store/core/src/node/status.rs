@@ -5,6 +5,7 @@ use quorate_wire::kv_store::KvStoreMemberStatus;
 
 use crate::context::Stats;
 use crate::eventual::EventualStats;
+use crate::restore::RestoreStatus;
 
 #[derive(Clone, Debug, Default)]
 pub struct NodeStatus {
@@ -14,6 +15,8 @@ pub struct NodeStatus {
     pub ranges: KvStoreMemberStatus,
     /// The ranges' reasons not to restart this member.
     pub restart_blockers: Vec<RestartBlocker>,
+    /// The restore in progress.
+    pub restore: Option<RestoreStatus>,
     /// The state of eventual replication.
     pub eventual: EventualStats,
     /// The requests that the local replicas are serving.

@@ -234,6 +234,11 @@ impl<'a> Allocator<'a> {
 
     /// A move that spreads a healthy range over more zones, or evens out two members.
     pub fn balance_replicas(&self, range: &RangeInfo) -> Option<Operation> {
+        self.balance_beyond(range, 1)
+    }
+
+    /// Like [`Self::balance_replicas`], but two members may differ by `slack` replicas.
+    pub fn balance_beyond(&self, range: &RangeInfo, slack: usize) -> Option<Operation> {
         if !self.is_healthy(range) {
             return None;
         }
@@ -250,7 +255,7 @@ impl<'a> Allocator<'a> {
             let to = self.best_target(range, Some(from))?;
             let zones = peers.checked_sub(self.zone_peers(range, to, Some(from)))?;
             let excess = replicas.saturating_sub(self.loads[&to].replicas);
-            (zones > 0 || (is_fullest && excess > 1)).then_some((zones, excess, from, to))
+            (zones > 0 || (is_fullest && excess > slack)).then_some((zones, excess, from, to))
         });
         moves
             .max()

@@ -53,6 +53,20 @@ impl Controller {
         self.active.as_ref()?.status
     }
 
+    /// Whether a restore may continue: all members are present, and no range lacks a replica or
+    /// moves. A move starts again whenever its range splits, so the last range would never leave
+    /// its members, and their volumes would fill up.
+    pub fn keeps_up(&self, gossip: &Gossip, ctx: &Context) -> bool {
+        let metadata = &gossip.metadata;
+        let present = (metadata.members.values())
+            .filter(|it| !metadata.is_draining(&it.name) && ctx.is_alive(MemberId(it.id)))
+            .count();
+        metadata
+            .size
+            .is_some_and(|it| present >= it.members as usize)
+            && (self.status()).is_some_and(|it| it.under_replicated_ranges + it.moving_ranges == 0)
+    }
+
     pub fn follow_leadership(&mut self, ctx: &Context) {
         if !ctx.is_leader(GROUP) {
             self.active = None;
@@ -158,6 +172,8 @@ impl ActiveController {
             return;
         }
         let members = member_views(gossip, ctx);
+        self.scheduler
+            .set_restoring(gossip.metadata.restoring.is_some());
         for (leader, order) in self
             .scheduler
             .plan(&gossip.directory, &members, config, ctx.now)

@@ -17,6 +17,9 @@ use crate::context::Context;
 use crate::eventual::Eventual;
 use crate::range::{self, Descriptor, Op, RangeView, Split};
 
+/// The most that one split moves to the new range, unless the split size is larger.
+const MAX_MOVED_BYTES: u64 = 16 << 20;
+
 /// A request to the local replica, or one for the router.
 pub(super) enum Task {
     Raft(Request),
@@ -82,9 +85,10 @@ impl RangeLeader {
                 records < 2
             })?;
         }
-        let may_merge = config.merge_bytes > 0 && !is_frozen && now >= self.mergeable_at;
+        let may_resize = !is_frozen && range.state.restore.is_none();
+        let may_merge = config.merge_bytes > 0 && may_resize && now >= self.mergeable_at;
         Ok(Usage {
-            wants_split: !is_frozen && (records > 1 || matches!(self.load, Load::SplitAt(_))),
+            wants_split: may_resize && (records > 1 || matches!(self.load, Load::SplitAt(_))),
             wants_merge: may_merge && bytes < config.merge_bytes && !start.is_empty(),
             accepts_merge: may_merge && 4 * (bytes + config.merge_bytes) <= 3 * config.split_bytes,
             is_hot,
@@ -122,7 +126,9 @@ impl RangeLeader {
             Some((Operation::Split(child), _)) => {
                 let key = match &self.load {
                     Load::SplitAt(key) => Some(key.clone()),
-                    _ if range.state.bytes >= config.split_bytes => range.split_key()?,
+                    _ if range.state.bytes >= config.split_bytes => {
+                        range.split_key(config.split_bytes.max(MAX_MOVED_BYTES))?
+                    }
                     _ => None,
                 };
                 key.map(|key| {

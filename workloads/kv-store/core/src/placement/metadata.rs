@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use prost::Message as _;
-use quorate_multi_raft_core::metadata::{GROUP, Get, Machine};
+use quorate_multi_raft_core::metadata::{GROUP, Get, Machine, proposal};
 use quorate_multi_raft_core::{
-    FIRST_LEVEL, GroupId, MIN_INDEX_JUMP, StateMachine, Txn, undecodable,
+    FIRST_LEVEL, GroupId, MIN_INDEX_JUMP, Request, StateMachine, Txn, undecodable,
 };
 use quorate_raft::{MemberAddress, MemberId};
 use quorate_store::StateError;
 
 use crate::range::layout::decode;
-use crate::range::{self, Descriptor};
+use crate::{level, range};
 
 /// The range that starts at the lowest key.
 pub const FIRST_RANGE: GroupId = GROUP + 1;
@@ -34,6 +34,9 @@ pub struct Metadata {
     /// `None` until the first range exists.
     #[prost(uint64, optional, tag = "4")]
     pub next_range_id: Option<GroupId>,
+    /// The backup that is being restored. Members refuse clients meanwhile.
+    #[prost(string, optional, tag = "5")]
+    pub restoring: Option<String>,
 }
 
 /// A member's identity and location.
@@ -100,7 +103,7 @@ impl Metadata {
 /// Its field numbers differ from those of [`range::Command`]; see [`crate::Machine`].
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 struct Envelope {
-    #[prost(oneof = "Command", tags = "11, 12, 13, 14, 15")]
+    #[prost(oneof = "Command", tags = "11, 12, 13, 14, 15, 16")]
     command: Option<Command>,
 }
 
@@ -119,6 +122,8 @@ pub(super) enum Command {
     /// Reserves this many range IDs. The response is the first one.
     #[prost(uint64, tag = "15")]
     ReserveIds(u64),
+    #[prost(message, tag = "16")]
+    FinishRestore(()),
 }
 
 impl Command {
@@ -166,6 +171,7 @@ impl StateMachine for MetadataMachine {
                     state.size = Some(size);
                 }
             }
+            Command::FinishRestore(()) => state.restoring = None,
             Command::ReserveIds(count) => {
                 if let Some(next) = &mut state.next_range_id {
                     response = Bytes::copy_from_slice(&next.to_be_bytes());
@@ -180,7 +186,10 @@ impl StateMachine for MetadataMachine {
     }
 
     fn required_level(&self, command: &Bytes) -> Result<u32, StateError> {
-        Command::from_bytes(command.clone()).map(|_| FIRST_LEVEL)
+        Ok(match Command::from_bytes(command.clone())? {
+            Command::FinishRestore(()) => level::REPLICATED_RESTORE,
+            _ => FIRST_LEVEL,
+        })
     }
 
     /// The metadata is small, and adding members depends on it.
@@ -214,13 +223,19 @@ impl Machine for MetadataMachine {
     }
 }
 
-/// The metadata group's rows in a store that is restored with these ranges.
-pub fn restored_metadata(ranges: &[Descriptor]) -> Vec<(Bytes, Bytes)> {
-    let next_range_id = ranges.iter().map(|range| range.id + 1).max();
+/// The metadata group's rows in a store that is about to load a backup.
+pub(crate) fn restoring_metadata(backup: String, next_range_id: GroupId) -> Vec<(Bytes, Bytes)> {
     let state = Metadata {
         version: 1,
-        next_range_id,
+        next_range_id: Some(next_range_id),
+        restoring: Some(backup),
         ..Metadata::default()
     };
     vec![(Bytes::from_static(KEY), state.encode_to_vec().into())]
+}
+
+/// The request to the metadata group that lets the members serve. The last range must be complete.
+pub fn finish_restore() -> Request {
+    let command = Command::FinishRestore(()).into_bytes();
+    proposal(level::REPLICATED_RESTORE, command)
 }

@@ -41,9 +41,11 @@ pub use self::config::Config;
 use self::controller::Controller;
 use self::gossip::Gossip;
 pub use self::message::Message;
-pub use self::metadata::{FIRST_RANGE, MetadataMachine, restored_metadata};
+pub(crate) use self::metadata::restoring_metadata;
+pub use self::metadata::{FIRST_RANGE, MetadataMachine, finish_restore};
 use crate::context::{Context, Token};
 use crate::eventual::Eventual;
+use crate::restore::RestoreStatus;
 use crate::{api, changelog, range};
 
 /// A member's part in placement. It has at most one request in flight per group, and uses the
@@ -151,6 +153,19 @@ impl Placement {
     /// The store's feature level, as far as it is known.
     pub fn level(&self) -> u32 {
         self.gossip.level
+    }
+
+    /// Whether a restore is in progress, as far as this member knows.
+    pub fn is_restoring(&self) -> bool {
+        self.gossip.metadata.restoring.is_some()
+    }
+
+    pub fn restore_status(&self, ctx: &Context) -> Option<RestoreStatus> {
+        Some(RestoreStatus {
+            backup: self.gossip.metadata.restoring.clone()?,
+            is_loader: ctx.is_leader(GROUP),
+            may_load: self.controller.keeps_up(&self.gossip, ctx),
+        })
     }
 
     /// Counts a request that this member serves as the range's leader.

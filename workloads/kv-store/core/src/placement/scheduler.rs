@@ -29,6 +29,9 @@ const MAX_SPLITTING_BYTES: u64 = 16 << 20;
 /// A move gets at most this many times [`Config::move_timeout`].
 const MAX_MOVE_BACKOFF: u32 = 32;
 
+/// During a restore, the last range moves on once its member has this many replicas more than another.
+const RESTORE_SLACK: usize = 16;
+
 #[derive(Debug)]
 struct Pending {
     descriptor: Descriptor,
@@ -44,6 +47,7 @@ pub(super) struct Scheduler {
     pub ids: Range<GroupId>,
     /// The range counts as of the last round.
     pub counts: KvStorePlacement,
+    is_restoring: bool,
     pending: BTreeMap<GroupId, Pending>,
     /// Twice the longest timeout that a move has exceeded since the scheduler was last idle. A
     /// copy that is only slow would otherwise start again and again.
@@ -53,6 +57,12 @@ pub(super) struct Scheduler {
 }
 
 impl Scheduler {
+    pub fn set_restoring(&mut self, is_restoring: bool) {
+        if std::mem::replace(&mut self.is_restoring, is_restoring) != is_restoring {
+            self.idle = None;
+        }
+    }
+
     /// Runs one round, and returns the orders with their receivers.
     pub fn plan(
         &mut self,
@@ -93,13 +103,12 @@ impl Scheduler {
         for range in directory.iter() {
             round.start(range, |allocator| allocator.repair(range));
         }
-        let merging = round.merge(directory);
-        for balance in [Allocator::balance_replicas, Allocator::balance_leaders] {
-            for range in directory.iter().filter(|it| !merging.contains(&it.id())) {
-                if round.pending.len() < MAX_OPERATIONS {
-                    round.start(range, |allocator| balance(allocator, range));
-                }
-            }
+        if !self.is_restoring {
+            round.merge_and_balance(directory);
+        } else if let Some(last) = directory.iter().last() {
+            // New ranges start on the members of the last one. Moving only that range spreads the
+            // data without copying it twice.
+            round.start(last, |it| it.balance_beyond(last, RESTORE_SLACK));
         }
         self.counts = round.counts(directory);
         self.idle = inputs.filter(|_| self.pending.is_empty());
@@ -208,6 +217,17 @@ impl<'a> Round<'a> {
     fn is_splitting(&self, range: &RangeInfo) -> bool {
         let pending = self.pending.get(&range.id());
         pending.is_some_and(|it| matches!(it.operation, Operation::Split(_)))
+    }
+
+    fn merge_and_balance(&mut self, directory: &Directory) {
+        let merging = self.merge(directory);
+        for balance in [Allocator::balance_replicas, Allocator::balance_leaders] {
+            for range in directory.iter().filter(|it| !merging.contains(&it.id())) {
+                if self.pending.len() < MAX_OPERATIONS {
+                    self.start(range, |allocator| balance(allocator, range));
+                }
+            }
+        }
     }
 
     /// Merges disjoint pairs of neighbours, and returns their IDs.

@@ -28,6 +28,7 @@ impl Placement {
             ranges: ctx.replicas.len() as u64 - u64::from(ctx.replicas.contains_key(&GROUP)),
             leader_ranges: self.agent.leader_count() as u64,
             required_members: required.into_iter().cloned().collect(),
+            restoring: self.is_restoring(),
             placement: self.controller.status(),
         }
     }

@@ -3,12 +3,12 @@
 use bytes::Bytes;
 use quorate_multi_raft_core::StateMachine;
 
-use super::layout::{Space, encode};
+use super::layout::Space;
 use super::read::EXPORT_PAGE_ITEMS;
-use super::testing::{FIRST, TestRanges, batch, begin_backup, finish};
+use super::testing::{TestRanges, batch, begin_backup, finish};
 use super::*;
 use crate::api::{Operation, Page};
-use crate::backup::{Export, Restore};
+use crate::backup::Export;
 use crate::changelog::{Changelog, LogPage, Position, Trimmed};
 use crate::{keys, level};
 
@@ -78,12 +78,7 @@ fn prepare_append(ranges: &TestRanges, expires_at_ms: u64) -> Op {
 }
 
 fn restore(ranges: &TestRanges, export: Export, range_bytes: u64) -> TestRanges {
-    let mut restore = Restore::new(FIRST, range_bytes, 1_000);
-    let backup = finish(ranges, export).unwrap();
-    let records = backup.into_iter().map(|it| (it.key, encode(&it.record)));
-    let mut rows = restore.push(records.collect()).unwrap();
-    rows.push(restore.finish().0);
-    TestRanges::with_rows(rows)
+    TestRanges::restored(&finish(ranges, export).unwrap(), range_bytes, 1_000)
 }
 
 #[test]

@@ -65,7 +65,7 @@ pub(super) fn transaction_key(id: &TransactionId) -> Vec<u8> {
 }
 
 /// The record's row in the index of TTLs or of tombstones.
-pub(crate) fn index_key(key: &[u8], record: &Record) -> Option<Vec<u8>> {
+pub(super) fn index_key(key: &[u8], record: &Record) -> Option<Vec<u8>> {
     let space = if record.value.is_some() {
         Space::Expiry
     } else {
@@ -75,7 +75,7 @@ pub(crate) fn index_key(key: &[u8], record: &Record) -> Option<Vec<u8>> {
 }
 
 /// Adds a stored record to the range's size and deadlines.
-pub(crate) fn account(state: &mut RangeState, key: &[u8], record: &Record) {
+pub(super) fn account(state: &mut RangeState, key: &[u8], record: &Record) {
     state.bytes += size(key, record);
     let time = if record.value.is_some() {
         &mut state.next_expiry_ms
@@ -85,7 +85,7 @@ pub(crate) fn account(state: &mut RangeState, key: &[u8], record: &Record) {
     *time = earliest(*time, record.expires_at_ms);
 }
 
-pub(super) fn size(key: &[u8], record: &Record) -> u64 {
+pub(crate) fn size(key: &[u8], record: &Record) -> u64 {
     (key.len() + record.encoded_len()) as u64
 }
 

@@ -49,7 +49,10 @@ impl StateMachine for RangeMachine {
 
     fn required_level(&self, command: &Bytes) -> Result<u32> {
         let requests = decode_command(command.clone())?.requests;
-        Ok(if requests.iter().any(writes_changelog) {
+        let restores = |request: &Request| matches!(request.op, Some(Op::Restore(_)));
+        Ok(if requests.iter().any(restores) {
+            level::REPLICATED_RESTORE
+        } else if requests.iter().any(writes_changelog) {
             level::STREAMS
         } else {
             FIRST_LEVEL
@@ -60,7 +63,7 @@ impl StateMachine for RangeMachine {
         decode_command(command.clone()).is_ok_and(|it| it.requests.iter().any(Request::needs_space))
     }
 
-    /// [`crate::backup::Restore`] has assigned the new versions.
+    /// [`crate::restore`] imports no records.
     fn restore_value(&self, _: &[u8], value: Bytes, _: u64) -> Result<Bytes> {
         Ok(value)
     }
@@ -142,12 +145,14 @@ impl RangeWriter<'_, '_, '_> {
                 self.begin_backup(epoch).map(|()| self.backup_position())
             }
             Op::EndBackup(at) => self.end_backup(at.epoch).map(|()| self.backup_position()),
+            Op::Restore(batch) => self.restore(batch),
             Op::Get(_)
             | Op::Scan(_)
             | Op::Latch(_)
             | Op::Unlatch(_)
             | Op::Status(_)
-            | Op::Export(_) => {
+            | Op::Export(_)
+            | Op::Measure(_) => {
                 unreachable!("the request is a write")
             }
         }

@@ -18,6 +18,7 @@ mod read;
 mod request;
 mod request_id;
 mod response;
+mod restore;
 mod space;
 mod split_merge;
 mod state;

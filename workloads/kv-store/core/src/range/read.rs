@@ -10,8 +10,8 @@ use quorate_multi_raft_core::GroupId;
 use quorate_store::Read;
 
 use super::layout::{Result, Space, transaction_key};
-use super::request::{Op, Request};
-use super::response::{Decided, Entries, Outcome, Response};
+use super::request::{Op, Request, Span};
+use super::response::{Decided, Entries, Outcome, Response, SpanSize};
 use super::state::{BackupPosition, Entry, Intent, Record, TransactionRecord};
 use super::view::RangeView;
 use crate::api::{MAX_BATCH_BYTES, MAX_SCAN_ITEMS, Scan};
@@ -58,6 +58,7 @@ impl RangeView<'_> {
             Some(Op::Get(get)) => within(get.max_response_bytes, self.read_keys(&get.keys)?),
             Some(Op::Scan(read)) => within(read.max_response_bytes, self.read_span(&read.scan)?),
             Some(Op::Export(at)) => self.export(at, export_page_items)?,
+            Some(Op::Measure(span)) => Outcome::Size(self.measure(span)?),
             Some(Op::Unlatch(_)) => Outcome::Done(()),
             Some(Op::Status(id)) => match self.get(&transaction_key(id))? {
                 Some(TransactionRecord { commit: None, .. }) => Outcome::Undecided(()),
@@ -128,6 +129,23 @@ impl RangeView<'_> {
             (span.end < scan.end).then_some(span.end)
         };
         Ok(Outcome::Entries(Entries { entries, resume }))
+    }
+
+    /// Reads rows only if the span covers a part of the range.
+    fn measure(&self, span: &Span) -> Result<SpanSize> {
+        let range = &self.state.descriptor;
+        let resume = (range.end < span.end).then(|| range.end.clone());
+        let mut bytes = 0;
+        if span.start == range.start && span.end >= range.end {
+            bytes = self.state.bytes;
+        } else {
+            let [start, end] = [&span.start, &span.end].map(|key| Space::Data.key(key));
+            self.rows(&start, &end, false, &mut |row, value| {
+                bytes += (row.len() - 1 + value.len()) as u64;
+                true
+            })?;
+        }
+        Ok(SpanSize { bytes, resume })
     }
 
     fn export(&self, at: &BackupPosition, max_items: u32) -> Result<Outcome> {

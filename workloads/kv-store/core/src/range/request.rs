@@ -5,7 +5,9 @@ use quorate_multi_raft_core::GroupId;
 
 use super::request_id::RequestId;
 use super::response::Outcome;
-use super::state::{BackupPosition, Commit, Descriptor, Entry, RangeState, Row, TransactionId};
+use super::state::{
+    BackupPosition, Commit, Descriptor, Entry, RangeState, RestorePosition, Row, TransactionId,
+};
 use crate::api::{Batch, LatchId, Scan};
 use crate::keys;
 use crate::planted::planted;
@@ -30,7 +32,7 @@ pub struct Request {
     /// What to do.
     #[prost(
         oneof = "Op",
-        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21"
+        tags = "2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 20, 21, 22, 23"
     )]
     pub op: Option<Op>,
 }
@@ -101,6 +103,37 @@ pub enum Op {
     /// `Count`, or `Locked` at the first that another owner has (feature level 2).
     #[prost(message, tag = "21")]
     Latch(Latch),
+    /// Goes to the last range. Returns `Restoring`, or `Done` if the restore is complete (feature
+    /// level 4).
+    #[prost(message, tag = "22")]
+    Restore(RestoreBatch),
+    /// Measures the span's records up to the range's bound. Returns `Size` (feature level 4).
+    #[prost(message, tag = "23")]
+    Measure(Span),
+}
+
+/// The keys from `start` up to, but without, `end`.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct Span {
+    #[prost(bytes = "bytes", tag = "1")]
+    pub start: Bytes,
+    #[prost(bytes = "bytes", tag = "2")]
+    pub end: Bytes,
+}
+
+/// All records of a backup between two keys. The default changes nothing, and so only reads the
+/// restore's state.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RestoreBatch {
+    /// The batch is ignored unless the restore has reached exactly this key.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub start: Bytes,
+    /// The records in key order. The range assigns their versions.
+    #[prost(message, repeated, tag = "2")]
+    pub entries: Vec<Entry>,
+    /// Where the next batch begins. [`keys::MAX`] completes the restore.
+    #[prost(message, required, tag = "3")]
+    pub end: RestorePosition,
 }
 
 /// An atomic read of keys in one range.
@@ -277,6 +310,7 @@ impl Command {
 impl Request {
     /// The key by which the request is routed.
     pub fn key(&self) -> &[u8] {
+        static MAX: Bytes = keys::MAX;
         let key = self.op.as_ref().and_then(|op| match op {
             Op::Get(Get { keys, .. })
             | Op::Latch(Latch { keys, .. })
@@ -297,6 +331,8 @@ impl Request {
             | Op::Seal(descriptor) => Some(&descriptor.start),
             Op::Merge(merge) => Some(&merge.state.descriptor.start),
             Op::BeginBackup(at) | Op::Export(at) | Op::EndBackup(at) => Some(&at.key),
+            Op::Restore(_) => Some(&MAX),
+            Op::Measure(span) => Some(&span.start),
         });
         key.map_or(&[], |key| key)
     }
@@ -305,7 +341,7 @@ impl Request {
     pub fn is_before_key(&self) -> bool {
         match &self.op {
             Some(Op::Scan(read)) => read.scan.reverse,
-            op => matches!(op, Some(Op::Merge(_))),
+            op => matches!(op, Some(Op::Merge(_) | Op::Restore(_))),
         }
     }
 
@@ -330,6 +366,7 @@ impl Request {
                     | Op::Unlatch(_)
                     | Op::Status(_)
                     | Op::Export(_)
+                    | Op::Measure(_)
             )
         )
     }
@@ -404,6 +441,8 @@ impl RangeState {
             Some(Op::Fold(_) | Op::Decide(_) | Op::Resolve(_) | Op::Status(_)) => self.is_sealed,
             _ => self.is_frozen,
         };
-        is_refused.then_some(Outcome::Frozen(()))
+        let is_incomplete =
+            self.restore.is_some() && !matches!(request.op, Some(Op::Restore(_) | Op::Expire(_)));
+        (is_refused || is_incomplete).then_some(Outcome::Frozen(()))
     }
 }

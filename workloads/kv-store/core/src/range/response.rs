@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::state::{BackupPosition, Commit, Descriptor, Entry};
+use super::state::{BackupPosition, Commit, Descriptor, Entry, RestoreState};
 use crate::api::{Error, MAX_BATCH_BYTES, Version};
 
 /// The result of a [`super::Command`].
@@ -19,7 +19,7 @@ pub struct Response {
     /// `None` if a newer version sent an outcome that this one does not know.
     #[prost(
         oneof = "Outcome",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18"
     )]
     pub outcome: Option<Outcome>,
 }
@@ -31,7 +31,7 @@ pub enum Outcome {
     /// The key is outside the range's current bounds.
     #[prost(message, tag = "1")]
     WrongRange(Descriptor),
-    /// The range is being merged into its left neighbour.
+    /// The range is being merged into its left neighbour, or restored.
     #[prost(message, tag = "2")]
     Frozen(()),
     /// A transaction has an intent on this key.
@@ -76,6 +76,23 @@ pub enum Outcome {
     /// The frozen range is ready to be merged.
     #[prost(message, tag = "16")]
     Sealed(()),
+    /// The state of the unfinished restore, after the batch.
+    #[prost(message, tag = "17")]
+    Restoring(RestoreState),
+    /// The result of a measurement.
+    #[prost(message, tag = "18")]
+    Size(SpanSize),
+}
+
+/// The size of a span's records in one range.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct SpanSize {
+    /// Counted like [`super::RangeState::bytes`].
+    #[prost(uint64, tag = "1")]
+    pub bytes: u64,
+    /// Where the span continues in the next range.
+    #[prost(bytes = "bytes", optional, tag = "2")]
+    pub resume: Option<Bytes>,
 }
 
 /// Records in the order of the read. A `Get` has a tombstone for each key that does not exist.

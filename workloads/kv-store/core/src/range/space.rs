@@ -13,6 +13,7 @@ impl Request {
             }
             // Splits and merges copy rows.
             Op::Split(_) | Op::Freeze(_) => true,
+            Op::Restore(batch) => !batch.entries.is_empty(),
             // Strong reads wait for frozen ranges, pending writes and intents.
             Op::Seal(_)
             | Op::Merge(_)
@@ -29,7 +30,8 @@ impl Request {
             | Op::Latch(_)
             | Op::Unlatch(_)
             | Op::Status(_)
-            | Op::Export(_) => false,
+            | Op::Export(_)
+            | Op::Measure(_) => false,
         })
     }
 }

@@ -75,6 +75,34 @@ pub struct RangeState {
     /// Whether the frozen range is immutable. This is final.
     #[prost(bool, tag = "13")]
     pub is_sealed: bool,
+    /// Set while the range still lacks keys of the backup that the store is restored from.
+    #[prost(message, optional, tag = "14")]
+    pub restore: Option<RestoreState>,
+}
+
+/// The state of a [restore](crate::restore), which the last range holds.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RestoreState {
+    /// Where the next batch begins.
+    #[prost(message, required, tag = "1")]
+    pub position: RestorePosition,
+    /// The size at which the range starts the next one.
+    #[prost(uint64, tag = "2")]
+    pub range_bytes: u64,
+    /// The highest range ID that is reserved for the restore.
+    #[prost(uint64, tag = "3")]
+    pub last_id: GroupId,
+}
+
+/// A position in a backup.
+#[derive(Clone, PartialEq, Eq, prost::Message)]
+pub struct RestorePosition {
+    /// All keys below this one are restored.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub key: Bytes,
+    /// The offset of the block that holds `key`.
+    #[prost(uint64, tag = "2")]
+    pub offset: u64,
 }
 
 /// A key's committed value, or the tombstone of a Mixed key.

@@ -8,8 +8,9 @@ use quorate_store::{BatchWrite, MapStore, StateStore};
 use super::layout::{Space, decode, encode};
 use super::*;
 use crate::api::{self, Batch, Operation, Version};
-use crate::backup::{Export, RangeRows};
+use crate::backup::Export;
 use crate::keys::Class;
+use crate::restore::{Batcher, GroupRows, RestorePlan};
 
 pub const FIRST: GroupId = 2;
 
@@ -41,7 +42,7 @@ impl TestRanges {
         ranges
     }
 
-    pub fn with_rows(ranges: Vec<RangeRows>) -> Self {
+    pub fn with_rows(ranges: Vec<GroupRows>) -> Self {
         let (store, last_id) = (MapStore::default(), ranges.last().unwrap().0);
         for (group, rows) in ranges {
             let put = |(row, value): (Bytes, _)| {
@@ -58,6 +59,38 @@ impl TestRanges {
             now_ms: 1_000,
             last_id,
         }
+    }
+
+    /// The empty store that will load a backup.
+    pub fn restoring(backup: &[Entry], range_bytes: u64, version: Version) -> Self {
+        let mut plan = RestorePlan::new(range_bytes, version);
+        plan.check(records(backup)).unwrap();
+        let [first, _] = plan.finish(String::new());
+        Self::with_rows(vec![first])
+    }
+
+    pub fn restored(backup: &[Entry], range_bytes: u64, version: Version) -> Self {
+        let ranges = Self::restoring(backup, range_bytes, version);
+        for batch in ranges.remaining_batches(backup) {
+            ranges.call(Op::Restore(batch));
+        }
+        ranges
+    }
+
+    /// What a new loader sends. A block has 100 records, and its offset is its first one's index.
+    pub fn remaining_batches(&self, backup: &[Entry]) -> Vec<RestoreBatch> {
+        let Outcome::Restoring(state) = self.call(Op::Restore(RestoreBatch::default())) else {
+            return Vec::new();
+        };
+        let mut batcher = Batcher::new(&state);
+        let mut batches = Vec::new();
+        let offset = state.position.offset;
+        let blocks = backup[offset as usize..].chunks(100);
+        for (offset, block) in (offset..).step_by(100).zip(blocks) {
+            batches.extend(batcher.push(offset, records(block)).unwrap());
+        }
+        batches.push(batcher.finish());
+        batches
     }
 
     pub fn views(&self) -> impl Iterator<Item = RangeView<'_>> {
@@ -160,6 +193,12 @@ impl TestRanges {
             );
         }
     }
+}
+
+/// Entries as a backup stores them.
+pub fn records(entries: &[Entry]) -> Vec<(Bytes, Bytes)> {
+    let encoded = |it: &Entry| (it.key.clone(), encode(&it.record));
+    entries.iter().map(encoded).collect()
 }
 
 /// Runs the rest of a backup.

@@ -6,11 +6,12 @@ use quorate_store::StateError;
 
 use super::dedup::{MIN_ORIGINS, ORIGIN_LIFETIME_MS};
 use super::layout::{Space, encode};
-use super::testing::{FIRST, TestRanges, batch, begin_backup, finish, key, number, put};
+use super::testing::{FIRST, TestRanges, batch, begin_backup, finish, key, number, put, records};
 use super::*;
 use crate::api::{self, ABSENT, Batch, Operation, Stamp};
-use crate::backup::{Export, Restore};
+use crate::backup::Export;
 use crate::keys::Class;
+use crate::restore::RestorePlan;
 
 fn with_id(id: RequestId, operations: impl IntoIterator<Item = Operation>) -> Request {
     Request {
@@ -148,7 +149,10 @@ fn the_split_key_leaves_records_on_both_sides() {
         ("d", 400, Some("c")),
     ] {
         ranges.write(put(name, "0".repeat(bytes)));
-        assert_eq!(ranges.view("a").split_key().unwrap(), expected.map(key));
+        assert_eq!(
+            ranges.view("a").split_key(u64::MAX).unwrap(),
+            expected.map(key)
+        );
     }
 }
 
@@ -235,32 +239,17 @@ fn a_backup_of_several_pages_ignores_later_writes_and_restores_into_new_ranges()
     let entries = finish(&ranges, export).unwrap();
     assert_eq!(ranges.count(Space::Backup), 0);
 
-    let records: Vec<_> = entries
-        .into_iter()
-        .map(|it| (it.key, encode(&it.record)))
-        .collect();
     assert!(
-        Restore::new(FIRST, 20_000, 1)
-            .push(records.clone())
+        RestorePlan::new(20_000, 1)
+            .check(records(&entries))
             .is_err()
     );
-    let mut restore = Restore::new(FIRST, 20_000, 500);
-    let mut rows: Vec<_> = records
-        .chunks(700)
-        .flat_map(|it| restore.push(it.to_vec()).unwrap())
-        .collect();
-    assert!(restore.push(records).is_err());
-    let (last, descriptors) = restore.finish();
-    rows.push(last);
-    let restored = TestRanges::with_rows(rows);
+    let mut plan = RestorePlan::new(20_000, 500);
+    plan.check(records(&entries)).unwrap();
+    assert!(plan.check(records(&entries)).is_err());
+    let restored = TestRanges::restored(&entries, 20_000, 500);
     restored.assert_counters();
-    assert!(
-        descriptors.len() > 2
-            && restored
-                .views()
-                .map(|it| it.state.descriptor)
-                .eq(descriptors)
-    );
+    assert!(restored.views().count() > 2);
     let items = finish(&restored, Export::default())
         .unwrap()
         .into_iter()
@@ -272,6 +261,68 @@ fn a_backup_of_several_pages_ignores_later_writes_and_restores_into_new_ranges()
     );
     assert_eq!(restored.count(Space::Expiry), 2_500);
     assert_eq!(restored.write(put("9", 1)), 501);
+}
+
+#[test]
+fn a_restore_serves_no_incomplete_range_and_ignores_repeated_and_early_batches() {
+    let original = TestRanges::split_at(&[]);
+    let names = (1_000..1_500).map(|it: i32| it.to_string());
+    original.call(Op::Write(batch(names.map(|it| put(&it, 1)))));
+    let backup = finish(&original, Export::default()).unwrap();
+    let ranges = TestRanges::restoring(&backup, 1_000, 500);
+    let all = ranges.remaining_batches(&backup);
+    let get_last = || {
+        ranges.call(Op::Get(Get {
+            keys: vec![key("1499")],
+            ..Get::default()
+        }))
+    };
+    for (at, next) in all.iter().enumerate() {
+        assert_eq!(get_last(), Outcome::Frozen(()));
+        for other in all.iter().filter(|it| *it != next) {
+            ranges.call(Op::Restore(other.clone()));
+        }
+        assert_eq!(ranges.remaining_batches(&backup), all[at..]);
+        ranges.call(Op::Restore(next.clone()));
+    }
+    assert!(matches!(get_last(), Outcome::Entries(_)));
+    ranges.write(put("1499", 2));
+    let last = all.last().unwrap().clone();
+    assert_eq!(ranges.call(Op::Restore(last)), Outcome::Done(()));
+    assert_eq!(ranges.value("1499"), Some(2));
+    assert_eq!(ranges.count(Space::Data), 500);
+    assert!(ranges.views().count() > 5 && ranges.views().all(|it| it.state.bytes < 2_000));
+    ranges.assert_counters();
+}
+
+#[test]
+fn a_split_moves_half_of_a_range_but_not_more_than_its_limit() {
+    let ranges = TestRanges::split_at(&[]);
+    ranges.call(Op::Write(batch((10..30).map(|it| put(&it.to_string(), 1)))));
+    let view = ranges.view("10");
+    let record_bytes = view.state.bytes / 20;
+    assert_eq!(view.split_key(u64::MAX).unwrap(), Some(key("20")));
+    assert_eq!(view.split_key(3 * record_bytes).unwrap(), Some(key("27")));
+}
+
+#[test]
+fn the_size_of_a_span_adds_up_over_whole_and_partial_ranges() {
+    let ranges = TestRanges::split_at(&["c", "e"]);
+    for name in ["a", "b", "c", "d", "e", "f"] {
+        ranges.write(put(name, 1));
+    }
+    let record_bytes = ranges.view("c").state.bytes / 2;
+    let mut sizes = Vec::new();
+    let mut next = Some(key("b"));
+    while let Some(start) = next {
+        let end = key("f");
+        let Outcome::Size(size) = ranges.call(Op::Measure(Span { start, end })) else {
+            panic!("the span is not measured");
+        };
+        sizes.push(size.bytes);
+        next = size.resume;
+    }
+    assert_eq!(sizes, [1, 2, 1].map(|records| records * record_bytes));
 }
 
 #[test]

@@ -70,7 +70,15 @@ impl<'a> RangeView<'a> {
     }
 
     /// The key that divides the range's bytes in half. `None` if it cannot be divided.
-    pub fn split_key(&self) -> Result<Option<Bytes>> {
+    ///
+    /// A range can outgrow the split size while it waits for its turn. The key then leaves only about
+    /// `max_bytes` above it, because a split holds those rows in memory while other commands wait.
+    pub fn split_key(&self, max_bytes: u64) -> Result<Option<Bytes>> {
+        if self.state.bytes / 2 > max_bytes
+            && let Some(key) = self.key_before_end(max_bytes)?
+        {
+            return Ok(Some(key));
+        }
         let (mut below, mut key) = (0, Vec::new());
         self.rows(
             &Space::Data.start(),
@@ -86,6 +94,20 @@ impl<'a> RangeView<'a> {
             },
         )?;
         Ok((!key.is_empty()).then(|| key.into()))
+    }
+
+    /// The highest boundary with at least `bytes` above it, if a record lies below it.
+    fn key_before_end(&self, bytes: u64) -> Result<Option<Bytes>> {
+        let (mut above, mut key) = (0, None);
+        let data = Space::Data;
+        self.rows(&data.start(), &data.end(), true, &mut |row, value| {
+            above += (row.len() - 1 + value.len()) as u64;
+            if (bytes..self.state.bytes).contains(&above) && !changelog::is_in_tail(&row[1..]) {
+                key = Some(Bytes::copy_from_slice(&row[1..]));
+            }
+            key.is_none()
+        })?;
+        Ok(key)
     }
 
     /// The next step of a frozen range's merge: [`Op::Seal`], then [`Op::Merge`].
