@@ -99,13 +99,36 @@ pub(super) enum KvCommand {
     /// export resumes when it is run again.
     #[command(after_help = "Example:\n  quorate kv export --to ./tables")]
     Export(ExportArgs),
+    /// Prints the table, status, size in bytes and ARN of each DynamoDB stream (KvStore).
+    ///
+    /// The size is that of one replica, before compression. The stream of a deleted table is listed
+    /// for 24 hours.
+    Streams {
+        /// The table. [default: all tables]
+        table: Option<String>,
+    },
+    /// Deletes the old records of a table's DynamoDB streams, also on a full disk (KvStore).
+    ///
+    /// It prints the number of deleted records and the ARN of each stream. A consumer that has not
+    /// read them gets TrimmedDataAccessException.
+    #[command(after_help = "Example:\n  quorate kv trim-stream orders --older-than 1h")]
+    TrimStream {
+        /// The table, which may have been deleted, or the ARN of one stream.
+        stream: String,
+        /// Keeps the newer records. 0s deletes all.
+        #[arg(long, value_name = "DURATION", value_parser = crate::units::seconds::<u64>)]
+        older_than: u64,
+    },
 }
 
 impl KvCommand {
     /// Whether the arguments can only mean DynamoDB tables.
-    pub fn copies_tables(&self) -> bool {
+    pub fn needs_dynamodb(&self) -> bool {
         let Self::Import(ImportArgs { copy, from, .. }) = self else {
-            return matches!(self, Self::Export(_));
+            return matches!(
+                self,
+                Self::Export(_) | Self::Streams { .. } | Self::TrimStream { .. }
+            );
         };
         copy.follow
             || copy.overwrite

@@ -38,7 +38,7 @@ pub(crate) async fn kv(host: Result<ResourceClient>, args: KvArgs) -> Result<()>
 
 async fn run(host: Result<ResourceClient>, args: KvArgs) -> Result<()> {
     let mut authorization = password::from_environment();
-    let backends = if args.command.copies_tables() {
+    let backends = if args.command.needs_dynamodb() {
         &[SHARDED]
     } else {
         BACKENDS

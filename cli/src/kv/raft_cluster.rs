@@ -32,7 +32,9 @@ async fn run(client: Client, command: KvCommand) -> Result<()> {
         } => write(&client, &key, Some(read_value(value)?), ttl, &options).await,
         KvCommand::Delete { key, options } => write(&client, &key, None, None, &options).await,
         KvCommand::Import(args) => import(&client.0, &args).await,
-        KvCommand::Export(_) => unreachable!("a RaftCluster is never selected for it"),
+        KvCommand::Export(_) | KvCommand::Streams { .. } | KvCommand::TrimStream { .. } => {
+            unreachable!("a RaftCluster is never selected for it")
+        }
         KvCommand::List {
             prefix,
             options,

@@ -163,6 +163,11 @@ impl Client {
         self.retry("DynamoDBStreams", operation, body).await
     }
 
+    /// Calls an operation that only a KvStore has.
+    pub(crate) async fn call_quorate(&self, operation: &str, body: Json) -> Result<Json> {
+        self.retry("Quorate", operation, body).await
+    }
+
     async fn retry(&self, service: &str, operation: &str, mut body: Json) -> Result<Json> {
         body.as_object_mut()
             .expect("a request is an object")

@@ -1,4 +1,5 @@
-//! Copies tables between DynamoDB endpoints, and from and to DynamoDB's JSON export format.
+//! Copies tables between DynamoDB endpoints, and from and to DynamoDB's JSON export format. It
+//! also trims a KvStore's streams.
 //!
 //! Every write is a whole item or a delete, so any step can be repeated after an interruption.
 #![cfg_attr(test, allow(clippy::unwrap_used))]
@@ -14,6 +15,7 @@ mod items;
 mod join;
 mod location;
 mod rotation;
+mod streams;
 #[cfg(test)]
 mod tests;
 mod transport;
@@ -22,4 +24,5 @@ mod verify;
 pub use client::{Client, Credentials};
 pub use copy::{Options, copy};
 pub use location::Location;
+pub use streams::Stream;
 pub use transport::Transport;

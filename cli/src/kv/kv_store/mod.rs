@@ -1,5 +1,6 @@
 //! `quorate kv` on a KvStore.
 
+mod streams;
 mod tables;
 
 use std::ffi::OsStr;
@@ -36,6 +37,10 @@ async fn run(target: Target, command: KvCommand) -> Result<()> {
         } => read::list(endpoints, prefix, &read_query(options), "version", output).await,
         KvCommand::Import(args) => tables::import(target, args).await,
         KvCommand::Export(args) => tables::export(target, args).await,
+        KvCommand::Streams { table } => streams::list(target, table.as_deref()).await,
+        KvCommand::TrimStream { stream, older_than } => {
+            streams::trim(target, &stream, older_than).await
+        }
         KvCommand::Watch { .. } => bail!("a KvStore has no watches; poll with `get` or `list`"),
     }
 }

@@ -78,8 +78,12 @@ fn other_end(values: &[String], ca: Option<&Path>) -> Result<Location> {
     Ok(Location::Endpoint(Box::new(client)))
 }
 
-/// The KvStore's DynamoDB port, on either host.
 async fn store(target: Target) -> Result<Location> {
+    Ok(Location::Endpoint(Box::new(connect(target).await?)))
+}
+
+/// The KvStore's DynamoDB port, on either host.
+pub(super) async fn connect(target: Target) -> Result<Client> {
     let access = target.access.context(
         "--at and QUORATE_KV_URL do not name the DynamoDB port; select the KvStore with --of",
     )?;
@@ -103,14 +107,13 @@ async fn store(target: Target) -> Result<Location> {
     let name = access.resource()["metadata"]["name"]
         .as_str()
         .context("the resource has no name")?;
-    let client = Client::new(
+    Client::new(
         format!("kvstore/{name}"),
         &urls,
         credentials(&access).await?,
         transport,
         crate::warn,
-    )?;
-    Ok(Location::Endpoint(Box::new(client)))
+    )
 }
 
 async fn credentials(access: &Access) -> Result<Credentials> {

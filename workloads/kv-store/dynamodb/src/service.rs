@@ -15,7 +15,7 @@ use crate::jobs;
 use crate::layout::PAGE_BYTES;
 use crate::operation::disabled::{self, unknown_operation};
 use crate::operation::write::Kind;
-use crate::operation::{get, query, statements, streams, tables, tags, write};
+use crate::operation::{get, query, statements, stream_admin, streams, tables, tags, write};
 use crate::params::Params;
 use crate::shape;
 use crate::store::Store;
@@ -65,6 +65,10 @@ impl Call {
     /// Parses the `X-Amz-Target` header and the body, and checks the request's shape.
     pub fn parse(target: &str, body: &[u8], config: Config) -> Result<Self> {
         let operation = match target.split_once("_20120810.") {
+            Some(("Quorate", name)) if stream_admin::OPERATIONS.contains(&name) => name,
+            Some((_, name)) if stream_admin::OPERATIONS.contains(&name) => {
+                return Err(unknown_operation(target));
+            }
             Some(("DynamoDB", name)) if !streams::OPERATIONS.contains(&name) => name,
             Some(("DynamoDBStreams", name)) if streams::OPERATIONS.contains(&name) => name,
             _ => return Err(unknown_operation(target)),
@@ -196,6 +200,10 @@ impl DynamoDb {
             "DescribeStream" => streams::describe_stream(&*catalog.store, params).await,
             "GetShardIterator" => streams::get_shard_iterator(&*catalog.store, params).await,
             "GetRecords" => return streams::get_records(&*catalog.store, params, bound).await,
+            "DescribeStreamSize" => {
+                stream_admin::describe_stream_size(&*catalog.store, params).await
+            }
+            "TrimStream" => stream_admin::trim_stream(&*catalog.store, params).await,
             "UpdateContinuousBackups" => tables::update_continuous_backups(catalog, params).await,
             "DescribeContinuousBackups" => {
                 tables::describe_continuous_backups(catalog, params).await

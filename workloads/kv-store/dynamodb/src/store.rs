@@ -22,6 +22,9 @@ pub trait Store: Send + Sync + 'static {
 
     /// How many ranges hold these keys, as far as this member knows.
     async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error>;
+
+    /// The stored size of these keys with their values, without reading the ranges that lie within.
+    async fn measure(&self, keys: Range<Bytes>) -> Result<u64, api::Error>;
 }
 
 impl dyn Store {

@@ -13,6 +13,7 @@ use axum::routing::post;
 use bytes::Bytes;
 use http::{StatusCode, Uri};
 use quorate_kv_store_core::api;
+use quorate_kv_store_core::range::{Op, Outcome, Span};
 use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
     Access, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
@@ -66,6 +67,21 @@ impl Store for Handle {
 
     async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error> {
         self.inspect(|node| node.context().routes.count(keys)).await
+    }
+
+    async fn measure(&self, keys: Range<Bytes>) -> Result<u64, api::Error> {
+        let mut bytes = 0;
+        let mut next = Some(keys.start);
+        while let Some(start) = next {
+            let end = keys.end.clone();
+            let response = self.call(Op::Measure(Span { start, end }).into()).await?;
+            let Outcome::Size(size) = response.into_outcome()? else {
+                return Err(api::Error::Unavailable("a range was not measured".into()));
+            };
+            bytes += size.bytes;
+            next = size.resume;
+        }
+        Ok(bytes)
     }
 }
 

@@ -7,6 +7,7 @@ mod page;
 pub mod query;
 mod select;
 pub mod statements;
+pub mod stream_admin;
 pub mod streams;
 pub mod tables;
 pub mod tags;

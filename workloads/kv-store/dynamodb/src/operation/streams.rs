@@ -199,7 +199,7 @@ async fn read(
     Changelog::read(after, page).map_err(|Trimmed| {
         Error::new(
             "TrimmedDataAccessException",
-            "The next record is older than 24 hours, and has been deleted",
+            "The next record has been deleted: it was older than 24 hours, or the stream was trimmed",
         )
     })
 }

@@ -186,6 +186,12 @@ impl Store for Mutex<MemoryStore> {
     async fn count_ranges(&self, _: std::ops::Range<Bytes>) -> Result<usize, api::Error> {
         Ok(self.lock().unwrap().range_splits + 1)
     }
+
+    async fn measure(&self, keys: std::ops::Range<Bytes>) -> Result<u64, api::Error> {
+        let scan = crate::layout::scan(keys, api::MAX_SCAN_ITEMS);
+        let items = self.lock().unwrap().scan(scan).items;
+        Ok(items.iter().map(|it| it.value.len() as u64).sum())
+    }
 }
 
 pub struct Fixture {

@@ -41,7 +41,9 @@ impl<'a> Consumer<'a> {
     }
 
     async fn call(&self, operation: &str, body: Json) -> Result<Json> {
-        let target = format!("DynamoDBStreams_20120810.{operation}");
+        let is_own = crate::operation::stream_admin::OPERATIONS.contains(&operation);
+        let service = if is_own { "Quorate" } else { "DynamoDBStreams" };
+        let target = format!("{service}_20120810.{operation}");
         let call = Call::parse(
             &target,
             body.to_string().as_bytes(),
@@ -75,10 +77,64 @@ impl<'a> Consumer<'a> {
         }
     }
 
+    /// Returns the number of deleted records.
+    async fn trim(&self, seconds: u64) -> u64 {
+        let mut body = json!({ "StreamArn": self.arn, "OlderThanSeconds": seconds });
+        let mut deleted = 0;
+        loop {
+            let mut page = self.call("TrimStream", body.clone()).await.unwrap();
+            deleted += page["DeletedRecords"].as_u64().unwrap();
+            body["Cursor"] = page["Cursor"].take();
+            if body["Cursor"].is_null() {
+                return deleted;
+            }
+        }
+    }
+
+    async fn size(&self) -> u64 {
+        let size = self.call("DescribeStreamSize", json!({ "StreamArn": self.arn }));
+        size.await.unwrap()["SizeBytes"].as_u64().unwrap()
+    }
+
     async fn read(&self, shard: usize) -> (Vec<Json>, bool) {
         let iterator = self.iterator(shard, "TRIM_HORIZON", &Json::Null).await;
         self.drain(iterator.unwrap()).await
     }
+}
+
+#[tokio::test]
+async fn a_trim_deletes_old_records_of_all_shards_and_fails_only_the_readers_behind_it() {
+    let table = Fixture::new("N").await;
+    let consumer = Consumer::enable(&table, "NEW_IMAGE").await;
+    for value in 0..6 {
+        table.put(value, json!({ "S": "x".repeat(300_000) })).await;
+    }
+    let (records, _) = consumer.read(0).await;
+    let after = async |at: usize| {
+        let number = &records[at]["dynamodb"]["SequenceNumber"];
+        consumer.iterator(0, "AFTER_SEQUENCE_NUMBER", number).await
+    };
+    let behind = json!({ "ShardIterator": after(0).await.unwrap() });
+    assert_eq!(consumer.trim(3600).await, 0);
+    assert!(consumer.size().await > 1_000_000);
+
+    assert_eq!((consumer.trim(0).await, consumer.size().await), (6, 0));
+    for result in [consumer.call("GetRecords", behind).await, after(4).await] {
+        let error = result.unwrap_err().into_json().to_string();
+        assert!(error.contains("TrimmedDataAccessException"), "{error}");
+    }
+    table.put(0, number(1)).await;
+    let caught_up = consumer.drain(after(5).await.unwrap()).await.0;
+    assert_eq!(values(&caught_up), [number(1)]);
+    assert_eq!(consumer.read(0).await.0, caught_up);
+
+    table.store.lock().unwrap().range_splits = 2;
+    let catalog = &table.api.catalog;
+    let (definition, _) = catalog.read("items", ReadLevel::Strong).await.unwrap();
+    split_shards(catalog, &definition.unwrap()).await.unwrap();
+    table.put(0, number(2)).await;
+    table.ok("DeleteTable", json!({})).await;
+    assert_eq!((consumer.trim(0).await, consumer.size().await), (2, 0));
 }
 
 #[tokio::test]
