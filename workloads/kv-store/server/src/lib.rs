@@ -11,6 +11,7 @@ mod dynamodb;
 mod handle;
 mod http;
 mod member;
+mod memory;
 mod metrics;
 mod node_metrics;
 mod range_list;

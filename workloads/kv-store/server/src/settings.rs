@@ -14,6 +14,8 @@ use quorate_wire::group_limits::FREE_SPACE_RESERVE_BYTES;
 use quorate_wire::kv_store as limits;
 use serde::Serialize;
 
+use crate::memory::MemoryShares;
+
 /// The member's settings: identity, listeners, tables, ranges and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -91,9 +93,9 @@ pub struct MemberSettings {
     /// Maximum number of pending client requests per port
     #[arg(long, default_value_t = limits::MAX_PENDING_REQUESTS.default as usize)]
     pub max_pending_requests: usize,
-    /// Size in bytes of RocksDB's block cache
-    #[arg(long, default_value_t = 64 << 20)]
-    pub cache_bytes: usize,
+    /// Size in bytes of RocksDB's block cache; a share of the memory budget by default
+    #[arg(long)]
+    pub cache_bytes: Option<usize>,
     /// Free disk space in bytes below which writes are refused
     #[arg(long, default_value_t = FREE_SPACE_RESERVE_BYTES.default as u64)]
     pub free_space_reserve_bytes: u64,
@@ -102,6 +104,12 @@ pub struct MemberSettings {
 impl MemberSettings {
     pub(crate) fn request_timeout(&self) -> Duration {
         Duration::from_millis(self.request_timeout_ms)
+    }
+
+    pub(crate) fn memory(&self) -> MemoryShares {
+        let mut shares = MemoryShares::new(self.common.memory_budget());
+        shares.block_cache = self.cache_bytes.unwrap_or(shares.block_cache);
+        shares
     }
 
     pub(crate) fn address(&self) -> MemberAddress {
@@ -137,6 +145,9 @@ impl MemberSettings {
         );
         config.zone.clone_from(&self.zone_settings.zone);
         config.seeds = self.seeds().expect("the settings are checked");
+        let memory = self.memory();
+        config.eventual.max_index_bytes = memory.pending_index;
+        config.eventual.max_hint_bytes = memory.hints;
         config.placement.split_bytes = self.split_bytes;
         config.placement.split_requests_per_second = self.split_requests_per_second;
         config.placement.merge_bytes = self.merge_bytes;
@@ -178,7 +189,7 @@ impl Settings for MemberSettings {
         if ![1, 3, 5].contains(&self.replication_factor) {
             errors.add("replication_factor", "must be 1, 3 or 5");
         }
-        if self.cache_bytes < 1 << 20 {
+        if self.cache_bytes.is_some_and(|bytes| bytes < 1 << 20) {
             errors.add("cache_bytes", "must be at least 1048576");
         }
         if self.password_file.is_some() != self.access_keys_dir.is_some() {
@@ -218,6 +229,16 @@ mod tests {
             .into()
         );
         assert_eq!(settings.node_config().seeds[2].address, "a-2.peers:7071");
+    }
+
+    #[test]
+    fn caches_follow_the_memory_budget_unless_a_flag_sets_them() {
+        let memory = |flag| load(flag).unwrap().memory();
+        let small = memory("--memory-budget-bytes=268435456");
+        let large = memory("--memory-budget-bytes=2147483648");
+        assert!(small.block_cache <= 64 << 20 && small.raft_logs <= 48 << 20);
+        assert!(large.block_cache > 256 << 20 && large.raft_logs > 128 << 20);
+        assert_eq!(memory("--cache-bytes=2097152").block_cache, 2 << 20);
     }
 
     #[test]

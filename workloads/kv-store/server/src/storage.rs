@@ -20,14 +20,7 @@ use crate::settings::MemberSettings;
 
 /// The directory of the pending eventual writes.
 const PENDING: &str = "pending";
-/// Every command reads its range's state and the rows that it replaces.
-const ROW_CACHE_BYTES: usize = 8 << 20;
-const PENDING_OPTIONS: RocksOptions = RocksOptions {
-    block_cache_bytes: 8 << 20,
-    write_buffer_bytes: 8 << 20,
-    max_open_files: 64,
-    write_ahead_log: true,
-};
+const PENDING_OPEN_FILES: i32 = 64;
 /// The node limits its own queues, so this only has to exceed what they can hold.
 const MAX_RAFT_REQUESTS: usize = 1 << 16;
 
@@ -47,8 +40,7 @@ impl FdBudget {
         let limit = FdLimit::raise();
         let tables = limit.share(RocksOptions::default().max_open_files as usize, 8);
         let peers = limit.share(TransportLimits::default().incoming_connections, 32);
-        let reserved =
-            tables + PENDING_OPTIONS.max_open_files as usize + 4 * peers + 2 * ADMIN_MAX_FDS;
+        let reserved = tables + PENDING_OPEN_FILES as usize + 4 * peers + 2 * ADMIN_MAX_FDS;
         let clients = limit
             .max_clients(reserved, 2 * settings.max_connections)?
             .div_ceil(2);
@@ -69,8 +61,16 @@ pub struct Storage {
 impl Storage {
     /// Blocks. If either store is damaged, both stay closed and the member reports the damage.
     pub fn open(settings: &MemberSettings, fds: FdBudget, volume: &Volume) -> anyhow::Result<Self> {
+        let memory = settings.memory();
+        let pending_options = RocksOptions {
+            block_cache_bytes: memory.pending_block_cache,
+            write_buffer_bytes: memory.pending_memtable,
+            max_open_files: PENDING_OPEN_FILES,
+            write_ahead_log: true,
+        };
         let options = RocksOptions {
-            block_cache_bytes: settings.cache_bytes,
+            block_cache_bytes: memory.block_cache,
+            write_buffer_bytes: memory.memtable,
             max_open_files: fds.tables as i32,
             ..RocksOptions::default()
         };
@@ -88,12 +88,12 @@ impl Storage {
                         "the folder `{PENDING}` is missing"
                     )));
                 }
-                let opened = RocksStore::open(&dir.join(PENDING), &PENDING_OPTIONS)?;
+                let opened = RocksStore::open(&dir.join(PENDING), &pending_options)?;
                 let state = RocksStore::open(state, &options)?;
                 volume.add_store(opened.space());
                 volume.add_store(state.space());
                 pending = Arc::new(opened);
-                Ok(Arc::new(CachedStore::new(state, ROW_CACHE_BYTES)))
+                Ok(Arc::new(CachedStore::new(state, memory.row_cache)))
             },
         )?;
         Ok(Self { data, pending })
@@ -137,6 +137,7 @@ impl Storage {
         let core = Config {
             metadata_group: Some(metadata::GROUP),
             feature_level: member.info.feature_level,
+            max_log_bytes: settings.memory().raft_logs as u64,
             max_pending_requests: MAX_RAFT_REQUESTS,
             max_pending_bytes: 8 * MAX_MESSAGE_BYTES,
             // A command that timed out here would be proposed again, and be just as slow.
