@@ -79,6 +79,14 @@ where
         let mut step = rebuild.and(phases(valid, &group, &workers, &drain));
         status.worker_rollout = drain.finish(&mut step);
         step.and(pool::prune(&desired.pools, observed))
+            .and_unless_busy(|| match report {
+                // The group has a leader, but the API responds with 503 until it reports.
+                None if has_leader(&group).is_ok() => Step::waits(
+                    Reason::WAITING,
+                    "waiting for the schedulers' leader to load the jobs".to_owned(),
+                ),
+                _ => Step::default(),
+            })
     });
     let group = group.after(&result.step);
     let member_sets = member_sets(&group, &workers);
