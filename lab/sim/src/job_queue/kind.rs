@@ -6,7 +6,8 @@ use std::sync::Arc;
 use fastrand::Rng;
 use quorate_job_queue_core::controller::{Call, JobController, Output, Reply};
 use quorate_job_queue_core::machine::JobMachine;
-use quorate_job_queue_core::state::Rows;
+use quorate_job_queue_core::state::{Rows, State};
+use quorate_job_queue_core::storage::{ReadError, Store};
 use quorate_job_queue_core::{agent, controller};
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_multi_raft_core::{Request, read_state};
@@ -93,6 +94,9 @@ impl Kind for JobQueue {
         "partial batches dropped",
         "lease expiries checked",
         "slow clusters",
+        "jobs archived",
+        "listings checked",
+        "leases renewed during a takeover",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -233,6 +237,13 @@ impl Kind for JobQueue {
                 load,
                 max_backlog,
                 max_part_bytes,
+                max_recent_bytes: [0, 0, 8 << 10, usize::MAX][rng.usize(..4)],
+                // Longer than a lease. The checks of guaranteed quotas assume a quick takeover.
+                max_load_time: if load == Load::Mixed && rng.u8(..4) == 0 {
+                    ms(4000)
+                } else {
+                    0
+                },
                 draws_raft_limits: max_part_bytes.is_none(),
                 delays_next_write: false,
                 drops_exit_responses: rng.bool(),
@@ -287,6 +298,8 @@ impl Kind for JobQueue {
         world.kind.clocks.insert(at, clock);
         let mut controller = JobController::new(
             node.name.to_string(),
+            Store::from(node.disk.raft.store.clone()),
+            world.kind.max_recent_bytes,
             policy,
             wall_clock,
             now,
@@ -338,6 +351,7 @@ impl Kind for JobQueue {
             Event::FailStart(at, id) => world.fail_start(at, id),
             Event::Repair(at) => world.repair_worker(at),
             Event::LoadPolicy(at) => world.load_policy(at),
+            Event::Loaded(at, epoch, state) => world.finish_load(at, epoch, state),
             Event::Propose(at, id, request) => world.group_request(at, id, *request),
         }
     }
@@ -406,6 +420,9 @@ impl Kind for JobQueue {
                 committed != Some(version) || rows == *state.rows(),
                 "audit: n-{at} has other rows than it has stored"
             );
+            if committed == Some(version) && version == world.kind.oracle.version {
+                world.kind.oracle.check_listings(state, &mut world.counters);
+            }
         }
     }
 
@@ -415,6 +432,21 @@ impl Kind for JobQueue {
 
     fn bugs() -> Vec<Bug> {
         bugs_of!(quorate_job_queue_core)
+    }
+}
+
+impl World {
+    fn finish_load(&mut self, at: usize, epoch: u64, state: Option<Box<State>>) {
+        if let Some(state) = &state {
+            self.counters.add("takeovers");
+            self.kind.oracle.check_loaded(epoch, state.rows());
+            self.kind.loaded_policies.entry(at).or_default().1 = attempts(state.rows());
+        }
+        self.controller_event(at, controller::Event::Loaded(state));
+        let process = self.nodes[at].process.as_ref();
+        if process.and_then(Process::leader).is_some() && epoch == self.kind.oracle.version.epoch {
+            self.kind.oracle.clock = self.kind.clocks[&at];
+        }
     }
 }
 
@@ -445,7 +477,12 @@ impl MetadataKind for JobQueue {
         match output {
             Output::Reply(ReplyTo::Agent(to, id, epoch), Ok(Reply::Agent(response))) => {
                 world.check_grant(at, to, epoch, &response);
-                world.check_taken_out(at, to, id);
+                world
+                    .counters
+                    .add_if("leases renewed during a takeover", response.renewal_only);
+                if !response.renewal_only {
+                    world.check_taken_out(at, to, id);
+                }
                 let response = (!world.drops_response(to)).then_some(response);
                 _ = world.send(at, to, Message::Response(id, response))
             }
@@ -456,30 +493,24 @@ impl MetadataKind for JobQueue {
                 world.on_submission_reply(index, result)
             }
             Output::Reply(ReplyTo::Plan(id), result) => world.on_plan_reply(id, result),
-            Output::Load => {
+            Output::Load(loader) => {
                 world.in_progress(TAKEOVER, [at, at]);
-                let view = read_state(&world.nodes[at].disk.raft.store, GROUP)
-                    .expect("the store is readable");
-                let loaded = view.map(|view| Rows::load(&*view).expect("the rows decode"));
-                if let Some((version, rows)) = &loaded {
-                    world.counters.add("takeovers");
-                    world.kind.oracle.check_loaded(*version, rows);
-                    world.kind.loaded_policies.entry(at).or_default().1 = attempts(rows);
-                }
-                let epoch = loaded.as_ref().map_or(0, |(version, _)| version.epoch);
-                world.controller_event(at, controller::Event::Loaded(loaded));
-                if world.nodes[at]
-                    .process
-                    .as_ref()
-                    .and_then(Process::leader)
-                    .is_some()
-                {
-                    world.kind.epochs.insert(at, epoch);
-                    if epoch == world.kind.oracle.version.epoch {
-                        world.kind.oracle.clock = world.kind.clocks[&at];
+                let epoch = loader.epoch();
+                world.kind.epochs.insert(at, epoch);
+                let state = match loader.run() {
+                    Ok(state) => Some(state),
+                    Err(ReadError::Deposed) => None,
+                    Err(error) => panic!("the rows do not load: {error}"),
+                };
+                match world.kind.max_load_time {
+                    0 => world.finish_load(at, epoch, state),
+                    longest => {
+                        let delay = world.rng.u64(..longest);
+                        world.after_on(delay, at, Event::Loaded(at, epoch, state));
                     }
                 }
             }
+            Output::ReadFailed(error) => panic!("the archive cannot be read: {error}"),
             Output::Committed => {
                 if !world.kind.oracle.parts.is_empty() {
                     world.in_progress(PARTIAL_BATCH, [at, at]);

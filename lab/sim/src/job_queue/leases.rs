@@ -28,6 +28,13 @@ impl World {
             return;
         }
         let name = format!("w-{}", at - self.kind.schedulers);
+        if response.renewal_only {
+            assert!(
+                response.lease_ms <= number(&oracle.workers[&name], "leaseMs"),
+                "leases: {name} gets a longer renewal than the next leader would wait for"
+            );
+            return;
+        }
         let mut committed = BTreeMap::new();
         for job in oracle.jobs.values().filter(|job| job.lease.is_some()) {
             for (id, _) in live_ranks(job).filter(|(_, node)| *node == name) {
@@ -61,6 +68,9 @@ impl Worker {
             now < until && until <= sent_at + Duration::from_millis(response.lease_ms),
             "leases: a call at {sent_at:?} gives the agent a lease until {until:?}"
         );
+        if response.renewal_only {
+            return;
+        }
         for (id, process) in &mut self.processes {
             let due = match response.assignments.iter().find(|it| it.id == Some(*id)) {
                 None => now,

@@ -18,6 +18,7 @@
 //! | `guarantees` | the checks that jobs within a quota start in time |
 //! | `removals` | the removal of a tenant and a pool, and the pruning of history |
 
+mod archive;
 mod client;
 mod committed;
 mod cron;

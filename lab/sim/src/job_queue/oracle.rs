@@ -11,6 +11,7 @@ use quorate_job_queue_core::state::Rows;
 use quorate_wire::job_queue::{Policy, Share};
 use serde_json::Value;
 
+use super::archive::Archive;
 use super::committed::{JobChange, Jobs, is_ending, jobs_of, live_ranks, submission_id};
 use super::dependencies::{Dependencies, check_workflow};
 use super::limits::Limits;
@@ -47,6 +48,8 @@ struct Written {
     /// The changed jobs, each with its previous record and row.
     jobs: Vec<(u64, Box<Job>, Value)>,
     workflows: BTreeSet<u64>,
+    /// The jobs whose rows or archived records were deleted.
+    removed: BTreeSet<u64>,
     /// The jobs and workflows of the audit records with these actions.
     reruns: BTreeSet<u64>,
     cancellations: BTreeSet<u64>,
@@ -62,6 +65,7 @@ pub(super) struct Oracle {
     pub limits: Limits,
     pub dependencies: Dependencies,
     pub jobs: Jobs,
+    pub archive: Archive,
     pub job_rows: BTreeMap<u64, Value>,
     workflows: BTreeMap<u64, Value>,
     pub workers: BTreeMap<String, Value>,
@@ -105,6 +109,12 @@ impl Oracle {
             let key = write.key.as_str();
             match (key.split('/').next(), value) {
                 (Some("row"), _) => self.on_row(key, value, level, policy, &mut written, counters),
+                (Some("archive"), _) => {
+                    assert!(level > 3, "upgrade: {key} is written at level {level}");
+                    written
+                        .removed
+                        .extend(self.archive.on_write(key, value, &self.jobs, counters));
+                }
                 (Some("usage"), Some(json)) => self.on_usage(&parse(json), counters),
                 (Some("audit"), Some(json)) => written.on_audit(&parse(json)),
                 (Some("log"), Some(_)) if key.ends_with("/index") => {
@@ -114,7 +124,29 @@ impl Oracle {
                 _ => {}
             }
         }
+        self.delete_jobs(&written);
         self.check_batch(written, policy, now, counters);
+    }
+
+    /// Forgets the removed jobs, except those that have moved into the archive or out of it.
+    fn delete_jobs(&mut self, written: &Written) {
+        for id in &written.removed {
+            if self.archive.contains(*id) || written.jobs.iter().any(|(it, ..)| it == id) {
+                continue;
+            }
+            match (self.jobs.remove(id), &mut self.pruned) {
+                (Some(job), Some(pruned)) => _ = pruned.insert(*id, job),
+                // Otherwise only a rerun deletes jobs: the items of a fan-out.
+                (Some(job), None) => assert!(
+                    job.task.as_ref().is_some_and(
+                        |it| it.item.is_some() && written.reruns.contains(&it.workflow)
+                    ),
+                    "durability: job {} was deleted",
+                    job.id
+                ),
+                (None, _) => {}
+            }
+        }
     }
 
     /// Follows the version, and returns a batch with its last part.
@@ -162,6 +194,9 @@ impl Oracle {
         counters: &mut Counters,
     ) {
         let (table, name) = key["row/".len()..].split_once('/').unwrap_or_default();
+        if let ("archive", Some(json)) = (table, json) {
+            self.archive.on_owner(name, json, &mut self.jobs);
+        }
         // Parsing is most of the oracle's cost.
         if level > 1 && !["job", "workflow", "worker", "cordon", "cron"].contains(&table) {
             return;
@@ -184,18 +219,7 @@ impl Oracle {
                 let old_row = self.job_rows.insert(id(), row).unwrap_or_default();
                 written.jobs.push((id(), old, old_row));
             }
-            ("job", None) => match (self.jobs.remove(&id()), &mut self.pruned) {
-                (Some(job), Some(pruned)) => _ = pruned.insert(id(), job),
-                // Otherwise only a rerun deletes jobs: the items of a fan-out.
-                (Some(job), None) => assert!(
-                    job.task.as_ref().is_some_and(
-                        |it| it.item.is_some() && written.reruns.contains(&it.workflow)
-                    ),
-                    "durability: job {} was deleted",
-                    job.id
-                ),
-                (None, _) => {}
-            },
+            ("job", None) => _ = written.removed.insert(id()),
             ("workflow", Some((_, row))) => {
                 self.workflows.insert(id(), row);
                 written.workflows.insert(id());
@@ -476,9 +500,13 @@ impl Oracle {
         }
     }
 
-    pub fn check_loaded(&self, version: Version, rows: &Rows) {
+    pub fn check_loaded(&self, epoch: u64, rows: &Rows) {
+        let unarchived = self
+            .jobs
+            .iter()
+            .filter(|(id, _)| !self.archive.contains(**id));
         assert!(
-            version != self.version || rows.jobs == self.jobs,
+            epoch != self.version.epoch || rows.jobs.iter().eq(unarchived),
             "recovery: a new leader loads other jobs than were committed"
         );
     }

@@ -44,6 +44,10 @@ pub struct JobQueue {
     pub(super) max_backlog: usize,
     /// `None` leaves the production value.
     pub(super) max_part_bytes: Option<usize>,
+    /// The memory of a leader's finished jobs, beyond which it archives them.
+    pub(super) max_recent_bytes: usize,
+    /// How long a takeover's load may take.
+    pub(super) max_load_time: Time,
     pub(super) draws_raft_limits: bool,
     /// The leader's next write reaches the group only after a change of leadership.
     pub(super) delays_next_write: bool,
@@ -154,6 +158,8 @@ pub(crate) enum Event {
     FailStart(usize, ProcessId),
     Repair(usize),
     LoadPolicy(usize),
+    /// The end of the load for an epoch.
+    Loaded(usize, u64, Option<Box<State>>),
     Propose(usize, u64, Box<Request>),
 }
 

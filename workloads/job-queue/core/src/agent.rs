@@ -116,7 +116,10 @@ impl Agent {
     /// `identity` has the fields that describe the worker.
     pub fn new(identity: SyncRequest) -> Self {
         Self {
-            request: identity,
+            request: SyncRequest {
+                accepts_renewal_only: true,
+                ..identity
+            },
             call: Call::Due(Duration::ZERO),
             sent_at: Duration::ZERO,
             lease_until: None,
@@ -293,6 +296,9 @@ impl Agent {
         };
         (self.call, self.lease_until) = (Call::Due(now), Some(lease_until));
         out.push(Effect::LeaseUntil(lease_until));
+        if response.renewal_only {
+            return;
+        }
         self.has_left = self.request.draining && response.assignments.is_empty();
         let assigned: BTreeSet<_> = response
             .assignments

@@ -65,6 +65,7 @@ impl Worker {
 
     fn assign(&mut self, millis: u64, assignments: &[Assignment]) -> String {
         let response = SyncResponse {
+            renewal_only: false,
             lease_ms: 10_000,
             grace_period_ms: 1000,
             assignments: assignments.to_vec(),
@@ -152,6 +153,22 @@ fn logs_and_checkpoints_are_sent_in_intervals_until_they_are_stored() {
     worker.assert_timer(600, "report");
     assert_eq!(worker.request.reports[0].checkpoint(), "token");
     assert_eq!(worker.assign(600, &stored(3)), "lease 10600, poll");
+}
+
+#[test]
+fn a_renewal_during_a_takeover_extends_the_lease_and_acknowledges_nothing() {
+    let mut worker = Worker::new();
+    worker.step(0, Input::Checkpoint(id(1), "token".into()));
+    worker.assert_timer(200, "report");
+    let response = SyncResponse {
+        lease_ms: 10_000,
+        renewal_only: true,
+        ..SyncResponse::default()
+    };
+    let input = Input::Response(worker.request.sequence, Some(response));
+    assert_eq!(worker.step(300, input), "lease 10200");
+    worker.assert_timer(400, "report");
+    assert_eq!(worker.request.reports[0].checkpoint(), "token");
 }
 
 #[test]

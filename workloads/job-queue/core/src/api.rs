@@ -81,7 +81,23 @@ pub struct Filter {
 }
 
 impl Filter {
-    pub(crate) fn matches_name(&self, name: &str) -> bool {
+    /// Checks all conditions but `since`.
+    pub(crate) fn matches(
+        &self,
+        id: u64,
+        state: JobState,
+        name: &str,
+        queue: &str,
+        workflow: Option<u64>,
+    ) -> bool {
+        self.before.is_none_or(|before| id < before)
+            && self.state.is_none_or(|it| it == state)
+            && self.queue.as_ref().is_none_or(|it| it == queue)
+            && self.workflow.is_none_or(|it| Some(it) == workflow)
+            && self.matches_name(name)
+    }
+
+    fn matches_name(&self, name: &str) -> bool {
         let text = self.name.as_deref().unwrap_or("").as_bytes();
         text.is_empty()
             || name

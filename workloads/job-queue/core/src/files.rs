@@ -9,6 +9,7 @@ use ring::hmac;
 use serde::{Deserialize, Serialize};
 
 use crate::proto::ProcessId;
+use crate::spec::is_default;
 
 /// The sender of a file request.
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -145,6 +146,29 @@ pub(crate) struct BlobRow {
     pub generation: u64,
     /// Until this time, it is kept even without a reference.
     pub pinned_until: u64,
+    /// It needs feature level 4.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub archived: ArchivedReferences,
+}
+
+/// The references of archived jobs and workflows to a blob.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct ArchivedReferences {
+    pub logs: usize,
+    pub results: usize,
+    /// The latest revision of those jobs.
+    pub revision: u64,
+}
+
+/// One of the [`ArchivedReferences`], in the record that holds it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(crate) struct BlobReference {
+    pub sha256: String,
+    /// A blob that was evicted and uploaded again has another, and does not count the reference.
+    pub generation: u64,
+    pub is_result: bool,
 }
 
 /// What the leader derives from the blob rows.
@@ -153,6 +177,8 @@ pub(crate) struct FileIndex {
     /// The bytes that count against each tenant's limit.
     pub bytes: BTreeMap<String, u64>,
     pub collected_at: u64,
+    /// The references that have left the archive since then.
+    pub released_references: usize,
     /// The time of the last eviction and the evictable bytes that it left, by tenant.
     pub last_eviction: BTreeMap<Option<String>, (u64, u64)>,
 }

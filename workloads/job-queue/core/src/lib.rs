@@ -3,7 +3,7 @@
 //! | Module | Responsibility |
 //! |---|---|
 //! | [`scheduler`] | which job starts where, as a pure function |
-//! | [`state`] | jobs, workflows, workers and usage in the leader's memory |
+//! | [`state`] | jobs, workflows, workers and usage in the leader's memory, and the archive of older work |
 //! | [`controller`] | commits the changes of that state before it replies |
 //! | [`machine`], [`storage`] | the Raft state machine, and the layout of its keys |
 //! | [`agent`] | the worker's side of the lease protocol |

@@ -3,25 +3,82 @@
 //! | Key | Value | Read |
 //! |---|---|---|
 //! | `row/TYPE/ID` | a job, workflow, cron job, worker or tenant, as JSON | by a new leader |
+//! | `archive/...` | older finished jobs and workflows with their indexes, from feature level 4 | on request |
 //! | `log/JOB/END` | the chunk of a job's log that ends at this offset | on request |
 //! | `log/JOB/END/index` | that chunk's attempt, rank and streams, from feature level 2 | on request |
 //! | `usage/TENANT/N`, `audit/TENANT/N` | one record, as JSON | on request |
 
 use std::collections::VecDeque;
+use std::fmt;
 use std::ops::Range;
+use std::sync::Arc;
 
 use prost::Message;
-use quorate_multi_raft_core::machine_prefix;
-use quorate_multi_raft_core::metadata::GROUP;
-use quorate_store::{Read, StateError};
+use quorate_multi_raft_core::metadata::{GROUP, Machine};
+use quorate_multi_raft_core::{machine_prefix, read_state};
+use quorate_store::{MapStore, Read, StateError};
 use serde_json::Value;
 
 use crate::log_buffer::skip_bytes;
+use crate::machine::JobMachine;
 use crate::proto::write::Operation;
 use crate::proto::{LogIndex, LogSpan, Stream, Write};
 use crate::scheduler::JobId;
 
 const LOG_INDEX_SUFFIX: &str = "/index";
+
+/// Why a leader could not read its store.
+#[derive(Debug, thiserror::Error)]
+pub enum ReadError {
+    /// The store has another leader's writes, or is being replaced by a snapshot.
+    #[error("another scheduler has taken over")]
+    Deposed,
+    /// The host must report it to the Raft member.
+    #[error(transparent)]
+    Store(#[from] StateError),
+}
+
+type OpenView = dyn Fn() -> Result<Option<Box<dyn Read>>, StateError> + Send + Sync;
+
+/// The local Raft member's store, as the host provides it. The default one cannot be read.
+#[derive(Clone)]
+pub struct Store(Arc<OpenView>);
+
+impl Store {
+    /// `open` returns a consistent view, or `None` while a snapshot is installed.
+    pub fn new(
+        open: impl Fn() -> Result<Option<Box<dyn Read>>, StateError> + Send + Sync + 'static,
+    ) -> Self {
+        Self(Arc::new(open))
+    }
+
+    /// A view that only the leader of this epoch has written to since it took over.
+    pub(crate) fn view(&self, epoch: u64) -> Result<Box<dyn Read>, ReadError> {
+        let view = self.0()?.ok_or(ReadError::Deposed)?;
+        let version = JobMachine::read(&|key| view.get(&stored_key(key)))?;
+        (version.epoch == epoch)
+            .then_some(view)
+            .ok_or(ReadError::Deposed)
+    }
+}
+
+impl Default for Store {
+    fn default() -> Self {
+        Self::new(|| Ok(None))
+    }
+}
+
+impl From<MapStore> for Store {
+    fn from(store: MapStore) -> Self {
+        Self::new(move || read_state(&store, GROUP))
+    }
+}
+
+impl fmt::Debug for Store {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Store")
+    }
+}
 
 /// An append-only list of each tenant's records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]

@@ -15,9 +15,10 @@ use crate::planted::planted;
 use crate::pods::NODE_PREFIX;
 use crate::proto::Version;
 use crate::state::State;
+use crate::storage::ReadError;
 
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
-const MAX_WAITING_REPLIES: usize = 4096;
+pub(super) const MAX_WAITING_REPLIES: usize = 4096;
 
 pub(super) type Effects<R> = Vec<Effect<Output<R>>>;
 
@@ -84,10 +85,13 @@ impl<R> Leader<R> {
         }
         self.group_commit.on_call();
         match call {
-            Call::Api(caller, request) => self.replies.push((
-                reply_to,
-                self.state.handle(&caller, request).map(Reply::Api),
-            )),
+            Call::Api(caller, request) => {
+                let result = match self.state.search(&caller, &request) {
+                    Some(search) => Ok(Reply::Search(search.into())),
+                    None => self.state.handle(&caller, request).map(Reply::Api),
+                };
+                self.replies.push((reply_to, result));
+            }
             Call::Agent(request) => {
                 self.sessions
                     .on_call(&mut self.state, reply_to, request, now, &mut self.replies)
@@ -120,9 +124,16 @@ impl<R> Leader<R> {
     }
 
     /// Schedules, and starts the next commit unless one is in progress. All changes until then share one batch.
-    pub fn flush(&mut self, now: Duration, seed: u64, is_disk_full: bool, out: &mut Effects<R>) {
+    /// After an error, the leader must resign.
+    pub fn flush(
+        &mut self,
+        now: Duration,
+        seed: u64,
+        is_disk_full: bool,
+        out: &mut Effects<R>,
+    ) -> Result<(), ReadError> {
         if self.commit.is_some() || !self.group_commit.try_begin(now) {
-            return;
+            return Ok(());
         }
         self.state.run_timers();
         if !is_disk_full {
@@ -138,8 +149,12 @@ impl<R> Leader<R> {
         if planted!(RepliesBeforeCommit) {
             reply(self.replies.drain(..), out);
         }
-        let parts: VecDeque<_> =
-            parts(&self.state.take_batch(), self.version, self.max_part_bytes).collect();
+        self.state.advance_history(is_disk_full);
+        let batch = self.state.take_batch();
+        if let Some(error) = self.state.take_read_error() {
+            return Err(error);
+        }
+        let parts: VecDeque<_> = parts(&batch, self.version, self.max_part_bytes).collect();
         if !parts.is_empty() || !self.replies.is_empty() {
             self.commit = Some(Commit {
                 parts,
@@ -148,6 +163,7 @@ impl<R> Leader<R> {
             });
             self.send(out);
         }
+        Ok(())
     }
 
     /// Requests carry the epoch as their ID. Repeating a part is safe, because it applies to only one version.
@@ -235,7 +251,10 @@ impl<R> Leader<R> {
     }
 }
 
-fn reply<R>(replies: impl IntoIterator<Item = (R, Result<Reply, Error>)>, out: &mut Effects<R>) {
+pub(super) fn reply<R>(
+    replies: impl IntoIterator<Item = (R, Result<Reply, Error>)>,
+    out: &mut Effects<R>,
+) {
     out.extend(
         replies
             .into_iter()

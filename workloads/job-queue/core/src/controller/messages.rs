@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
+use quorate_store::StateError;
 use quorate_wire::job_queue::{Policy, WorkerRollout};
 use serde_json::Value;
 
+use super::takeover::Loader;
 use crate::api::{Caller, Request};
 use crate::error::Result;
 use crate::files::{FileCall, FileReply};
 use crate::pods::{PodPlan, PodSync};
-use crate::proto::{SyncRequest, SyncResponse, Version};
+use crate::proto::{SyncRequest, SyncResponse};
 use crate::scheduler::Millis;
-use crate::state::{Report, Rows};
+use crate::state::{Report, Search, State};
 
 /// An authenticated call.
 #[derive(Clone, Debug)]
@@ -27,10 +29,12 @@ pub enum Call {
 }
 
 /// The reply to the [`Call`] of the same name.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 pub enum Reply {
     /// A JSON document.
     Api(Value),
+    /// A listing that the host completes with [`Search::run`], outside the controller's thread.
+    Search(Box<Search>),
     /// The worker's assignments.
     Agent(SyncResponse),
     /// The assignments on all Kubernetes nodes.
@@ -52,8 +56,8 @@ pub enum Event<R> {
     WallClock(Millis),
     /// Whether the group is below its free-space reserve. No job is then accepted or started.
     DiskFull(bool),
-    /// Responds to [`Output::Load`]. `None` if the store cannot be read now.
-    Loaded(Option<(Version, Rows)>),
+    /// Responds to [`Output::Load`]. `None` if the load has failed.
+    Loaded(Option<Box<State>>),
 }
 
 /// An effect for the host.
@@ -61,8 +65,10 @@ pub enum Event<R> {
 pub enum Output<R> {
     /// The reply to a call. The local store already reflects it.
     Reply(R, Result<Reply>),
-    /// Call [`Rows::load`].
-    Load,
+    /// Call [`Loader::run`], outside the controller's thread.
+    Load(Loader),
+    /// The store could not be read. The controller has resigned.
+    ReadFailed(StateError),
     /// A batch was committed.
     Committed,
     /// The leader's figures, or `None` when it stops leading.

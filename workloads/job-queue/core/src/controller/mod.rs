@@ -5,6 +5,7 @@ mod group_commit;
 mod leader;
 mod messages;
 mod sessions;
+mod takeover;
 #[cfg(test)]
 mod tests;
 
@@ -21,9 +22,12 @@ use crate::machine::{COMMAND_LEVEL, JobMachine, MAX_PART_BYTES, take_over};
 use crate::proto::Version;
 use crate::scheduler::Millis;
 use crate::state::State;
+use crate::storage::{ReadError, Store};
 use leader::{Effects, Leader};
 pub use messages::{Call, Event, Output, Reply};
 pub use sessions::POLL_TIMEOUT;
+use takeover::Takeover;
+pub use takeover::{LoadProgress, Loader};
 
 /// The resolution of all timers.
 const TICK_INTERVAL: Duration = Duration::from_millis(100);
@@ -36,7 +40,7 @@ const TAKEOVER_ID: u64 = 0;
 enum Role<R> {
     Follower,
     TakingOver,
-    Loading(Version),
+    Loading(Box<Takeover<R>>),
     Leader(Box<Leader<R>>),
 }
 
@@ -45,6 +49,8 @@ enum Role<R> {
 pub struct JobController<R> {
     name: String,
     policy: Arc<Policy>,
+    store: Store,
+    max_recent_bytes: usize,
     rng: Rng,
     /// Readings of the wall clock and the monotonic clock at one moment.
     clocks: (Millis, Duration),
@@ -59,9 +65,11 @@ pub struct JobController<R> {
 }
 
 impl<R> JobController<R> {
-    /// `name` is the name of the local Raft member.
+    /// `name` is the name of the local Raft member. A leader keeps about `max_recent_bytes` of finished jobs in memory.
     pub fn new(
         name: String,
+        store: Store,
+        max_recent_bytes: usize,
         policy: Arc<Policy>,
         wall_clock: Millis,
         now: Duration,
@@ -70,6 +78,8 @@ impl<R> JobController<R> {
         Self {
             name,
             policy,
+            store,
+            max_recent_bytes,
             rng: Rng::with_seed(seed),
             clocks: (wall_clock, now),
             level: COMMAND_LEVEL,
@@ -117,14 +127,64 @@ impl<R> JobController<R> {
     }
 
     fn on_result(&mut self, id: u64, stored: Option<Version>, now: Duration, out: &mut Effects<R>) {
-        if id == TAKEOVER_ID {
-            self.role = stored.map_or(Role::Follower, Role::Loading);
-            out.extend(stored.map(|_| Effect::Output(Output::Load)));
-        } else if let Role::Leader(leader) = &mut self.role
-            && id == leader.version.epoch
-            && !leader.on_result(stored, now, out)
-        {
-            self.resign(out);
+        match &mut self.role {
+            _ if id == TAKEOVER_ID => {
+                self.role = Role::Follower;
+                if let Some(version) = stored {
+                    self.begin_load(version, now, out);
+                }
+            }
+            Role::Loading(takeover) if id == takeover.read_id() => takeover.on_read(stored, out),
+            Role::Leader(leader) if id == leader.version.epoch => {
+                let still_leads = leader.on_result(stored, now, out);
+                if !still_leads {
+                    self.resign(out);
+                }
+            }
+            _ => {}
+        }
+    }
+
+    fn begin_load(&mut self, version: Version, now: Duration, out: &mut Effects<R>) {
+        let loader = Loader {
+            store: self.store.clone(),
+            epoch: version.epoch,
+            policy: self.policy.clone(),
+            now: self.wall_clock(now),
+            max_recent_bytes: self.max_recent_bytes,
+            progress: Arc::default(),
+        };
+        match Takeover::new(version, &loader) {
+            Ok(takeover) => {
+                self.role = Role::Loading(takeover.into());
+                out.push(Effect::Output(Output::Load(loader)));
+            }
+            Err(error) => self.on_read_error(error, out),
+        }
+    }
+
+    fn on_loaded(&mut self, state: Option<Box<State>>, now: Duration, out: &mut Effects<R>) {
+        let Role::Loading(takeover) = std::mem::replace(&mut self.role, Role::Follower) else {
+            unreachable!("only the result of its load ends a takeover");
+        };
+        let version = takeover.version;
+        takeover.finish(out);
+        let Some(mut state) = state.filter(|_| self.is_raft_leader) else {
+            return;
+        };
+        state.set_time(self.wall_clock(now));
+        if !Arc::ptr_eq(state.policy(), &self.policy) {
+            state.set_policy(self.policy.clone());
+        }
+        let leader = Leader::new(*state, version, self.max_part_bytes, now);
+        self.role = Role::Leader(leader.into());
+        self.tick_at = now;
+    }
+
+    fn on_read_error(&mut self, error: ReadError, out: &mut Effects<R>) {
+        self.resign(out);
+        if let ReadError::Store(error) = error {
+            out.push(Effect::Output(Output::ReadFailed(error)));
         }
     }
 
@@ -141,6 +201,11 @@ impl<R> JobController<R> {
             }
             (Event::Call(reply_to, call), Role::Leader(leader)) => {
                 leader.on_call(reply_to, call, now, out)
+            }
+            (Event::Call(reply_to, Call::Agent(request)), Role::Loading(takeover))
+                if self.is_raft_leader =>
+            {
+                takeover.on_agent_call(reply_to, &request, &self.policy, out)
             }
             (Event::Call(reply_to, _), _) => out.push(Effect::Output(Output::Reply(
                 reply_to,
@@ -165,21 +230,7 @@ impl<R> JobController<R> {
                     self.clocks = (reading, now);
                 }
             }
-            (Event::Loaded(Some((version, rows))), Role::Loading(expected))
-                if version == *expected && self.is_raft_leader =>
-            {
-                let state = State::new(rows, self.policy.clone(), self.wall_clock(now));
-                (self.role, self.tick_at) = (
-                    Role::Leader(Box::new(Leader::new(
-                        state,
-                        version,
-                        self.max_part_bytes,
-                        now,
-                    ))),
-                    now,
-                );
-            }
-            (Event::Loaded(_), _) => self.role = Role::Follower,
+            (Event::Loaded(state), _) => self.on_loaded(state, now, out),
         }
     }
 
@@ -194,6 +245,7 @@ impl<R> JobController<R> {
                     command: take_over(),
                 });
             }
+            Role::Loading(takeover) => takeover.on_tick(out),
             Role::Leader(leader) => leader.on_tick(now, out),
             _ => {}
         }
@@ -237,8 +289,10 @@ impl<R> Controller for JobController<R> {
         if self.tick_at <= now {
             self.on_tick(now, out);
         }
-        if let Role::Leader(leader) = &mut self.role {
-            leader.flush(now, self.rng.u64(..), self.is_disk_full, out);
+        if let Role::Leader(leader) = &mut self.role
+            && let Err(error) = leader.flush(now, self.rng.u64(..), self.is_disk_full, out)
+        {
+            self.on_read_error(error, out);
         }
     }
 

@@ -1,11 +1,13 @@
 //! The controller's replies and timers, against a scripted Raft member.
 
+use quorate_store::{Batch, BatchWrite, MapStore, StateStore};
 use serde_json::{Value, from_value, json};
 
 use super::*;
 use crate::api::{Caller, Request, Verb};
 use crate::error::Result;
 use crate::proto::{Report, SyncRequest};
+use crate::storage::stored_key;
 
 const EPOCH: u64 = 7;
 
@@ -16,6 +18,7 @@ struct Host {
     /// The proposals and reads that wait for a result.
     requests: Effects<u32>,
     replies: Vec<(u32, Result<Reply>)>,
+    loader: Option<Loader>,
     /// For each report, whether it had figures.
     reports: Vec<bool>,
 }
@@ -44,16 +47,40 @@ fn poll(sequence: u64, reports: Vec<Report>) -> Call {
     })
 }
 
+fn put(store: &MapStore, key: &str, value: Vec<u8>) {
+    let writes = vec![BatchWrite::Put(
+        stored_key(key.as_bytes()).into(),
+        value.into(),
+    )];
+    store.write(Batch { writes }).unwrap();
+}
+
 impl Host {
     /// It has committed its epoch.
     fn loading() -> Self {
+        Self::loading_from(&MapStore::default())
+    }
+
+    fn loading_from(store: &MapStore) -> Self {
+        let version = Version {
+            epoch: EPOCH,
+            sequence: 0,
+        };
+        put(store, "version", version.encode_to_vec());
+        let store = Store::from(store.clone());
         let mut host = Self {
-            controller: JobController::new("s".into(), Arc::default(), 0, Duration::ZERO, 0),
+            controller: JobController::new(
+                "s".into(),
+                store,
+                0,
+                Arc::default(),
+                0,
+                Duration::ZERO,
+                0,
+            ),
             now: Duration::ZERO,
-            version: Version {
-                epoch: EPOCH,
-                sequence: 0,
-            },
+            version,
+            loader: None,
             requests: Vec::new(),
             replies: Vec::new(),
             reports: Vec::new(),
@@ -70,8 +97,13 @@ impl Host {
 
     fn leading() -> Self {
         let mut host = Self::loading();
-        host.event(Event::Loaded(Some((host.version, Default::default()))));
+        host.finish_load();
         host
+    }
+
+    fn finish_load(&mut self) {
+        let state = self.loader.take().unwrap().run();
+        self.event(Event::Loaded(state.ok()));
     }
 
     fn step(&mut self, input: Input<Version, Event<u32>>) {
@@ -81,6 +113,7 @@ impl Host {
             match effect {
                 Effect::Output(Output::Reply(to, reply)) => self.replies.push((to, reply)),
                 Effect::Output(Output::Report(report)) => self.reports.push(report.is_some()),
+                Effect::Output(Output::Load(loader)) => self.loader = Some(loader),
                 Effect::Output(_) => {}
                 request => self.requests.push(request),
             }
@@ -104,9 +137,9 @@ impl Host {
                 self.version.sequence += u64::from(id == EPOCH);
                 let outcome = Outcome::Applied(self.version.encode_to_vec().into());
                 self.step(Input::Proposed { id, outcome });
-            } else {
+            } else if let Effect::Read { id } = request {
                 self.step(Input::Read {
-                    id: EPOCH,
+                    id,
                     state: Some(self.version.into()),
                 });
             }
@@ -134,12 +167,15 @@ fn only_a_raft_leader_that_loads_its_own_epoch_takes_over() {
         ("s", EPOCH + 1, false),
         ("t", EPOCH, false),
     ] {
-        let mut host = Host::loading();
+        let store = MapStore::default();
+        let mut host = Host::loading_from(&store);
         host.step(Input::Leader(Some(leader.into())));
-        host.event(Event::Loaded(Some((
-            Version { epoch, sequence: 0 },
-            Default::default(),
-        ))));
+        put(
+            &store,
+            "version",
+            Version { epoch, sequence: 0 }.encode_to_vec(),
+        );
+        host.finish_load();
         assert_eq!(
             host.call(0, submission()).remove(0).1.err(),
             (!leads).then_some(Error::NotLeader)
@@ -334,4 +370,98 @@ fn concurrent_callers_share_a_commit_and_wait_at_most_4_ms_for_it() {
     host.tick(4);
     assert_eq!(host.commit().len(), 1);
     assert_eq!(host.call(0, submission()).len(), 1);
+}
+
+/// A store in which the agent of [`poll`] is registered.
+fn store_with_worker() -> MapStore {
+    use sha2::{Digest, Sha256};
+    let worker = json!({
+        "pool": "w", "ordinal": 0, "session": format!("{:x}", Sha256::digest([1; 16])), "capacity": { "cpu": 1 },
+        "address": "127.0.0.1", "leaseMs": 9000, "isDraining": false,
+    });
+    let store = MapStore::default();
+    put(&store, "row/worker/w-0", worker.to_string().into());
+    store
+}
+
+fn running_process(checkpoint: Option<&str>) -> Vec<Report> {
+    vec![Report {
+        id: Some(Default::default()),
+        checkpoint: checkpoint.map(str::to_owned),
+        ..Report::default()
+    }]
+}
+
+#[test]
+fn leases_are_renewed_for_as_long_as_the_load_takes() {
+    let mut host = Host::loading_from(&store_with_worker());
+    for minute in 1..=5 {
+        assert!(host.call(1, poll(minute, running_process(None))).is_empty());
+        host.tick(minute * 60_000);
+        assert!(host.replies.is_empty(), "a read must confirm the epoch");
+        let [(1, Ok(Reply::Agent(response)))] = &host.commit()[..] else {
+            panic!("the lease is not renewed")
+        };
+        assert!(response.renewal_only);
+        assert_eq!((response.lease_ms, response.assignments.len()), (9000, 1));
+    }
+    host.finish_load();
+    host.tick(301_000);
+    host.commit();
+    let nodes = host.document(api(Request::ListNodes));
+    assert_eq!(nodes["items"][0]["state"], "Ready");
+}
+
+#[test]
+fn a_takeover_renews_no_lease_that_is_unknown_or_would_drop_a_checkpoint() {
+    for (session, accepts_renewal_only, checkpoint, is_renewed) in [
+        (2, true, None, false),
+        (1, false, Some("step 4"), false),
+        (1, true, Some("step 4"), true),
+    ] {
+        let mut host = Host::loading_from(&store_with_worker());
+        let Call::Agent(mut request) = poll(1, running_process(checkpoint)) else {
+            unreachable!()
+        };
+        request.session = vec![session; 16].into();
+        request.accepts_renewal_only = accepts_renewal_only;
+        host.event(Event::Call(1, Call::Agent(request)));
+        host.tick(100);
+        assert_eq!(host.commit()[0].1.is_ok(), is_renewed);
+    }
+}
+
+#[test]
+fn a_superseded_takeover_renews_nothing_and_abandons_its_load() {
+    let mut host = Host::loading_from(&store_with_worker());
+    host.call(1, poll(1, running_process(None)));
+    host.version.epoch += 1;
+    host.tick(100);
+    assert!(matches!(host.commit()[..], [(1, Err(Error::NotLeader))]));
+    let result = host.loader.take().unwrap().run();
+    assert!(matches!(result, Err(ReadError::Deposed)));
+}
+
+#[test]
+fn a_leader_that_cannot_read_the_archive_resigns_instead_of_replying() {
+    let store = MapStore::default();
+    let row = json!({
+        "partition": 0, "submissions": 0, "jobs": 0, "specBytes": 0, "logBytes": 0,
+        "logFileBytes": 0, "resultFileBytes": 0, "minFinished": [0, 0], "minLog": 0,
+    });
+    put(&store, "row/archive/a", row.to_string().into());
+    let mut host = Host::loading_from(&store);
+    host.finish_load();
+    host.commit();
+    let get = || api(Request::GetJob(1));
+    assert!(matches!(
+        host.call(0, get())[..],
+        [(0, Err(Error::NotFound(_)))]
+    ));
+    store.damage();
+    assert!(matches!(
+        host.call(0, get())[..],
+        [(0, Err(Error::NotLeader))]
+    ));
+    assert!(host.controller.state().is_none());
 }

@@ -37,7 +37,9 @@ impl State {
     }
 
     fn cancel(&mut self, caller: &Caller, id: u64) -> Result<Value> {
-        let request = if self.rows.workflows.contains_key(&id) {
+        let is_workflow = self.rows.workflows.contains_key(&id)
+            || !self.rows.jobs.contains_key(&id) && self.archived_workflow(id).is_some();
+        let request = if is_workflow {
             Request::ChangeWorkflow(id, Verb::Cancel)
         } else {
             Request::ChangeJob(id, Verb::Cancel)

@@ -205,10 +205,10 @@ impl State {
                 id
             }
         };
-        Ok(match self.rows.jobs.get(&id) {
-            Some(job) => job_document(job),
-            None => self.workflow_document(id),
-        })
+        match self.find_job(id) {
+            Some(job) => Ok(job_document(&job)),
+            None => self.find_workflow_document(id),
+        }
     }
 
     pub(super) fn run_crons(&mut self) {

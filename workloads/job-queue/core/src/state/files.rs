@@ -3,6 +3,7 @@
 mod blobs;
 mod eviction;
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::State;
@@ -18,6 +19,7 @@ use crate::job::{Job, JobState};
 use crate::proto::ProcessId;
 use crate::scheduler::JobId;
 use crate::spec::JobSpec;
+pub(super) use blobs::split_key;
 
 /// The records of earlier attempts that a job keeps, one for each rank.
 const MAX_PAST_RECORDS: usize = 16;
@@ -106,7 +108,7 @@ impl State {
             } => {
                 let job = self.readable_job(&requester, job)?;
                 FileReply::Object(self.find_job_file(
-                    job,
+                    &job,
                     kind,
                     attempt.unwrap_or(job.attempt),
                     rank,
@@ -207,7 +209,7 @@ impl State {
     }
 
     /// An attempt may read the files of its own job and of its dependencies.
-    fn readable_job(&self, requester: &Requester, id: JobId) -> Result<&Job> {
+    fn readable_job(&self, requester: &Requester, id: JobId) -> Result<Cow<'_, Job>> {
         let own = match requester {
             Requester::User(tenant) => return self.visible_job(&Caller::Admin(tenant.clone()), id),
             Requester::Attempt(token) => self.job(token.job),
@@ -226,6 +228,7 @@ impl State {
         };
         let job = self.rows.jobs.get(&id).map(Box::as_ref);
         job.filter(|job| id == own.id || is_dependency(job))
+            .map(Cow::Borrowed)
             .ok_or_else(|| {
                 Error::Forbidden(
                     "an attempt may read only its own files and those of its dependencies".into(),
@@ -250,7 +253,7 @@ impl State {
         {
             return Err(missing());
         }
-        self.object_of(job, sha256, "files")
+        self.object_of(&job, sha256, "files")
     }
 
     fn find_job_file(&self, job: &Job, kind: FileKind, attempt: u32, rank: u32) -> Result<Object> {
@@ -347,6 +350,17 @@ impl State {
 }
 
 impl Job {
+    /// The digests of the blobs that it refers to, and whether each is an input or a result.
+    pub(super) fn blob_references(&self) -> impl Iterator<Item = (&str, bool)> {
+        let results = self
+            .declared_archives()
+            .filter(|_| matches!(self.state, JobState::Running | JobState::Succeeded))
+            .map(|blob| &blob.sha256)
+            .chain(&self.spec.input_archive)
+            .map(|sha256| (sha256.as_str(), true));
+        results.chain(self.blobs().map(|blob| (blob.sha256.as_str(), false)))
+    }
+
     /// Everything that its attempts have stored.
     fn blobs(&self) -> impl Iterator<Item = &Blob> {
         self.files

@@ -5,12 +5,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::job::{Job, JobState, Task};
 use crate::planted::planted;
 use crate::scheduler::JobId;
+use crate::spec::MAX_OUTPUT_BYTES;
 
 /// A number of jobs and the bytes of their specs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Size {
     pub jobs: usize,
     pub bytes: usize,
+}
+
+impl Size {
+    pub fn of(job: &Job) -> Self {
+        Self {
+            jobs: 1,
+            bytes: job.size + job.output.len().saturating_sub(MAX_OUTPUT_BYTES),
+        }
+    }
 }
 
 /// Whether a row's entries are added or removed. One function does both, so they cannot differ.
@@ -33,6 +43,11 @@ impl Change {
             Self::Add => map.insert(key, value),
             Self::Remove => map.remove(&key),
         };
+    }
+
+    /// The new value of a key, which a removal deletes.
+    pub fn value<T>(self, value: impl FnOnce() -> T) -> Option<T> {
+        (self == Self::Add).then(value)
     }
 
     pub fn sum(self, sum: &mut usize, amount: usize) {

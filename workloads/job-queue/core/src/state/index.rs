@@ -10,14 +10,13 @@ use super::rows::RowKey;
 use super::workflow_rows::Workflow;
 use crate::job::{Job, Rank, WorkflowId};
 use crate::scheduler::{Backend, Class, JobId, Millis, Running, Slot, Snapshot};
-use crate::spec::MAX_OUTPUT_BYTES;
 
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(super) struct TenantIndex {
     pub by_revision: BTreeMap<u64, JobId>,
     /// The ID of the job or workflow, and the digest of its request.
     pub idempotency: BTreeMap<String, (u64, String)>,
-    /// Finished workflows, and finished jobs outside workflows.
+    /// Finished workflows, and finished jobs outside workflows, that are not archived.
     pub history: BTreeSet<(Millis, u64)>,
     pub history_size: Size,
     pub size: Size,
@@ -38,8 +37,13 @@ impl State {
     pub(super) fn insert(&mut self, mut job: Box<Job>) {
         self.rows.counters.revision += 1;
         job.revision = self.rows.counters.revision;
-        self.changed_rows
-            .extend([RowKey::Counters, RowKey::Job(job.id)]);
+        self.changed_rows.insert(RowKey::Counters);
+        self.insert_unchanged(job);
+    }
+
+    /// Adds a job with the revision that it has.
+    pub(super) fn insert_unchanged(&mut self, job: Box<Job>) {
+        self.changed_rows.insert(RowKey::Job(job.id));
         self.index_job(&job, Change::Add);
         self.rows.jobs.insert(job.id, job);
     }
@@ -130,10 +134,7 @@ impl State {
     }
 
     fn index_job(&mut self, job: &Job, change: Change) {
-        let size = Size {
-            jobs: 1,
-            bytes: job.size + job.output.len().saturating_sub(MAX_OUTPUT_BYTES),
-        };
+        let size = Size::of(job);
         let tenant = self.tenants.entry(job.tenant.clone()).or_default();
         change.map(&mut tenant.by_revision, job.revision, job.id);
         change.size(&mut tenant.size, size);

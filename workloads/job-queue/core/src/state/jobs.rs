@@ -12,7 +12,7 @@ use crate::planted::planted;
 use crate::scheduler::{JobId, check_feasible};
 use crate::spec::JobSpec;
 
-/// The limit on the specs of a tenant's unfinished jobs, and likewise of its finished ones.
+/// The limit on the specs of a tenant's unfinished jobs, and the least for its finished ones.
 pub(super) const MAX_TENANT_BYTES: usize = 128 << 20;
 const MAX_KEY_BYTES: usize = 256;
 
@@ -53,13 +53,11 @@ impl State {
             format_args!("must have 1 to {MAX_KEY_BYTES} bytes"),
         )?;
         let digest = digest(&serde_json::to_vec(request).expect("a request is JSON"));
-        match self
-            .tenants
-            .get(tenant)
-            .and_then(|tenant| tenant.idempotency.get(&key))
-        {
+        let index = self.tenants.get(tenant);
+        let recent = index.and_then(|it| it.idempotency.get(&key)).cloned();
+        match recent.or_else(|| self.archived_idempotency(tenant, &key)) {
             None => Ok(Submission::New(Some((key, digest)))),
-            Some((id, earlier)) if *earlier == digest => Ok(Submission::Repeated(*id)),
+            Some((id, earlier)) if earlier == digest => Ok(Submission::Repeated(id)),
             Some((id, _)) => Err(Error::Conflict(format!(
                 "the idempotency key was used for a different request, with ID {id}"
             ))),
@@ -134,7 +132,7 @@ impl State {
     }
 
     pub(super) fn change_job(&mut self, id: JobId, verb: Verb) -> Result<()> {
-        let job = self.job(id);
+        let job = self.existing_job(id)?;
         let conflict = |why: &str| Err(Error::Conflict(format!("cannot {verb} job {id}: {why}")));
         if job.is_batch_job() && verb == Verb::Suspend {
             // A scheduler of release 4 would refuse to resume it.
@@ -163,7 +161,9 @@ impl State {
                         bytes: job.size,
                     },
                 )?;
-                self.reset(id, initial_state(job));
+                let state = initial_state(&job);
+                self.recall(id)?;
+                self.reset(id, state);
                 self.release_successor(id);
             }
             _ if job.state.is_finished() || verb == Verb::Rerun => {

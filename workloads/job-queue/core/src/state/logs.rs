@@ -1,6 +1,7 @@
 //! Appends to and trims the stored logs of jobs.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use prost::Message;
 
@@ -58,11 +59,18 @@ impl State {
         let log = self.job(id).log.clone();
         let start = log.end.saturating_sub(keep);
         if start > log.start {
-            self.writes.push(delete_range(
-                log_key(id, log.start + 1),
-                log_key(id, start + 1),
-            ));
+            self.delete_log_chunks(id, log.start..start);
             self.update_log(id, |job| job.log.start = start);
+        }
+    }
+
+    /// Deletes the chunks that end within these offsets.
+    pub(super) fn delete_log_chunks(&mut self, id: JobId, offsets: Range<u64>) {
+        if !offsets.is_empty() {
+            self.writes.push(delete_range(
+                log_key(id, offsets.start + 1),
+                log_key(id, offsets.end + 1),
+            ));
         }
     }
 }

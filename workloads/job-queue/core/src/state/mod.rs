@@ -1,4 +1,5 @@
-//! The leader's state in memory: the stored rows, and indexes that are derived from them.
+//! The leader's state in memory: the stored rows, and indexes that are derived from them. Older finished work is only in the
+//! archive, on disk.
 //!
 //! # Invariants
 //! - A job changes only through `State::update`, which rebuilds its index entries. A new leader that loads the rows therefore
@@ -8,6 +9,7 @@
 //! - Below feature level 2, no row or field is written that release 3 cannot read.
 //!   Likewise for level 3 and release 4, and for level 4 and release 5.
 
+mod archive;
 mod attempts;
 mod backfill;
 mod billing;
@@ -55,6 +57,8 @@ use crate::files::FileIndex;
 use crate::job::{Job, Outcome, WorkflowId};
 use crate::proto::Write;
 use crate::scheduler::{JobId, Millis, Snapshot};
+use archive::ArchiveStore;
+pub use archive::{ArchiveProgress, Search};
 use graph::Graph;
 use health::WorkerHealth;
 use index::TenantIndex;
@@ -76,6 +80,15 @@ pub struct State {
     /// The changes since the last batch.
     changed_rows: BTreeSet<RowKey>,
     writes: Vec<Write>,
+
+    archive: ArchiveStore,
+    /// The memory that finished jobs may use. `None` without an archive.
+    max_recent_bytes: Option<usize>,
+    /// Whether retention or archiving may have more to do.
+    is_history_due: bool,
+    archive_progress: Option<ArchiveProgress>,
+    /// The jobs that were archived since the last report.
+    archived_jobs: u64,
 
     snapshot: Snapshot,
     /// The nodes that were gone at the last rebuild, but that jobs still ran on or avoided.
@@ -134,6 +147,10 @@ impl State {
         self.reconcile_tenants(None);
     }
 
+    pub(crate) fn policy(&self) -> &Arc<Policy> {
+        &self.policy
+    }
+
     pub(crate) fn level(&self) -> u32 {
         self.level
     }
@@ -188,6 +205,7 @@ impl State {
         self.run_crons();
         self.autoscale();
         self.prune_history();
+        self.is_history_due = true;
         self.maintain_files();
         // Removed nodes keep their place in the snapshot, which slows rounds down.
         let present = self.snapshot.node_usage().count();

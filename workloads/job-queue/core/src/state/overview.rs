@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use quorate_wire::job_queue::{WorkerRollout, WorkerStatus};
 use serde_json::{Value, json};
 
-use super::State;
 use super::describe::resource_seconds;
+use super::{ArchiveProgress, State};
 use crate::api::Caller;
 use crate::job::Outcome;
 use crate::resources::Resources;
@@ -50,6 +50,10 @@ pub struct Report {
     pub worker_statuses: BTreeMap<String, WorkerStatus>,
     /// The attempts that ended since the last report.
     pub outcomes: BTreeMap<Outcome, u64>,
+    /// The jobs that were archived since the last report.
+    pub archived_jobs: u64,
+    /// Present while archiving has a backlog.
+    pub archive_progress: Option<ArchiveProgress>,
 }
 
 impl State {
@@ -82,6 +86,8 @@ impl State {
         }
         Report {
             outcomes: std::mem::take(&mut self.outcomes),
+            archived_jobs: std::mem::take(&mut self.archived_jobs),
+            archive_progress: self.archive_progress,
             ..report
         }
     }

@@ -4,6 +4,7 @@
 //! successor in the batch that finishes the predecessor. A predecessor that has left the history
 //! therefore counts as met.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use super::State;
@@ -16,9 +17,10 @@ use crate::spec::{Condition, MAX_DEPENDENCIES, Predecessor};
 /// What jobs and workflows have in common.
 struct Submitted<'a> {
     noun: &'static str,
-    tenant: &'a str,
+    tenant: Cow<'a, str>,
+    is_task: bool,
     state: JobState,
-    /// Empty once it has started.
+    /// Empty once it has started or is archived.
     after: &'a [Predecessor],
 }
 
@@ -27,16 +29,40 @@ impl State {
         if let Some(job) = self.rows.jobs.get(&id) {
             return Some(Submitted {
                 noun: "job",
-                tenant: &job.tenant,
+                tenant: Cow::from(&job.tenant),
+                is_task: job.task.is_some(),
                 state: job.shown_state(),
                 after: job.predecessors(),
             });
         }
         self.rows.workflows.get(&id).map(|workflow| Submitted {
             noun: "workflow",
-            tenant: &workflow.tenant,
+            tenant: Cow::from(&workflow.tenant),
+            is_task: false,
             state: self.workflow_state(id),
             after: &workflow.after,
+        })
+    }
+
+    fn submitted_or_archived(&self, id: u64) -> Option<Submitted<'_>> {
+        if let Some(recent) = self.submitted(id) {
+            return Some(recent);
+        }
+        if let Some(job) = self.find_job(id) {
+            return Some(Submitted {
+                noun: "job",
+                tenant: job.tenant.clone().into(),
+                is_task: job.task.is_some(),
+                state: job.state,
+                after: &[],
+            });
+        }
+        self.archived_workflow(id).map(|record| Submitted {
+            noun: "workflow",
+            tenant: record.workflow.tenant.into(),
+            is_task: false,
+            state: record.state,
+            after: &[],
         })
     }
 
@@ -48,13 +74,14 @@ impl State {
         )?;
         for &Predecessor { id, .. } in after {
             self.require_level(3, "after")?;
+            let earlier = self.submitted_or_archived(id);
             require(
-                self.submitted(id).is_some_and(|it| it.tenant == tenant),
+                earlier.as_ref().is_some_and(|it| it.tenant == tenant),
                 "after",
                 format_args!("this tenant has no job or workflow {id}"),
             )?;
             require(
-                self.rows.jobs.get(&id).is_none_or(|job| job.task.is_none()),
+                earlier.is_none_or(|it| !it.is_task),
                 "after",
                 format_args!("job {id} is a task; name its workflow"),
             )?;
@@ -93,7 +120,9 @@ impl State {
     }
 
     fn unmet_condition(&self, &Predecessor { id, when }: &Predecessor) -> Option<NotRun> {
-        let earlier = self.submitted(id).filter(|it| it.state.is_finished())?;
+        let earlier = self
+            .submitted_or_archived(id)
+            .filter(|it| it.state.is_finished())?;
         let (state, cause) = match when {
             Condition::Succeeded if earlier.state.is_failure() => {
                 (JobState::UpstreamFailed, "did not succeed")
@@ -112,7 +141,7 @@ impl State {
         while let Some(id) = self.woken.pop_first() {
             match self.submitted(id) {
                 Some(ended) if ended.state.is_finished() => {
-                    let successors = Vec::from_iter(self.tenants[ended.tenant].successors_of(id));
+                    let successors = Vec::from_iter(self.tenants[&*ended.tenant].successors_of(id));
                     self.woken.extend(successors);
                 }
                 Some(_) => self.release_successor(id),

@@ -1,12 +1,14 @@
 //! Authorises, dispatches and audits the requests of the API. Another tenant's object is reported as missing.
 
+use std::borrow::Cow;
+
 use serde_json::{Value, json};
 
-use super::State;
-use super::describe::{job_document, job_summary};
+use super::describe::job_document;
 use super::jobs::Submission;
 use super::workflow_documents::cron_document;
-use crate::api::{Caller, Filter, Request};
+use super::{Search, State};
+use crate::api::{Caller, Request};
 use crate::error::{Error, Result};
 use crate::job::{Job, WorkflowId};
 use crate::scheduler::JobId;
@@ -36,7 +38,21 @@ fn actor(caller: &Caller) -> String {
     }
 }
 
+fn run_now(search: Search) -> Result<Value> {
+    let (page, _) = search.run().map_err(|_| Error::NotLeader)?;
+    Ok(page)
+}
+
 impl State {
+    /// Begins a request if it is a listing. Unlike [`Self::handle`], it reads no index from disk.
+    pub fn search(&self, caller: &Caller, request: &Request) -> Option<Search> {
+        match request {
+            Request::ListJobs(filter) => Some(self.search_jobs(caller, filter.clone())),
+            Request::ListWorkflows(filter) => Some(self.search_workflows(caller, filter.clone())),
+            _ => None,
+        }
+    }
+
     /// Handles a request. The response may be sent only after the next batch is committed.
     pub fn handle(&mut self, caller: &Caller, request: Request) -> Result<Value> {
         let actor = actor(caller);
@@ -46,12 +62,12 @@ impl State {
                 let tenant = self.visible_job(caller, id)?.tenant.clone();
                 self.change_job(id, verb)?;
                 self.audit(&tenant, &actor, &verb.to_string(), format!("jobs/{id}"));
-                job_document(self.job(id))
+                job_document(&*self.existing_job(id)?)
             }
             Request::Cancel(ids) => self.cancel_ids(caller, ids)?,
-            Request::GetJob(id) => job_document(self.visible_job(caller, id)?),
-            Request::ExplainJob(id) => self.explanation(self.visible_job(caller, id)?),
-            Request::ListJobs(filter) => self.list_jobs(caller, &filter),
+            Request::GetJob(id) => job_document(&*self.visible_job(caller, id)?),
+            Request::ExplainJob(id) => self.explanation(&*self.visible_job(caller, id)?),
+            Request::ListJobs(filter) => run_now(self.search_jobs(caller, filter))?,
             Request::SubmitWorkflow(spec, key) => {
                 self.handle_workflow_submission(caller, spec, key)?
             }
@@ -70,7 +86,7 @@ impl State {
                     &verb.to_string(),
                     format!("workflows/{id}"),
                 );
-                self.workflow_document(id)
+                self.find_workflow_document(id)?
             }
             Request::RerunWorkflowFrom(id, task) => {
                 let tenant = self.workflow_owner(caller, id)?;
@@ -80,8 +96,8 @@ impl State {
             }
             Request::GetWorkflow(id) => self
                 .workflow_owner(caller, id)
-                .map(|_| self.workflow_document(id))?,
-            Request::ListWorkflows(filter) => self.list_workflows(caller, &filter),
+                .and_then(|_| self.find_workflow_document(id))?,
+            Request::ListWorkflows(filter) => run_now(self.search_workflows(caller, filter))?,
             Request::PutCron(name, spec) => {
                 let cron = self.put_cron(submitter(caller)?, &name, *spec)?;
                 self.audit(&cron.tenant, &actor, "put", format!("crons/{name}"));
@@ -157,89 +173,29 @@ impl State {
         Ok(self.workflow_document(id))
     }
 
-    pub(super) fn visible_job(&self, caller: &Caller, id: JobId) -> Result<&Job> {
-        let job = self
-            .rows
-            .jobs
-            .get(&id)
-            .filter(|job| caller.sees(&job.tenant));
-        job.map(Box::as_ref)
-            .ok_or_else(|| Error::NotFound(format!("job {id}")))
+    pub(super) fn existing_job(&self, id: JobId) -> Result<Cow<'_, Job>> {
+        self.visible_job(&Caller::Admin(None), id)
+    }
+
+    pub(super) fn visible_job(&self, caller: &Caller, id: JobId) -> Result<Cow<'_, Job>> {
+        let job = self.find_job(id).filter(|job| caller.sees(&job.tenant));
+        job.ok_or_else(|| Error::NotFound(format!("job {id}")))
     }
 
     fn workflow_owner(&self, caller: &Caller, id: WorkflowId) -> Result<String> {
-        let workflow = self
-            .rows
-            .workflows
-            .get(&id)
-            .filter(|workflow| caller.sees(&workflow.tenant));
-        workflow
-            .map(|workflow| workflow.tenant.clone())
+        let recent = self.rows.workflows.get(&id).map(|it| it.tenant.clone());
+        recent
+            .or_else(|| Some(self.archived_workflow(id)?.workflow.tenant))
+            .filter(|tenant| caller.sees(tenant))
             .ok_or_else(|| Error::NotFound(format!("workflow {id}")))
     }
 
-    fn list_jobs(&self, caller: &Caller, filter: &Filter) -> Value {
-        let matches = |job: &&Job| {
-            caller.sees(&job.tenant)
-                && filter.matches_name(&job.spec.name)
-                && filter.state.is_none_or(|state| state == job.shown_state())
-                && filter
-                    .queue
-                    .as_ref()
-                    .is_none_or(|queue| *queue == job.spec.queue)
-                && filter
-                    .workflow
-                    .is_none_or(|id| job.task.as_ref().is_some_and(|task| task.workflow == id))
-                && filter.before.is_none_or(|id| job.id < id)
-        };
-        let mut jobs: Vec<&Job> = Vec::new();
-        if let Some(since) = filter.since {
-            for (_, tenant) in self.tenants.iter().filter(|(name, _)| caller.sees(name)) {
-                let changed = tenant
-                    .by_revision
-                    .range(since.saturating_add(1)..)
-                    .map(|(_, id)| self.job(*id));
-                jobs.extend(changed.filter(matches).take(filter.limit + 1));
-            }
-            jobs.sort_by_key(|job| job.revision);
-        } else {
-            let older = self
-                .rows
-                .jobs
-                .range(..filter.before.unwrap_or(JobId::MAX))
-                .rev();
-            jobs.extend(
-                older
-                    .map(|(_, job)| &**job)
-                    .filter(matches)
-                    .take(filter.limit + 1),
-            );
+    /// The document of a workflow from memory or from the archive.
+    pub(super) fn find_workflow_document(&self, id: WorkflowId) -> Result<Value> {
+        if self.rows.workflows.contains_key(&id) {
+            return Ok(self.workflow_document(id));
         }
-        let has_more = jobs.len() > filter.limit;
-        jobs.truncate(filter.limit);
-        let last = jobs.last().filter(|_| has_more && filter.since.is_some());
-        let revision = last.map_or(self.rows.counters.revision, |job| job.revision);
-        json!({ "items": Value::from_iter(jobs.into_iter().map(job_summary)), "more": has_more, "revision": revision })
-    }
-
-    fn list_workflows(&self, caller: &Caller, filter: &Filter) -> Value {
-        let older = self
-            .rows
-            .workflows
-            .range(..filter.before.unwrap_or(WorkflowId::MAX))
-            .rev();
-        let mut found = older.filter(|(id, workflow)| {
-            caller.sees(&workflow.tenant)
-                && filter.matches_name(&workflow.name)
-                && filter
-                    .state
-                    .is_none_or(|state| state == self.workflow_state(**id))
-        });
-        let items: Value = found
-            .by_ref()
-            .take(filter.limit)
-            .map(|(id, _)| self.workflow_summary(*id))
-            .collect();
-        json!({ "items": items, "more": found.next().is_some() })
+        self.archived_workflow_document(id)
+            .ok_or_else(|| Error::NotFound(format!("workflow {id}")))
     }
 }

@@ -13,6 +13,7 @@ impl State {
     /// Runs the failed jobs again, the task `from`, and all tasks downstream of either. With `from`,
     /// tolerated failures stand.
     pub(super) fn rerun_workflow(&mut self, id: WorkflowId, from: Option<&str>) -> Result<()> {
+        self.recall(id)?;
         let (graph, state) = (&self.graphs[&id], self.workflow_state(id));
         let from = from.map(str::to_owned);
         if let Some(name) = &from {

@@ -8,6 +8,7 @@ use quorate_store::{Read, StateError};
 use serde::{Deserialize, Serialize};
 
 use super::State;
+use super::archive::ArchiveRow;
 use super::workflow_rows::{Cron, Workflow};
 use crate::charges::Charges;
 use crate::delivery::Delivery;
@@ -37,6 +38,8 @@ pub struct Rows {
     pub(super) deliveries: BTreeMap<String, Delivery>,
     pub(super) blobs: BTreeMap<String, BlobRow>,
     pub(super) token_key: Option<TokenKey>,
+    /// By tenant. It needs feature level 4.
+    pub(super) archives: BTreeMap<String, ArchiveRow>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,6 +56,7 @@ pub(super) enum RowKey {
     Delivery(String),
     Blob(String),
     TokenKey,
+    Archive(String),
 }
 
 /// The registration of an agent. It ends with the agent's lease.
@@ -113,13 +117,28 @@ pub(super) struct TenantSettings {
 impl Rows {
     /// Reads all rows and their version from a consistent view.
     pub fn load(view: &dyn Read) -> Result<(Version, Self), StateError> {
+        let rows = Self::load_while(view, "row", || true)?;
+        Ok((JobMachine::read(&|key| view.get(&stored_key(key)))?, rows))
+    }
+
+    pub(crate) fn load_workers(view: &dyn Read) -> Result<Self, StateError> {
+        Self::load_while(view, "row/worker", || true)
+    }
+
+    /// Reads the rows below a prefix, until `goes_on` returns false after one.
+    pub(crate) fn load_while(
+        view: &dyn Read,
+        prefix: &str,
+        mut goes_on: impl FnMut() -> bool,
+    ) -> Result<Self, StateError> {
         let mut rows = Self::default();
-        scan(view, "row/".."row0", |key, json| {
+        let [start, end] = ['/', '0'].map(|last| format!("{prefix}{last}"));
+        scan(view, &start..&end, |key, json| {
             rows.insert(key, json)
-                .map(|()| true)
+                .map(|()| goes_on())
                 .map_err(|error| error.to_string())
         })?;
-        Ok((JobMachine::read(&|key| view.get(&stored_key(key)))?, rows))
+        Ok(rows)
     }
 
     fn insert(&mut self, key: &str, json: &[u8]) -> Result<(), Box<dyn std::error::Error>> {
@@ -147,6 +166,7 @@ impl Rows {
             ["delivery", key] => _ = self.deliveries.insert(key.into(), from_slice(json)?),
             ["blob", key] => _ = self.blobs.insert(key.into(), from_slice(json)?),
             ["token-key"] => self.token_key = Some(from_slice(json)?),
+            ["archive", key] => _ = self.archives.insert(key.into(), from_slice(json)?),
             _ => return Err("unknown type of row".into()),
         }
         Ok(())
@@ -177,17 +197,19 @@ impl Rows {
             RowKey::Charges(key) => write(format!("row/charges/{key}"), self.charges.get(key)),
             RowKey::Delivery(key) => write(format!("row/delivery/{key}"), self.deliveries.get(key)),
             RowKey::Blob(key) => write(format!("row/blob/{key}"), self.blobs.get(key)),
+            RowKey::Archive(key) => write(format!("row/archive/{key}"), self.archives.get(key)),
             RowKey::TokenKey => write("row/token-key".into(), self.token_key.as_ref()),
         }
     }
 }
 
 impl State {
-    /// The changes since the last call.
+    /// The changes since the last call. The batch of that call must be committed.
     pub fn take_batch(&mut self) -> Batch {
         // The next leader could not tell that a predecessor has just finished.
         self.release_successors();
         let mut writes = std::mem::take(&mut self.writes);
+        writes.extend(self.archive.take_writes());
         writes.extend(
             std::mem::take(&mut self.changed_rows)
                 .iter()

@@ -68,7 +68,7 @@ impl State {
         match self.rows.tenant_settings.get(name).cloned() {
             None => {}
             Some(old) if old.is_removed => {
-                self.archive_tenant(name);
+                self.retire_tenant(name);
                 let row = self.tenant_row(name);
                 settings.usage_start = row.usage_records.end;
                 settings.audit_start = row.audit_records.end;
@@ -95,7 +95,7 @@ impl State {
         self.rows.tenant_settings.insert(name.into(), settings);
     }
 
-    fn archive_tenant(&mut self, name: &str) {
+    fn retire_tenant(&mut self, name: &str) {
         let owner = (1..=u64::MAX)
             .map(|number| format!("{name}{REMOVED_INFIX}{number}"))
             .find(|owner| !self.rows.tenants.contains_key(owner))
@@ -114,11 +114,15 @@ impl State {
             (it.tenant, it.next_at) = (owner.clone(), None)
         });
         changed.extend(crons.into_iter().map(RowKey::Cron));
-        self.archive_jobs(name, &owner);
+        if let Some(archive) = rows.archives.remove(name) {
+            rows.archives.insert(owner.clone(), archive);
+            changed.extend([name.into(), owner.clone()].map(RowKey::Archive));
+        }
+        self.retire_jobs(name, &owner);
     }
 
     /// Unfinished jobs are cancelled, because they could reach the new tenant's Secrets.
-    fn archive_jobs(&mut self, name: &str, owner: &str) {
+    fn retire_jobs(&mut self, name: &str, owner: &str) {
         let jobs = self.rows.jobs.values().filter(|job| job.tenant == name);
         let jobs: Vec<_> = jobs.map(|job| job.id).collect();
         for id in &jobs {

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use prost::Message;
-use quorate_wire::job_queue::MAX_WORKERS;
+use quorate_wire::job_queue::{MAX_WORKERS, Policy};
 
 use super::State;
 use super::jobs::digest;
-use super::rows::{RowKey, Worker};
+use super::rows::{RowKey, Rows, Worker};
 use crate::error::{Error, Result, require};
 use crate::job::{Job, Rank};
 use crate::proto::{Assignment, Exit, ProcessId, SyncRequest, SyncResponse};
@@ -20,6 +20,35 @@ const MAX_LAUNCH_BYTES: usize = 2 << 20;
 /// The node name of the worker that sent a request.
 pub(crate) fn worker_name(request: &SyncRequest) -> String {
     format!("{}-{}", request.pool, request.ordinal)
+}
+
+impl Rows {
+    /// The response that extends a registered agent's lease and changes nothing else.
+    pub(crate) fn renewal(&self, request: &SyncRequest, policy: &Policy) -> Option<SyncResponse> {
+        let worker = self.workers.get(&worker_name(request))?;
+        // An older agent takes any response to mean that its checkpoint tokens are stored, and an
+        // empty one to mean that its drain is complete.
+        let mut reports = request.reports.iter();
+        let would_mislead = !request.accepts_renewal_only
+            && (request.reports.is_empty() || reports.any(|it| it.checkpoint.is_some()));
+        if would_mislead
+            || worker.session != digest(&request.session)
+            || policy.pool(&request.pool).is_none()
+        {
+            return None;
+        }
+        let assignments = request.reports.iter().map(|report| Assignment {
+            id: report.id,
+            log_offset: report.log_offset,
+            ..Assignment::default()
+        });
+        Some(SyncResponse {
+            assignments: assignments.collect(),
+            lease_ms: worker.lease_ms.min(policy.lease_seconds * 1000),
+            grace_period_ms: policy.grace_period_seconds * 1000,
+            renewal_only: true,
+        })
+    }
 }
 
 impl State {
@@ -136,6 +165,7 @@ impl State {
                 .unwrap_or(Millis::MAX)
                 .min(self.policy.lease_seconds * 1000),
             grace_period_ms: self.policy.grace_period_seconds * 1000,
+            renewal_only: false,
         }
     }
 

@@ -66,12 +66,13 @@ impl State {
                 format_args!("differs from the workflow's {field}"),
             )
         }
-        let workflow = self.rows.workflows[&id].clone();
-        if workflow.finished_at.is_some() || workflow.is_cancelled {
+        let workflow = self.rows.workflows.get(&id).cloned();
+        let Some(workflow) = workflow.filter(|it| it.finished_at.is_none() && !it.is_cancelled)
+        else {
             return Err(Error::Conflict(format!(
                 "workflow {id} has ended, so it takes no more tasks"
             )));
-        }
+        };
         require_same("name", &spec.name, &workflow.name)?;
         require_same("parameters", &spec.parameters, &workflow.parameters)?;
         require_same("parallelism", &spec.parallelism, &workflow.parallelism)?;
@@ -244,41 +245,37 @@ impl State {
     }
 
     pub(super) fn change_workflow(&mut self, id: WorkflowId, verb: Verb) -> Result<()> {
-        let (workflow, state) = (self.rows.workflows[&id].clone(), self.workflow_state(id));
-        let mut unfinished = self.workflow_jobs(id);
-        unfinished.retain(|job| !self.job(*job).state.is_finished());
+        let state = if self.rows.workflows.contains_key(&id) {
+            self.workflow_state(id)
+        } else {
+            let archived = self.archived_workflow(id).map(|it| it.state);
+            archived.ok_or_else(|| Error::NotFound(format!("workflow {id}")))?
+        };
         match verb {
-            Verb::Cancel if state == JobState::Cancelled => {}
+            Verb::Cancel if state == JobState::Cancelled => return Ok(()),
             Verb::Rerun => return self.rerun_workflow(id, None),
             _ if state.is_finished() => {
                 return Err(Error::Conflict(format!(
                     "cannot {verb} workflow {id}: its state is {state}"
                 )));
             }
-            Verb::Cancel => {
-                self.set_workflow(
-                    id,
-                    Some(Workflow {
-                        is_cancelled: true,
-                        ..workflow
-                    }),
-                );
-                unfinished
-                    .into_iter()
-                    .for_each(|job| self.abort(job, Outcome::Cancelled));
+            _ => {}
+        }
+        let mut workflow = self.rows.workflows[&id].clone();
+        let mut unfinished = self.workflow_jobs(id);
+        unfinished.retain(|job| !self.job(*job).state.is_finished());
+        if verb == Verb::Cancel {
+            workflow.is_cancelled = true;
+            self.set_workflow(id, Some(workflow));
+            for job in unfinished {
+                self.abort(job, Outcome::Cancelled);
             }
-            _ => {
-                let is_suspended = verb == Verb::Suspend;
-                self.set_workflow(
-                    id,
-                    Some(Workflow {
-                        is_suspended,
-                        ..workflow
-                    }),
-                );
-                unfinished
-                    .into_iter()
-                    .for_each(|job| self.set_suspended(job, is_suspended));
+        } else {
+            let is_suspended = verb == Verb::Suspend;
+            workflow.is_suspended = is_suspended;
+            self.set_workflow(id, Some(workflow));
+            for job in unfinished {
+                self.set_suspended(job, is_suspended);
             }
         }
         Ok(())

@@ -6,10 +6,11 @@ use std::time::{Duration, SystemTime};
 
 use futures::future::BoxFuture;
 use quorate_job_queue_core::api::{Caller, Request};
-use quorate_job_queue_core::controller::{Call, Event, Reply};
+use quorate_job_queue_core::controller::{Call, Event, LoadProgress, Reply};
 use quorate_job_queue_core::error::{Error, Result};
 use quorate_job_queue_core::pods::{PodPlan, PodSync};
-use quorate_job_queue_core::state::Report;
+use quorate_job_queue_core::state::{Report, Search};
+use quorate_job_queue_core::storage::ReadError;
 use quorate_multi_raft::{GroupAccess, GroupHandle};
 use quorate_server_base::trace;
 use quorate_store::{Read, StateError};
@@ -18,11 +19,15 @@ use serde_json::Value;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::metrics::Metrics;
+
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 /// Short, so that an agent's call never waits behind many others.
 const QUEUE_CAPACITY: usize = 256;
 /// Further API requests wait outside the queue.
 const MAX_API_CALLS: usize = 128;
+/// Further searches of the archive wait, so that they leave threads and memory for other work.
+const MAX_SEARCHES: usize = 4;
 const MAX_STREAMS_PER_TENANT: usize = 256;
 
 pub(super) type ReplyTo = oneshot::Sender<Result<Reply>>;
@@ -33,6 +38,9 @@ pub(super) struct Handle {
     pub policy: watch::Sender<Arc<Policy>>,
     /// Present while this scheduler leads.
     pub report: watch::Sender<Option<Report>>,
+    /// Present while this scheduler loads the state to take over.
+    pub load_progress: watch::Sender<Option<Arc<LoadProgress>>>,
+    pub metrics: Metrics,
     pub commits: watch::Sender<()>,
     /// Messages by problem code.
     pub problems: watch::Sender<BTreeMap<&'static str, String>>,
@@ -40,12 +48,14 @@ pub(super) struct Handle {
     streams: Mutex<BTreeMap<Option<String>, Arc<Semaphore>>>,
     pub stop: CancellationToken,
     api_calls: Semaphore,
+    searches: Arc<Semaphore>,
 }
 
 impl Handle {
     pub fn new(
         group: GroupHandle,
         policy: Arc<Policy>,
+        metrics: Metrics,
         stop: CancellationToken,
     ) -> (Arc<Self>, mpsc::Receiver<Event<ReplyTo>>) {
         let (events, receiver) = mpsc::channel(QUEUE_CAPACITY);
@@ -54,11 +64,14 @@ impl Handle {
             events,
             policy: watch::Sender::new(policy),
             report: watch::Sender::default(),
+            load_progress: watch::Sender::default(),
+            metrics,
             commits: watch::Sender::default(),
             problems: watch::Sender::default(),
             streams: Mutex::default(),
             stop,
             api_calls: Semaphore::new(MAX_API_CALLS),
+            searches: Arc::new(Semaphore::new(MAX_SEARCHES)),
         };
         (Arc::new(handle), receiver)
     }
@@ -77,17 +90,44 @@ impl Handle {
 
     pub async fn request(&self, caller: &Caller, request: Request) -> Result<Value> {
         let permit = tokio::time::timeout(CALL_TIMEOUT, self.api_calls.acquire()).await;
-        let _permit =
+        let permit =
             permit.map_err(|_| Error::LimitReached("the scheduler is overloaded".into()))?;
         let traced = trace::current().map(|parent| (parent, SystemTime::now()));
         let reply = self.call(Call::Api(caller.clone(), request)).await?;
         if let Some((parent, started)) = traced {
             self.group.trace_last_write(parent, started);
         }
+        drop(permit);
         match reply {
             Reply::Api(document) => Ok(document),
+            Reply::Search(search) => self.search(search).await,
             _ => Err(Error::OutcomeUnknown),
         }
+    }
+
+    async fn search(&self, search: Box<Search>) -> Result<Value> {
+        let result = if search.reads_archive() {
+            let permit = tokio::time::timeout(CALL_TIMEOUT, self.searches.clone().acquire_owned());
+            let Ok(Ok(permit)) = permit.await else {
+                return Err(Error::LimitReached("too many searches are running".into()));
+            };
+            // The thread holds the permit, because it continues if the client leaves.
+            let thread = tokio::task::spawn_blocking(move || (search.run(), permit));
+            thread.await.map_err(|_| Error::NotLeader)?.0
+        } else {
+            search.run()
+        };
+        let (page, keys_read) = result.map_err(|error| self.on_read_error(error))?;
+        self.metrics.searched_keys.inc_by(keys_read);
+        Ok(page)
+    }
+
+    /// Reports a damaged store, and returns the error for the caller.
+    pub fn on_read_error(&self, error: ReadError) -> Error {
+        if let ReadError::Store(error) = error {
+            self.group.read_failed(&error);
+        }
+        Error::NotLeader
     }
 
     pub fn stream_permit(&self, caller: &Caller) -> Result<OwnedSemaphorePermit> {

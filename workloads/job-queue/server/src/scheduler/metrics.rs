@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
-use prometheus::{GaugeVec, IntCounterVec, Opts};
+use prometheus::{GaugeVec, IntCounter, IntCounterVec, Opts};
 use quorate_job_queue_core::job::Outcome;
 use quorate_job_queue_core::resources::Resources;
 use quorate_job_queue_core::state::Report;
@@ -18,6 +18,9 @@ const QUEUE: &[&str] = &["tenant", "queue"];
 pub(super) struct Metrics {
     gauges: Vec<GaugeVec>,
     attempts: IntCounterVec,
+    archived_jobs: IntCounter,
+    pub loaded_rows: IntCounter,
+    pub searched_keys: IntCounter,
     /// Keeps a scrape from seeing half an update.
     lock: Arc<Mutex<()>>,
 }
@@ -89,11 +92,27 @@ impl Metrics {
         ] {
             attempts.with_label_values(&[outcome.to_string()]);
         }
+        let counter = |name: &str, help: &str| {
+            let options = Opts::new(name, help).namespace("quorate_job_queue");
+            register(registry, IntCounter::with_opts(options))
+        };
         register(
             registry,
             Ok(Self {
                 gauges,
                 attempts,
+                archived_jobs: counter(
+                    "archived_jobs_total",
+                    "Finished jobs that the leader has moved from memory to the archive",
+                )?,
+                loaded_rows: counter(
+                    "takeover_rows_total",
+                    "Rows that this scheduler has loaded to take over as the leader",
+                )?,
+                searched_keys: counter(
+                    "searched_keys_total",
+                    "Keys of the archive's indexes that listings and watches have read",
+                )?,
                 lock: Arc::default(),
             }),
         )
@@ -162,6 +181,7 @@ impl Metrics {
                 cordoned.with_label_values(&[pool]).inc();
             }
         }
+        self.archived_jobs.inc_by(report.archived_jobs);
         for (outcome, count) in &report.outcomes {
             self.attempts
                 .with_label_values(&[outcome.to_string()])

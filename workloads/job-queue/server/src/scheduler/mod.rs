@@ -7,6 +7,7 @@ mod forward;
 mod handle;
 mod handlers;
 mod http;
+mod memory;
 mod metrics;
 mod problems;
 mod query;
@@ -16,6 +17,7 @@ mod schemas;
 mod status;
 mod streams;
 pub(crate) mod surface;
+mod takeover;
 mod tokens;
 mod webhooks;
 
@@ -26,14 +28,13 @@ use std::time::Instant;
 use anyhow::Context;
 use quorate_job_queue_core::controller::{Event, JobController, Output};
 use quorate_job_queue_core::machine::JobMachine;
-use quorate_job_queue_core::state::Rows;
+use quorate_job_queue_core::storage::Store;
 use quorate_job_queue_kubernetes::{self as kubernetes, Scheduler};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::DEFAULT_RESERVE_BYTES;
 use quorate_member_runtime::{ClientListener, Member};
 use quorate_multi_raft::GroupAccess;
-use quorate_rocks::RocksOptions;
 use quorate_server_base::conn::ClientAuth;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http::origin_policy::OriginPolicy;
@@ -51,13 +52,6 @@ use handle::{Handle, ReplyTo};
 use metrics::Metrics;
 
 const MAX_CONNECTIONS: usize = 4096;
-/// The Raft log makes the state durable. Reads are rare, because the leader has the rows in memory.
-const ROCKS_OPTIONS: RocksOptions = RocksOptions {
-    block_cache_bytes: 8 << 20,
-    write_buffer_bytes: 16 << 20,
-    max_open_files: 128,
-    write_ahead_log: false,
-};
 
 /// Runs until shutdown (`Ok`) or a fatal error.
 pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Result<()> {
@@ -76,26 +70,32 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
         .await
         .map_err(anyhow::Error::msg)
         .context("policy-file")?;
-    let mut group =
-        MetadataGroup::<JobMachine>::start_with(&member, data_dir, peer, ROCKS_OPTIONS).await?;
-    let (handle, events) = Handle::new(group.handle(), policy.clone(), member.stop.clone());
+    let budget = settings.common.memory_budget();
+    let rocks = memory::rocks_options(budget);
+    let mut group = MetadataGroup::<JobMachine>::start_with(&member, data_dir, peer, rocks).await?;
+    let metrics = Metrics::new(&member.registry)?;
+    let (handle, events) =
+        Handle::new(group.handle(), policy.clone(), metrics, member.stop.clone());
     let tokens = tokens::authenticator(&settings.token_dir).with_overlap(&member.overlap);
 
     let started = Instant::now();
+    let store = group.handle();
     let controller = JobController::new(
         member.info.name.clone(),
+        Store::new(move || store.view()),
+        memory::recent_bytes(budget),
         policy,
         reload::wall_clock(),
         started.elapsed(),
         fastrand::u64(..),
     )
     .with_token_key(tokens::random_key()?);
-    let (metrics, shared) = (Metrics::new(&member.registry)?, handle.clone());
+    let shared = handle.clone();
     group.spawn_controller(
         controller,
         move || started.elapsed(),
         events,
-        move |output| on_output(&shared, &metrics, output),
+        move |output| on_output(&shared, output),
     );
     tokio::spawn(required(
         "policy reload",
@@ -189,39 +189,16 @@ pub(crate) async fn run(member: Member, settings: &MemberSettings) -> anyhow::Re
     MetadataGroup::run_until(Some(group), member.serve(stopped, pending())).await
 }
 
-fn on_output(
-    handle: &Handle,
-    metrics: &Metrics,
-    output: Output<ReplyTo>,
-) -> Option<Event<ReplyTo>> {
+fn on_output(handle: &Arc<Handle>, output: Output<ReplyTo>) -> Option<Event<ReplyTo>> {
     match output {
         Output::Reply(reply_to, result) => _ = reply_to.send(result),
         Output::Committed => handle.commits.send_replace(()),
         Output::Report(report) => {
-            metrics.update(report.as_ref());
+            handle.metrics.update(report.as_ref());
             handle.report.send_replace(report);
         }
-        Output::Load => {
-            let loaded = tokio::task::block_in_place(|| {
-                handle
-                    .group
-                    .view()?
-                    .map(|view| Rows::load(&*view))
-                    .transpose()
-            });
-            let loaded = loaded
-                .inspect_err(|error| handle.group.read_failed(error))
-                .ok()
-                .flatten();
-            if let Some((version, rows)) = &loaded {
-                tracing::info!(
-                    epoch = version.epoch,
-                    jobs = rows.jobs.len(),
-                    "taking over as the leader"
-                );
-            }
-            return Some(Event::Loaded(loaded));
-        }
+        Output::Load(loader) => _ = tokio::spawn(takeover::load(handle.clone(), loader)),
+        Output::ReadFailed(error) => handle.group.read_failed(&error),
     }
     None
 }

@@ -7,7 +7,7 @@ use quorate_job_queue_core::state::Report;
 use quorate_multi_raft::GroupStatusSource;
 use quorate_server_base::health::StatusSource;
 use quorate_wire::job_queue::{SchedulerStatus, WorkerStatus};
-use quorate_wire::{MemberProblem, MemberStatus};
+use quorate_wire::{MemberProblem, MemberStatus, RecoveryProgress};
 
 use super::handle::Handle;
 
@@ -30,7 +30,15 @@ impl StatusSource for Status {
                 code: code.into(),
                 message,
             }));
+        if let Some(progress) = &*self.handle.load_progress.borrow() {
+            let activity = "loading the jobs to take over as the leader";
+            let loading = RecoveryProgress::new(activity, "rows", progress.rows(), None);
+            status.recovery.push(loading);
+        }
         if let Some(report) = &*self.handle.report.borrow() {
+            status.recovery.extend(report.archive_progress.map(|it| {
+                RecoveryProgress::new("archiving finished jobs", "jobs", it.done, Some(it.total))
+            }));
             let own = SchedulerStatus {
                 epoch: report.epoch,
                 pending_jobs: report

@@ -3,11 +3,18 @@
 //! A row is created before its object is written, and deleted before its object is. So an object
 //! without a row is garbage.
 
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+
+use quorate_store::{Read, StateError};
+
 use crate::error::{Error, Result};
-use crate::files::{Blob, BlobRow, FileReply, Object, Upload, UploadClass};
+use crate::files::{ArchivedReferences, Blob, BlobRow, FileReply, Object, Upload, UploadClass};
 use crate::scheduler::Millis;
 use crate::state::State;
+use crate::state::archive::BLOB_PREFIX;
 use crate::state::rows::{RowKey, Rows};
+use crate::storage::scan;
 
 /// How long an upload may take.
 const UPLOAD_TTL: Millis = 6 * 3_600_000;
@@ -20,8 +27,12 @@ const PAGE_SIZE: usize = 2000;
 
 impl BlobRow {
     /// An unfinished upload counts as empty, so that a broken one does not hold its tenant's space.
-    pub(super) fn charge(&self) -> u64 {
+    pub(in crate::state) fn charge(&self) -> u64 {
         self.size.map_or(MIN_CHARGE, |size| size.max(MIN_CHARGE))
+    }
+
+    pub(in crate::state) fn may_be_archived(&self, now: Millis) -> bool {
+        self.archived.logs + self.archived.results > 0 && self.pinned_until <= now
     }
 
     fn object_name(&self, key: &str) -> String {
@@ -35,23 +46,36 @@ impl BlobRow {
 }
 
 impl Rows {
-    /// The objects whose upload is complete.
-    pub fn into_objects(self) -> Vec<Object> {
-        self.blobs
-            .iter()
-            .filter_map(|(key, row)| Object::parse(&row.object_name(key), row.size?))
-            .collect()
+    /// Visits the stored objects whose upload is complete, until `visit` returns false.
+    pub fn scan_objects(
+        view: &dyn Read,
+        mut visit: impl FnMut(Object) -> bool,
+    ) -> std::result::Result<(), StateError> {
+        let mut goes_on = true;
+        for prefix in ["row/blob/", BLOB_PREFIX] {
+            scan(view, prefix..&format!("{prefix}\x7f"), |key, json| {
+                let row: BlobRow = serde_json::from_slice(json).map_err(|it| it.to_string())?;
+                let name = row.object_name(&key[prefix.len()..]);
+                let object = row.size.and_then(|size| Object::parse(&name, size));
+                goes_on = goes_on && object.is_none_or(&mut visit);
+                Ok(goes_on)
+            })?;
+        }
+        Ok(())
     }
 }
 
 /// The tenant and the digest.
-pub(super) fn split_key(key: &str) -> (&str, &str) {
+pub(in crate::state) fn split_key(key: &str) -> (&str, &str) {
     key.split_once('/').expect("a blob's key is TENANT/SHA256")
 }
 
 impl State {
     pub(in crate::state) fn index_files(&mut self) {
-        self.files.bytes.clear();
+        let archives = self.rows.archives.iter();
+        self.files.bytes = archives
+            .map(|(tenant, row)| (tenant.clone(), row.file_bytes()))
+            .collect();
         for (key, row) in &self.rows.blobs {
             *self.files.bytes.entry(split_key(key).0.into()).or_default() += row.charge();
         }
@@ -64,12 +88,19 @@ impl State {
             .blobs
             .keys()
             .filter(|key| split_key(key).0 == tenant);
-        for key in Vec::from_iter(keys.cloned()) {
+        let mut keys = Vec::from_iter(keys.cloned());
+        self.scan_archived_blobs(&format!("{tenant}/"), |key, _| {
+            let is_own = split_key(key).0 == tenant;
+            keys.extend(is_own.then(|| key.to_owned()));
+            is_own
+        });
+        for key in keys {
             self.set_blob(key, None);
         }
     }
 
     pub(super) fn set_blob(&mut self, key: String, row: Option<BlobRow>) {
+        self.recall_blob(&key);
         let bytes = self
             .files
             .bytes
@@ -85,7 +116,7 @@ impl State {
 
     pub(super) fn stored_object(&self, tenant: &str, sha256: &str) -> Option<Object> {
         let key = format!("{tenant}/{sha256}");
-        let row = self.rows.blobs.get(&key)?;
+        let row = self.find_blob_row(&key)?;
         Some(Object {
             blob: Blob {
                 sha256: sha256.into(),
@@ -103,7 +134,7 @@ impl State {
         prefix: String,
     ) -> FileReply {
         let key = format!("{tenant}/{}", blob.sha256);
-        let row = match self.rows.blobs.get(&key).cloned() {
+        let row = match self.find_blob_row(&key).map(Cow::into_owned) {
             Some(row) if row.size.is_some() => row,
             unfinished => {
                 if let Some(refusal) = self.make_room_for_blob(tenant, blob.size, class) {
@@ -117,6 +148,7 @@ impl State {
                     generation: unfinished
                         .map_or(self.rows.counters.revision, |row| row.generation),
                     pinned_until: self.now + UPLOAD_TTL,
+                    archived: ArchivedReferences::default(),
                 };
                 self.set_blob(key.clone(), Some(row.clone()));
                 row
@@ -140,11 +172,9 @@ impl State {
     ) -> Result<FileReply> {
         let key = format!("{tenant}/{}", upload.blob.sha256);
         let row = self
-            .rows
-            .blobs
-            .get(&key)
+            .find_blob_row(&key)
             .filter(|row| row.object_name(&key) == name);
-        let mut row = row.cloned().ok_or_else(|| {
+        let mut row = row.map(Cow::into_owned).ok_or_else(|| {
             Error::LimitReached("the file was evicted during its upload; send it again".into())
         })?;
         if row.size.is_none() {
@@ -186,13 +216,17 @@ impl State {
     }
 
     pub(super) fn list_objects(&self, from: String) -> FileReply {
-        let mut rows = self.rows.blobs.range(from..);
-        let page = rows.by_ref().take(PAGE_SIZE);
+        let mut rows = BTreeMap::new();
+        self.scan_archived_blobs(&from, |key, row| {
+            rows.insert(key.to_owned(), (row.object_name(key), row.size));
+            rows.len() <= PAGE_SIZE
+        });
+        for (key, row) in self.rows.blobs.range(from..).take(PAGE_SIZE + 1) {
+            rows.insert(key.clone(), (row.object_name(key), row.size));
+        }
         FileReply::Objects {
-            objects: page
-                .map(|(key, row)| (row.object_name(key), row.size))
-                .collect(),
-            next: rows.next().map(|(key, _)| key.clone()),
+            next: rows.keys().nth(PAGE_SIZE).cloned(),
+            objects: rows.into_values().take(PAGE_SIZE).collect(),
         }
     }
 }

@@ -27,7 +27,7 @@ impl Fixture {
     }
 
     /// Uploads for the first running process, or an input for tenant `a`. Returns whether it fits.
-    fn upload(&mut self, kind: Option<FileKind>, number: u32, kib: u64) -> bool {
+    pub(super) fn upload(&mut self, kind: Option<FileKind>, number: u32, kib: u64) -> bool {
         let requester = kind.map_or(user("a"), |_| Requester::Attempt(self.first_token()));
         let upload = Upload {
             requester,

@@ -1,5 +1,6 @@
 //! Scenarios for the leader's state, with one scripted worker. After every step, a state loaded from the store must be equal.
 
+mod archive;
 mod attempts;
 mod backfill;
 mod billing;
@@ -147,6 +148,7 @@ impl Fixture {
         state.maintain();
         state.run_timers();
         state.schedule(0);
+        state.advance_history(false);
         let key = |key: String| stored_key(key.as_bytes()).into();
         let writes = state
             .take_batch()
@@ -164,6 +166,7 @@ impl Fixture {
                 writes: writes.collect(),
             })
             .unwrap();
+        assert!(state.take_read_error().is_none());
         let loaded = State::new(
             Rows::load(&self.store).unwrap().1,
             state.policy.clone(),

@@ -59,16 +59,20 @@ impl PartWriter for BackupSource {
         contents: Contents,
     ) -> Result<()> {
         let state = group_snapshot(&self.0.peers.handle.group)?;
-        let objects = Rows::load(&*state.0)?.1.into_objects();
+        // The export consumes its view. A file that this later one lacks is being deleted anyway.
+        let files = group_snapshot(&self.0.peers.handle.group)?;
         store.write_with_attachment(
             name,
             contents,
             |sink| state.export(sink),
             |sink| {
-                objects.iter().try_for_each(|object| {
-                    export_file(&self.0, object, sink)
-                        .with_context(|| format!("cannot copy the file {}", object.name))
-                })
+                let mut result = Ok(());
+                Rows::scan_objects(&*files.0, |object| {
+                    result = export_file(&self.0, &object, sink)
+                        .with_context(|| format!("cannot copy the file {}", object.name));
+                    result.is_ok()
+                })?;
+                result
             },
         )
     }
@@ -111,7 +115,6 @@ fn import_files(backup: &Backup, root: &Path) -> Result<()> {
             if !name.is_empty() {
                 let object = Object::parse(std::str::from_utf8(&name)?, 0)
                     .context("a file has an invalid name")?;
-                file.iter().try_for_each(File::sync_all)?;
                 file = Some(File::create(root.join(object.name))?);
             }
             file.as_mut()
@@ -120,7 +123,10 @@ fn import_files(backup: &Backup, root: &Path) -> Result<()> {
         }
         Ok(())
     })?;
-    file.iter().try_for_each(File::sync_all)?;
+    // A sync after each file would cost a journal commit for each. Now most are already written.
+    for entry in fs::read_dir(root)? {
+        File::open(entry?.path())?.sync_all()?;
+    }
     for folder in [root, &root.join("..")] {
         File::open(folder)?.sync_all()?;
     }

@@ -185,27 +185,35 @@ impl FileStore {
     }
 
     async fn compare(&self, mut names: Vec<String>, volume: Volume) -> Result<Difference> {
-        let (mut rows, mut page) = (BTreeMap::new(), Some(String::new()));
+        // A listing may repeat a name while the folder changes.
+        names.sort_unstable();
+        names.dedup();
+        let mut has_row = vec![false; names.len()];
+        let mut missing = BTreeMap::new();
+        let mut page = Some(String::new());
         while let Some(from) = page {
             let FileReply::Objects { objects, next } =
                 self.peers.call(FileCall::ListObjects { from }).await?
             else {
                 return Err(unexpected_reply());
             };
-            rows.extend(objects);
+            for (name, size) in objects {
+                match names.binary_search(&name) {
+                    Ok(index) => has_row[index] = true,
+                    Err(_) => _ = missing.insert(name, size),
+                }
+            }
             page = next;
         }
-        // A listing may repeat a name while the folder changes.
-        names.sort_unstable();
-        names.dedup();
-        names.retain(|name| rows.remove(name).is_none());
+        let mut has_row = has_row.into_iter();
+        names.retain(|_| has_row.next() == Some(false));
         names.retain(|name| match volume {
             Volume::WithRaftLog => Object::parse(name, 0).is_some(),
             Volume::Shared => name.starts_with(&self.prefix),
         });
         Ok(Difference {
             garbage: names,
-            missing: rows,
+            missing,
         })
     }
 
