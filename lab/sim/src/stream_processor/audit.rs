@@ -2,7 +2,7 @@
 
 use prost::Message;
 use quorate_store::Read;
-use quorate_stream_processor_core::{FEATURE_LEVEL, KEY_GROUPS, Metadata, state_keys};
+use quorate_stream_processor_core::{KEY_GROUPS, Metadata, state_keys};
 use quorate_wire::stream_processor::JobPhase;
 
 use super::checkpoint::{CheckpointState, is_in_use};
@@ -10,6 +10,9 @@ use super::parameters::NODES;
 use super::state::{CHECKPOINT, COMPACTION, MOVE, RESTORE, World};
 use super::volumes::index_of;
 use crate::harness::Phase;
+
+/// The feature level from which output is in order.
+const ORDERED_LEVEL: u32 = 2;
 
 /// The start of a metadata command.
 #[derive(Message)]
@@ -79,7 +82,7 @@ impl World {
         let kind = &mut self.kind;
         kind.oracle.read_output(
             &mut kind.brokers,
-            kind.metadata.assignment.level == FEATURE_LEVEL,
+            kind.metadata.assignment.level >= ORDERED_LEVEL,
         );
         kind.oracle.check_group(&kind.brokers);
     }
@@ -138,7 +141,7 @@ impl World {
         }
     }
 
-    /// The state is the sum of all deltas. New segments must be durable, and a base changes nothing.
+    /// The state is the sum of all deltas. New segments must be durable, and a compaction changes nothing.
     fn check_segments(&mut self, old: &Metadata) {
         let kind = &mut self.kind;
         let new = &kind.metadata;
@@ -162,25 +165,26 @@ impl World {
                 "{} has only one copy",
                 segment.name
             );
-            if segment.is_base {
+            if new.checkpoint == old.checkpoint {
                 assert!(
                     CheckpointState::load(new, &kind.volumes.written) == kind.state,
-                    "the base {} changes the state",
+                    "the compaction {} changes the state",
                     segment.name
                 );
+                self.counters.add_if("deltas merged", !segment.is_base);
             } else {
-                assert_eq!(segment.epoch, new.checkpoint.epoch, "the epoch of a delta");
+                assert!(!segment.is_base && segment.epoch == new.checkpoint.epoch);
                 kind.state.apply(segment, &kind.volumes.written);
             }
         }
         if new.checkpoint != old.checkpoint {
             assert_eq!(new.checkpoint.epoch, old.checkpoint.epoch + 1);
             self.counters.add("checkpoints");
-            if old.assignment.level == FEATURE_LEVEL {
+            if old.assignment.level >= ORDERED_LEVEL {
                 kind.upgraded_epoch.get_or_insert(new.checkpoint.epoch);
             }
             kind.oracle
-                .on_checkpoint(&kind.state, old.assignment.level == FEATURE_LEVEL);
+                .on_checkpoint(&kind.state, old.assignment.level >= ORDERED_LEVEL);
         }
     }
 

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_stream_processor_core::coordinator::Output;
-use quorate_stream_processor_core::{Coordinator, FEATURE_LEVEL, Input, Machine, describe_message};
+use quorate_stream_processor_core::{Coordinator, Input, Machine, describe_message};
 use quorate_wire::stream_processor::{self as wire, Job};
 
 use super::brokers::Brokers;
@@ -27,6 +27,7 @@ impl Kind for StreamProcessor {
     const COVERAGE: &[&str] = &[
         "checkpoints aborted",
         "compactions",
+        "deltas merged",
         "copies compared with the checkpoint",
         "paused owners replaced",
         "members removed",
@@ -101,7 +102,7 @@ impl Kind for StreamProcessor {
             max_wall_offset: ms(5000),
             nemesis: nemesis(&parameters, rng),
             group: Some(GroupConfig {
-                feature_level: FEATURE_LEVEL,
+                feature_level: parameters.final_level(),
                 upgrade_at: ms(parameters.upgrade_at_ms.unwrap_or(0)),
                 ..GroupConfig::new(parameters.voters, Machine)
             }),

@@ -148,6 +148,12 @@ impl Parameters {
         self.min_chain_length < 4 && !self.has_silence
     }
 
+    /// The feature level at the end of the run. An upgrade raises the level by one.
+    pub fn final_level(&self) -> u32 {
+        let upgrades = u64::from(FEATURE_LEVEL - 1);
+        FEATURE_LEVEL - self.upgrade_at_ms.map_or(0, |ms| (ms % upgrades) as u32)
+    }
+
     pub fn failure_timeout(&self) -> Duration {
         HEARTBEAT_INTERVAL * self.failure_heartbeats
     }
@@ -163,7 +169,7 @@ impl Parameters {
             batch_rows: self.batch_rows,
             batch_writes: self.batch_writes,
             min_chain_length: self.min_chain_length,
-            initial_level: FEATURE_LEVEL - u32::from(self.upgrade_at_ms.is_some()),
+            initial_level: self.final_level() - u32::from(self.upgrade_at_ms.is_some()),
             ..Config::new(name.into(), JOB_NAME.into(), incarnation)
         }
     }

@@ -80,7 +80,9 @@ impl Query {
     pub fn sql(self, size_ms: i64) -> Option<String> {
         let size = format!("INTERVAL '0.{size_ms:03}' SECOND");
         let tumble = format!("TABLE(TUMBLE(TABLE events, DESCRIPTOR(ts), {size}))");
-        let sums = "k, MIN(ms) AS ms, SUM(id) AS total";
+        // IDs are unique, so this changes only what a window stores, and makes closing it pause.
+        let distinct = if size_ms > 40 { "DISTINCT" } else { "" };
+        let sums = format!("k, MIN(ms) AS ms, SUM({distinct} id) AS total");
         let by_window = "GROUP BY k, window_start, window_end";
         let pairs = "SELECT l.k, l.id, COALESCE(r.id, 0) FROM";
         let is_joined = format!("MOD(id, {JOINED_EVERY}) = 0");

@@ -61,7 +61,7 @@ pub struct StreamProcessor {
     pub(super) checkpointed_at: Time,
     /// By request ID.
     pub(super) checkpoint_requests: Vec<CheckpointRequest>,
-    /// The first epoch that ran at the highest feature level.
+    /// The first epoch that ran with ordered output.
     pub(super) upgraded_epoch: Option<u64>,
     /// Whether the producer has started.
     pub(super) is_producing: bool,

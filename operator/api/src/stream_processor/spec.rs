@@ -181,7 +181,7 @@ pub struct DeadLetter {
 pub struct StreamProcessorLimits {
     /// Maximum number of HTTP connections.
     pub max_connections: i64,
-    /// The size of RocksDB's block cache, in bytes.
+    /// The size of RocksDB's block cache, in bytes. Left at its default, it grows with the member's memory.
     pub state_cache_bytes: i64,
     /// The bytes of state changes and output that start a checkpoint before its interval ends.
     pub state_buffer_bytes: i64,

@@ -6,6 +6,7 @@ use quorate_stream_sql::Mode;
 use quorate_wire::stream_processor::STATE_BUFFER_BYTES;
 
 use crate::active_node::ActiveNode;
+use crate::keepalive::Steps;
 use crate::metadata::FEATURE_LEVEL;
 
 /// The settings of a member's worker and coordinator.
@@ -38,13 +39,15 @@ pub struct Config {
     pub batch_rows: usize,
     /// The records of a checkpoint that are written to the local store together.
     pub batch_writes: usize,
-    /// The number of deltas after which the base of a small state is rewritten.
+    /// The number of deltas beyond which they are merged, or a small state gets a new base.
     pub min_chain_length: usize,
     /// The feature level at which a new job starts, if all members support it. Tests of upgrades
     /// lower it.
     pub initial_level: u32,
     /// Where the worker publishes the node that it runs.
     pub active_node: ActiveNode,
+    /// Where the worker counts the steps of its work.
+    pub steps: Steps,
 }
 
 impl Config {
@@ -67,6 +70,7 @@ impl Config {
             min_chain_length: 32,
             initial_level: FEATURE_LEVEL,
             active_node: ActiveNode::default(),
+            steps: Steps::default(),
         }
     }
 

@@ -16,6 +16,7 @@ use quorate_kafka_client::{Call, Reply};
 use quorate_stream_processor_operators::Change;
 use quorate_stream_processor_operators::formats::{SchemaRequest, SchemaResponse};
 use quorate_stream_sql::{Field, Row};
+use quorate_wire::RecoveryProgress;
 use quorate_wire::stream_processor::{CheckpointStatus, JobStatus};
 
 use crate::checkpoint::savepoint::Savepoint;
@@ -169,6 +170,25 @@ pub struct WorkerStatus {
     pub connectors: ConnectorStatus,
     /// The nodes of the plan, in its order. Empty between attempts.
     pub nodes: Vec<NodeStatus>,
+    /// Its checkpoint files, over the life of the process.
+    pub transfers: Transfers,
+    /// The work on checkpoint files that recovery waits for.
+    pub recovery: Vec<RecoveryProgress>,
+}
+
+/// What a worker has written to checkpoint files and loaded from them. Copies count once.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Transfers {
+    /// The changes of its epochs.
+    pub delta_bytes: u64,
+    /// The deltas that replaced others.
+    pub merged_bytes: u64,
+    /// The new bases.
+    pub base_bytes: u64,
+    /// The files that it has read into its local state.
+    pub loaded_bytes: u64,
+    /// The key groups that it has loaded from their base on.
+    pub loaded_key_groups: u64,
 }
 
 /// One node of the plan on one worker.

@@ -14,6 +14,7 @@ pub mod embedded;
 mod execution;
 mod group_set;
 mod io;
+mod keepalive;
 mod merge_queue;
 mod message;
 pub mod metadata;
@@ -31,6 +32,7 @@ pub use config::Config;
 pub use coordinator::Coordinator;
 pub use group_set::{GroupSet, KEY_GROUPS};
 pub use io::*;
+pub use keepalive::{Keepalive, LastReport, Steps};
 pub use message::{MAX_MESSAGE_BYTES, Report, describe_message};
 pub use metadata::{FEATURE_LEVEL, Machine, Metadata};
 #[cfg(feature = "planted-bugs")]

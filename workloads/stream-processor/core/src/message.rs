@@ -4,7 +4,8 @@ use bytes::Bytes;
 use prost::Message;
 
 use crate::group_set::GroupSet;
-use crate::metadata::{Lowering, Segment};
+use crate::io::Effect;
+use crate::metadata::{Lowering, Merge, Segment};
 
 /// No message is larger.
 pub const MAX_MESSAGE_BYTES: usize = 16 << 20;
@@ -68,7 +69,7 @@ pub struct Report {
     /// A durable base that is not in the metadata yet.
     #[prost(message, optional, tag = "9")]
     pub(crate) base: Option<Segment>,
-    /// The epoch of the base that it writes or has written.
+    /// The epoch in the name of the base or merged delta that it writes or has written.
     #[prost(uint64, optional, tag = "10")]
     pub(crate) base_epoch: Option<u64>,
     /// The names of the segments of which it found a missing or corrupt copy.
@@ -101,9 +102,46 @@ pub struct Report {
     /// The inputs of stateful nodes that have had rows in this attempt.
     #[prost(message, repeated, tag = "22")]
     pub(crate) lateness: Vec<Lateness>,
+    /// A durable merged delta that is not in the metadata yet.
+    #[prost(message, optional, tag = "23")]
+    pub(crate) merge: Option<Merge>,
+    /// In a report that [`crate::Keepalive`] repeats, how long the worker's poll has taken so far.
+    #[prost(uint64, tag = "24")]
+    pub(crate) busy_ms: u64,
     /// The highest feature level of its version, or 0 for level 1.
     #[prost(uint32, tag = "30")]
     pub(crate) level: u32,
+}
+
+impl Report {
+    /// The first byte of a message with a report: field 1 of the envelope, with a length.
+    const FIRST_BYTE: u8 = 1 << 3 | 2;
+
+    /// Whether a message has a report, which must not wait behind rows or for the worker.
+    pub fn is_in(message: &[u8]) -> bool {
+        message.first() == Some(&Self::FIRST_BYTE)
+    }
+
+    /// The report in a message, if it has a valid one.
+    pub fn from_message(message: &Bytes) -> Option<Box<Self>> {
+        if !Self::is_in(message) {
+            return None;
+        }
+        match Envelope::decode(message.clone()).ok()?.body? {
+            Body::Report(report) => Some(report),
+            _ => None,
+        }
+    }
+
+    /// The effect that delivers the report to a member, which may be its sender.
+    pub(crate) fn send_to(&self, member: String) -> Effect {
+        let report = Box::new(self.clone());
+        if member == self.name {
+            Effect::Report(report)
+        } else {
+            Effect::Send(member, Body::Report(report).into_bytes())
+        }
+    }
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -164,7 +202,7 @@ pub(crate) struct Progress {
     /// Whether it exports a savepoint.
     #[prost(bool, tag = "10")]
     pub pins_files: bool,
-    /// Whether the report has a delta, and a base.
+    /// Whether the report has a delta, and a base or a merge.
     #[prost(bool, tag = "11")]
     pub has_delta: bool,
     #[prost(bool, tag = "12")]
@@ -182,6 +220,9 @@ pub(crate) struct Problem {
     /// Whether the job cannot continue until the user acts.
     #[prost(bool, tag = "3")]
     pub halts: bool,
+    /// The member that does not answer, if that is the problem.
+    #[prost(string, optional, tag = "4")]
+    pub silent_peer: Option<String>,
 }
 
 /// The coordinator's heartbeat to one worker. Safety depends only on the metadata in it.

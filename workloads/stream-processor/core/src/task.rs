@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 use quorate_store::{StateError, StateStore};
 
-use crate::checkpoint::files::{self, Placement, Reader};
+use crate::checkpoint::files::{self, Placement, ReadProgress, Reader};
+use crate::checkpoint::merge;
 use crate::checkpoint::store::CheckpointStore;
 use crate::group_set::GroupSet;
-use crate::metadata::{Metadata, Segment};
+use crate::metadata::{Merge, Metadata, Segment};
 use crate::state::delta::Delta;
 use crate::state::load::{self, Unreadable};
 use crate::state::overlay;
@@ -34,6 +36,11 @@ pub(crate) enum Work {
         order: Vec<usize>,
         placement: Placement,
     },
+    MergeDeltas {
+        empty: Merge,
+        placement: Placement,
+        preferred_holders: Vec<String>,
+    },
     /// Applies the worker's own part of the last checkpoint from memory.
     Apply {
         groups: GroupSet,
@@ -42,6 +49,7 @@ pub(crate) enum Work {
     Load {
         groups: GroupSet,
         preferred_holders: Vec<String>,
+        progress: Arc<ReadProgress>,
     },
     Discard(GroupSet),
     /// Deletes the files that were garbage at `earlier`, and finds missing files of `holder`.
@@ -62,6 +70,10 @@ pub(crate) enum Outcome {
         result: Result<(Segment, Bytes), String>,
     },
     Base(Result<Segment, String>),
+    Merged {
+        result: Result<Merge, String>,
+        damaged: Vec<String>,
+    },
     /// The local copies of `groups` have changed.
     Updated {
         groups: GroupSet,
@@ -115,14 +127,31 @@ impl Task {
                 empty,
                 order,
                 placement,
-            } => Outcome::Base(write_base(
-                &store.view()?,
-                checkpoints,
-                &placement,
-                &empty,
-                metadata.cluster_id,
-                &order,
-            )?),
+            } => {
+                // A crash would otherwise leave the local copy older than the base, and the next
+                // process would load all of it again.
+                store.flush()?;
+                let view = store.view()?;
+                Outcome::Base(write_base(
+                    &view,
+                    checkpoints,
+                    &placement,
+                    &empty,
+                    &metadata,
+                    &order,
+                )?)
+            }
+            Work::MergeDeltas {
+                empty,
+                placement,
+                preferred_holders,
+            } => {
+                let mut reader = Reader::new(checkpoints, preferred_holders);
+                Outcome::Merged {
+                    result: merge::write(checkpoints, &mut reader, &placement, empty),
+                    damaged: reader.damaged,
+                }
+            }
             Work::Apply { groups, records } => {
                 for records in records {
                     load::apply(store, groups, records, batch_writes)?;
@@ -138,9 +167,15 @@ impl Task {
             Work::Load {
                 groups,
                 preferred_holders,
+                progress,
             } => {
                 let mut reader = Reader::new(checkpoints, preferred_holders);
+                reader.progress = progress;
                 let failures = load::load(store, &mut reader, &metadata, groups, batch_writes)?;
+                if reader.progress.whole_groups.load(Relaxed) > 0 {
+                    // Likewise: after a crash, only the newer deltas are loaded again.
+                    store.flush()?;
+                }
                 Outcome::Updated {
                     groups,
                     failures,

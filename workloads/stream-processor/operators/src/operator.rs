@@ -142,7 +142,7 @@ impl Operator {
         context: &mut Context<'_>,
     ) -> Result<(), StateError> {
         let store = &mut Store::open(context, &self.config)?;
-        if store.has_backlog() || store.may_pause && store.has_due_timer() {
+        if store.has_backlog() || store.may_pause() && store.has_due_timer() {
             store.push_backlog(input, &change);
             return Ok(());
         }

@@ -20,6 +20,11 @@ use crate::timers::Timers;
 
 pub(crate) type Result<T = ()> = std::result::Result<T, StateError>;
 
+/// The feature level from which the work for one row or timer pauses once the budget is spent.
+const PAUSE_LEVEL: u32 = 2;
+/// The level from which closing a window pauses too, and panes keep distinct values instead of rows.
+const INCREMENTAL_WINDOWS_LEVEL: u32 = 3;
+
 /// Entries per scan.
 const PAGE: usize = 256;
 /// Timers per scan. Every key group may hold this many in memory.
@@ -56,6 +61,8 @@ pub(crate) enum Space {
     Backlog = 7,
     /// Output of all key groups that waits to be merged, by time and order of arrival.
     Results = 8,
+    /// The arguments of distinct aggregates, by pane and call. The entries have no content.
+    DistinctValues = 9,
 }
 
 impl Space {
@@ -93,9 +100,8 @@ pub struct Context<'a> {
     pub horizon: i64,
     /// How many more bytes timers and joins may read and emit.
     pub budget: &'a mut usize,
-    /// Whether the work for one row or timer pauses once the budget is spent. That stores entries
-    /// which feature level 1 does not know.
-    pub may_pause: bool,
+    /// The job's feature level. Operators store no entry that only a higher one knows.
+    pub level: u32,
     /// Receives the results.
     pub output: &'a mut Output,
 }
@@ -122,7 +128,7 @@ pub(crate) struct Store<'a> {
     pub now: i64,
     horizon: i64,
     budget: &'a mut usize,
-    pub may_pause: bool,
+    level: u32,
     pub output: &'a mut Output,
     /// Number of changes in `output` that the budget has paid for.
     charged: usize,
@@ -138,7 +144,7 @@ impl<'a> Store<'a> {
             now: context.now,
             horizon: context.horizon,
             budget: context.budget,
-            may_pause: context.may_pause,
+            level: context.level,
             charged: context.output.changes.len(),
             output: context.output,
         };
@@ -154,6 +160,14 @@ impl<'a> Store<'a> {
             store.timers.loaded = true;
         }
         Ok(store)
+    }
+
+    pub fn may_pause(&self) -> bool {
+        self.level >= PAUSE_LEVEL
+    }
+
+    pub fn has_incremental_windows(&self) -> bool {
+        self.level >= INCREMENTAL_WINDOWS_LEVEL
     }
 
     pub fn get(&mut self, space: Space, id: &[u8]) -> Result<Option<Vec<u8>>> {
@@ -474,7 +488,7 @@ pub(crate) fn inspect(
         now: 0,
         horizon: i64::MAX,
         budget: &mut budget,
-        may_pause: false,
+        level: 1,
         output: &mut Output::default(),
     };
     read(&mut Store::open(

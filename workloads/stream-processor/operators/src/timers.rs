@@ -12,7 +12,7 @@ pub(crate) struct Cursor {
     pub next: Vec<u8>,
     /// The same for the outer loop of a window join.
     pub outer: Vec<u8>,
-    /// The matches so far.
+    /// The matches so far, or the step of a timer that has several.
     pub matches: i64,
     /// Number of copies of the row at `next` that are already joined.
     pub copies: i64,

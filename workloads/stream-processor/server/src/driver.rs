@@ -6,21 +6,20 @@ use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
-use quorate_multi_raft::GroupsStatus;
 use quorate_server_base::health::Heartbeat;
 use quorate_store::StateStore;
 use quorate_stream_processor_core::{
-    Config, Effect, Input, Notice, Now, Worker, WorkerStatus, coordinator,
+    Config, Effect, Input, Notice, Now, Report, Worker, WorkerStatus,
 };
 use quorate_stream_sql::Plan;
 use tokio::sync::watch;
 
 use crate::checkpoints::Checkpoints;
 use crate::clients::Clients;
-use crate::disk_probe::DiskProbe;
 use crate::handle::{Event, Handle, Responder};
 use crate::job_history::JobHistory;
 use crate::job_metrics::JobMetrics;
+use crate::reports::Reports;
 use crate::transport::Links;
 
 /// The most events in one round, so that the first of them is processed soon.
@@ -41,9 +40,7 @@ pub struct Driver {
     pub checkpoints: Arc<Checkpoints>,
     pub links: Links,
     pub clients: Clients,
-    pub coordinator: tokio::sync::mpsc::Sender<coordinator::Event>,
-    pub raft: watch::Receiver<Arc<GroupsStatus>>,
-    pub disk: DiskProbe,
+    pub reports: Arc<Reports>,
     pub view: watch::Sender<WorkerView>,
     pub metrics: JobMetrics,
     pub heartbeat: Heartbeat,
@@ -92,6 +89,7 @@ impl Driver {
             for effect in effects.drain(..) {
                 self.execute(effect, &mut responders);
             }
+            self.reports.last.send_replace(worker.last_report());
             if now.monotonic >= next_status {
                 next_status = now.monotonic + STATUS_INTERVAL;
                 let status = worker.status();
@@ -110,15 +108,10 @@ impl Driver {
 
     fn execute(&mut self, effect: Effect, responders: &mut HashMap<u64, Responder>) {
         match effect {
-            // A stalled disk would hold up every checkpoint. If this member is silent, the
-            // coordinator counts it as failed, and the others take over.
-            Effect::Send(..) | Effect::Report(_)
-                if self.raft.borrow().left_behind || self.disk.is_stalled() => {}
+            Effect::Report(_) => self.reports.send(effect),
+            Effect::Send(_, ref message) if Report::is_in(message) => self.reports.send(effect),
+            Effect::Send(..) if self.reports.must_be_silent() => {}
             Effect::Send(to, message) => self.links.send(to, message),
-            Effect::Report(report) => drop(
-                self.coordinator
-                    .try_send(coordinator::Event::Report(report)),
-            ),
             Effect::Kafka(call) => self.clients.kafka.send(call),
             Effect::Schema(request) => self.clients.resolve_schema(request),
             Effect::Task(task) => {

@@ -13,7 +13,7 @@ const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A metric's name, help text and value.
 type Definition<T> = Row<WorkerStatus, T>;
 
-const COUNTERS: [Definition<u64>; 4] = [
+const COUNTERS: [Definition<u64>; 9] = [
     ("records_in_total", "Rows that the sources emitted", |it| {
         it.connectors.records_in
     }),
@@ -29,6 +29,31 @@ const COUNTERS: [Definition<u64>; 4] = [
         "undecodable_records_total",
         "Records that could not be decoded, evaluated or encoded",
         |it| it.connectors.undecodable_records,
+    ),
+    (
+        "checkpoint_delta_bytes_total",
+        "Bytes of state changes written to checkpoints",
+        |it| it.transfers.delta_bytes,
+    ),
+    (
+        "checkpoint_merged_bytes_total",
+        "Bytes written by merging deltas",
+        |it| it.transfers.merged_bytes,
+    ),
+    (
+        "checkpoint_base_bytes_total",
+        "Bytes written as the whole state of key groups",
+        |it| it.transfers.base_bytes,
+    ),
+    (
+        "checkpoint_loaded_bytes_total",
+        "Bytes of checkpoint files loaded into the local state",
+        |it| it.transfers.loaded_bytes,
+    ),
+    (
+        "key_groups_loaded_total",
+        "Key groups whose whole state was loaded from a checkpoint",
+        |it| it.transfers.loaded_key_groups,
     ),
 ];
 

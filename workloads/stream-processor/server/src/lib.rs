@@ -19,6 +19,7 @@ mod member;
 mod metrics;
 mod outbound;
 mod registry;
+mod reports;
 mod run;
 mod settings;
 mod state;

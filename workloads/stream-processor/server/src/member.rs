@@ -26,6 +26,7 @@ use crate::driver::{Driver, WorkerView};
 use crate::handle::{Event, Handle};
 use crate::job_metrics::JobMetrics;
 use crate::metrics::RequestMetrics;
+use crate::reports::Reports;
 use crate::settings::MemberSettings;
 use crate::state_size::StateSizes;
 use crate::status::StatusReporter;
@@ -76,7 +77,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
     // The group locks the data directory. This thread runs no other task, so it may block.
     let mut group = MetadataGroup::start(&member, settings.data_dir.clone(), peer_port).await?;
     let rocks = RocksOptions {
-        block_cache_bytes: settings.state_cache_bytes,
+        block_cache_bytes: settings.block_cache_bytes(),
         write_buffer_bytes: WRITE_BUFFER_BYTES,
         max_open_files: table_fds as i32,
         write_ahead_log: false,
@@ -105,19 +106,28 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
         )
     };
     let (worker, inbox) = Handle::new();
-    transport::listen(
-        peers.clone(),
-        bus_port,
-        bus_fds,
-        worker.clone(),
-        Arc::clone(&checkpoints),
-    );
     let coordinator = coordinator::start(
         &mut group,
         config.clone(),
         Links::new(peers.clone()),
         worker.clone(),
     );
+    transport::listen(
+        peers.clone(),
+        bus_port,
+        bus_fds,
+        worker.clone(),
+        coordinator.events.clone(),
+        Arc::clone(&checkpoints),
+    );
+    let reports = Arc::new(Reports {
+        links: Links::new(peers.clone()).into(),
+        coordinator: coordinator.events.clone(),
+        raft: group.runtime().status(),
+        disk: DiskProbe::start(&settings.data_dir)?,
+        last: watch::Sender::default(),
+    });
+    reports.keep_alive(&config, member.heartbeat.clone())?;
     let driver = Driver {
         handle: worker.clone(),
         state,
@@ -130,9 +140,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
             Arc::clone(&member.resolver),
             worker.clone(),
         )?,
-        coordinator: coordinator.events.clone(),
-        raft: group.runtime().status(),
-        disk: DiskProbe::start(&settings.data_dir)?,
+        reports,
         view: watch::Sender::default(),
         metrics: JobMetrics::new(
             &member.registry,

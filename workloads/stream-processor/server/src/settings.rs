@@ -9,6 +9,11 @@ use quorate_wire::BackupLocation;
 use quorate_wire::stream_processor as limits;
 use serde::Serialize;
 
+/// The memory of the program, RocksDB's memtables, unpublished output, merges and the network.
+const FIXED_BYTES: usize = 128 << 20;
+/// The open epoch, and the previous one together with its encoded file, in state buffers.
+const STATE_BUFFERS: usize = 4;
+
 /// The member's settings: identity, listeners, checkpoint storage and limits.
 #[derive(Clone, Debug, clap::Args, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -58,7 +63,7 @@ pub struct MemberSettings {
     /// Maximum number of client connections
     #[arg(long, default_value_t = limits::MAX_CONNECTIONS.default as usize)]
     pub max_connections: usize,
-    /// Size in bytes of RocksDB's block cache
+    /// Size in bytes of RocksDB's block cache; left at its default, it grows with the memory budget
     #[arg(long, default_value_t = limits::STATE_CACHE_BYTES.default as usize)]
     pub state_cache_bytes: usize,
     /// Bytes of state changes and output that start a checkpoint early
@@ -72,6 +77,17 @@ impl MemberSettings {
             .as_deref()
             .map(serde_json::from_str)
             .transpose()
+    }
+
+    /// Half of the budget's remainder, unless a field sets it. The other half leaves room for the
+    /// allocator and for the page cache.
+    pub(crate) fn block_cache_bytes(&self) -> usize {
+        if self.state_cache_bytes != limits::STATE_CACHE_BYTES.default as usize {
+            return self.state_cache_bytes;
+        }
+        let reserved = FIXED_BYTES + STATE_BUFFERS * self.state_buffer_bytes;
+        let remainder = (self.common.memory_budget().bytes() as usize).saturating_sub(reserved);
+        self.state_cache_bytes.max(remainder / 2)
     }
 
     /// The pool's name and this member's ordinal.
@@ -145,6 +161,16 @@ mod tests {
     #[test]
     fn defaults_match_the_limits_table() {
         assert_default_limits(&load("--client-port=80").unwrap(), &limits::LIMITS);
+    }
+
+    #[test]
+    fn the_block_cache_follows_the_budget_unless_it_is_set() {
+        for (budget, set, expected) in [(128, 32, 32), (256, 32, 32), (1024, 32, 416), (1024, 8, 8)]
+        {
+            let mut settings = load(&format!("--memory-budget-bytes={}", budget << 20)).unwrap();
+            settings.state_cache_bytes = set << 20;
+            assert_eq!(settings.block_cache_bytes(), expected << 20);
+        }
     }
 
     #[test]

@@ -25,6 +25,7 @@ impl StatusSource for StatusReporter {
             .problems
             .extend(job.iter().flat_map(|it| it.problems.clone()));
         let worker = &self.worker.borrow().status;
+        status.recovery.extend_from_slice(&worker.recovery);
         status.summary = vec![
             SummaryPair::steady("key groups", u64::from(worker.key_groups)),
             SummaryPair::volatile("lag", worker.connectors.lag_records),

@@ -10,10 +10,10 @@ use quorate_member_runtime::bus::Bus;
 use quorate_member_runtime::link::LinkLimits;
 use quorate_member_runtime::peer::{PeerConfig, PeerLimits, PeerStream};
 use quorate_server_base::required_task::required;
-use quorate_stream_processor_core::MAX_MESSAGE_BYTES;
+use quorate_stream_processor_core::{MAX_MESSAGE_BYTES, Report, coordinator};
 use quorate_wire::stream_processor::MAX_MEMBERS;
 use tokio::net::TcpListener;
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, mpsc};
 use tokio::task::spawn_blocking;
 
 use crate::checkpoints::{Checkpoints, remote};
@@ -21,7 +21,7 @@ use crate::handle::{Event, Handle};
 
 /// Short, so that the next attempt starts soon after a partition ends.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
-/// Inbound connections: from each member's worker, coordinator and checkpoint tasks.
+/// Inbound connections: from each member's worker, reports, coordinator and checkpoint tasks.
 pub const MAX_CONNECTIONS: usize = 8 * MAX_MEMBERS;
 /// The bytes queued per peer. Beyond them messages are dropped.
 const LINK_LIMITS: LinkLimits = LinkLimits::messages(64 << 20);
@@ -54,10 +54,12 @@ pub fn listen(
     listener: TcpListener,
     max_connections: usize,
     worker: Handle,
+    coordinator: mpsc::Sender<coordinator::Event>,
     checkpoints: Arc<Checkpoints>,
 ) {
     let receiver = Receiver {
         worker,
+        coordinator,
         checkpoints,
         budget: Semaphore::new(MAX_INBOUND_BYTES).into(),
     };
@@ -78,6 +80,7 @@ pub fn listen(
 #[derive(Clone)]
 struct Receiver {
     worker: Handle,
+    coordinator: mpsc::Sender<coordinator::Event>,
     checkpoints: Arc<Checkpoints>,
     budget: Arc<Semaphore>,
 }
@@ -96,6 +99,14 @@ impl Receiver {
             if frame.len() <= LIMITS.buffer_bytes {
                 // The worker may keep the message, which must not pin the whole read buffer.
                 frame = Bytes::copy_from_slice(&frame);
+            }
+            // If it waited for this member's worker, a busy worker would make all others look dead.
+            if let Some(report) = Report::from_message(&frame) {
+                // The next report repeats one that a full queue drops.
+                let _ = self
+                    .coordinator
+                    .try_send(coordinator::Event::Report(report));
+                continue;
             }
             let permit = Arc::clone(&self.budget)
                 .acquire_many_owned((frame.len() + size_of::<Event>()) as u32);

@@ -4,6 +4,9 @@
 //! both.
 
 use std::io::ErrorKind;
+use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
+use std::sync::atomic::Ordering::Relaxed;
 
 use bytes::Bytes;
 
@@ -49,6 +52,19 @@ impl Placement {
             message = error.message;
         }
         Err(message)
+    }
+
+    /// Moves as many whole files from the start of `buffer` to `segment` as it has.
+    pub fn append_full(
+        &self,
+        store: &dyn CheckpointStore,
+        segment: &mut Segment,
+        buffer: &mut Vec<u8>,
+    ) -> Result<(), PutError> {
+        while buffer.len() >= self.file_bytes {
+            append(store, segment, buffer.drain(..self.file_bytes).as_slice())?;
+        }
+        Ok(())
     }
 }
 
@@ -97,6 +113,25 @@ pub struct ReadError {
     pub message: String,
 }
 
+impl ReadError {
+    /// The files are intact, but their records are not.
+    pub fn malformed(segment: &Segment, cause: &str) -> Self {
+        Self {
+            is_lost: true,
+            message: format!("checkpoint segment {} {cause}", segment.name),
+        }
+    }
+}
+
+/// How far a task has read. Only status and metrics look at it, so the core stays deterministic.
+#[derive(Default)]
+pub struct ReadProgress {
+    pub bytes: AtomicU64,
+    pub total_bytes: AtomicU64,
+    /// The key groups that were loaded from their base on.
+    pub whole_groups: AtomicU64,
+}
+
 /// Reads files from whichever holder has an intact copy.
 pub struct Reader<'a> {
     store: &'a dyn CheckpointStore,
@@ -104,6 +139,7 @@ pub struct Reader<'a> {
     preferred: Vec<String>,
     /// The names of the segments that had a missing or corrupt copy.
     pub damaged: Vec<String>,
+    pub progress: Arc<ReadProgress>,
 }
 
 impl<'a> Reader<'a> {
@@ -112,6 +148,7 @@ impl<'a> Reader<'a> {
             store,
             preferred,
             damaged: Vec::new(),
+            progress: Arc::default(),
         }
     }
 
@@ -124,7 +161,10 @@ impl<'a> Reader<'a> {
         for holder in holders {
             let damage = match self.store.get(holder, &name) {
                 Ok(content) => match verify(&name, &content) {
-                    Ok(records) => return Ok(records),
+                    Ok(records) => {
+                        self.progress.bytes.fetch_add(records.len() as u64, Relaxed);
+                        return Ok(records);
+                    }
                     Err(damage) => damage,
                 },
                 Err(error) if error.kind() == ErrorKind::NotFound => "missing",

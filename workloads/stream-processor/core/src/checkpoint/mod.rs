@@ -2,6 +2,7 @@
 
 pub mod compaction;
 pub mod files;
+pub mod merge;
 pub mod records;
 pub mod savepoint;
 pub mod store;

@@ -15,7 +15,8 @@ use crate::metadata::{Assignment, FEATURE_LEVEL, Metadata, STATE_KEY, Segment};
 
 /// The key of the metadata, by feature level from 1. A version refuses a key that it does not know,
 /// instead of ignoring a part of the state.
-const METADATA_KEYS: [&[u8]; FEATURE_LEVEL as usize] = [b"checkpoint", b"checkpoint/2"];
+const METADATA_KEYS: [&[u8]; FEATURE_LEVEL as usize] =
+    [b"checkpoint", b"checkpoint/2", b"checkpoint/3"];
 
 /// Receives the key and the value of a record.
 pub type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> io::Result<()>;
@@ -131,6 +132,7 @@ impl Import {
             slots: exported.slots,
             edit_history: exported.edit_history,
             last_slot: exported.last_slot,
+            obsolete_before: exported.obsolete_before,
             assignment: Assignment {
                 owners: Vec::new(),
                 level: exported.assignment.level.min(FEATURE_LEVEL),

@@ -6,7 +6,7 @@ use quorate_multi_raft_core::metadata::Effect;
 
 use super::{Coordinator, Output, edit};
 use crate::message::Report;
-use crate::metadata::{Change, Checkpoint, Completion};
+use crate::metadata::{Change, Checkpoint, Completion, MERGE_LEVEL, Merge};
 
 impl Coordinator {
     pub(super) fn decide(
@@ -40,8 +40,20 @@ impl Coordinator {
             .find(|base| self.metadata.accepts_base(base) && base.is_held_by(&self.holders("")));
         base.cloned()
             .map(Change::AddBase)
+            .or_else(|| self.finished_merge().map(Change::MergeDeltas))
             .or_else(|| self.requested_lowering().map(Change::LowerWatermark))
             .or_else(|| self.barrier(now))
+    }
+
+    fn finished_merge(&self) -> Option<Merge> {
+        let reports = self
+            .members
+            .live()
+            .filter(|_| self.group_level >= MERGE_LEVEL);
+        let mut merges = reports.filter_map(|report| report.merge.as_ref());
+        let merge = merges
+            .find(|it| self.metadata.accepts_merge(it) && it.delta.is_held_by(&self.holders("")));
+        merge.cloned()
     }
 
     pub(super) fn has_job(&self) -> bool {

@@ -7,7 +7,7 @@ use quorate_wire::stream_processor::Job;
 
 use crate::config::Config;
 use crate::group_set::GroupSet;
-use crate::metadata::{Checkpoint, EDIT_HISTORY_LEVEL, Metadata, Segment};
+use crate::metadata::{Checkpoint, EDIT_HISTORY_LEVEL, MERGE_LEVEL, Metadata, Segment};
 
 /// A script that can run on the existing state.
 #[derive(Default)]
@@ -49,6 +49,10 @@ pub(super) fn apply(current: &Metadata, requested: &Job, config: &Config, level:
                 clear_state(&mut next, current.checkpoint.epoch + 1);
             }
             assign_slots(&mut next, &accepted);
+            // Below this level, the number of deltas soon causes new bases.
+            if level >= MERGE_LEVEL && !current.slots.values().all(|slot| next.uses_slot(*slot)) {
+                next.obsolete_before = current.checkpoint.epoch + 1;
+            }
             next.edit_history.clear();
             if accepted.history != EditHistory::default() {
                 next.edit_history =

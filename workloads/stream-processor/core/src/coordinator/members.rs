@@ -17,6 +17,8 @@ struct Member {
     heard_at: Duration,
     is_live: bool,
     probation_until: Duration,
+    /// Until then, a long poll explains why it does not answer its peers.
+    busy_until: Duration,
     /// The process before this one, whose reports may still arrive.
     previous_incarnation: Option<u64>,
 }
@@ -50,13 +52,14 @@ impl Members {
             heard_at: now,
             is_live: true,
             probation_until: now,
+            busy_until: now,
             previous_incarnation: None,
         });
         let has_restarted = member.report.incarnation != report.incarnation;
         let is_outdated = if has_restarted {
             member.is_live && member.previous_incarnation == Some(report.incarnation)
         } else {
-            report.sequence <= member.report.sequence
+            (report.sequence, report.busy_ms) <= (member.report.sequence, member.report.busy_ms)
         };
         if is_outdated {
             return false;
@@ -68,6 +71,9 @@ impl Members {
         let has_returned = has_restarted || !member.is_live;
         if has_returned && !old.is_draining {
             member.probation_until = now + self.timeout * PROBATION_TIMEOUTS;
+        }
+        if report.busy_ms > 0 {
+            member.busy_until = now + self.timeout;
         }
         let is_new = member.report.sequence == 0;
         (member.report, member.heard_at, member.is_live) = (report, now, true);
@@ -121,6 +127,12 @@ impl Members {
     /// Whether every live member has had time to report.
     pub fn is_settled(&self, now: Duration) -> bool {
         now >= self.since + self.timeout
+    }
+
+    /// Whether a member is in a long poll, or has just ended one.
+    pub fn is_busy(&self, name: &str, now: Duration) -> bool {
+        self.member(name)
+            .is_some_and(|member| now < member.busy_until)
     }
 
     pub fn is_on_probation(&self, name: &str, now: Duration) -> bool {

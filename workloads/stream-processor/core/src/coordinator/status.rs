@@ -3,10 +3,13 @@
 use std::time::Duration;
 
 use quorate_wire::MemberProblem;
-use quorate_wire::stream_processor::{BAD_RECORD, INCOMPATIBLE_SQL, JobPhase, JobStatus};
+use quorate_wire::stream_processor::{
+    BAD_RECORD, CHECKPOINT_FAILED, INCOMPATIBLE_SQL, JobPhase, JobStatus,
+};
 
 use super::Coordinator;
 use super::replication::Replication;
+use crate::message::{Problem, Report};
 use crate::metadata::ordinal;
 
 impl Coordinator {
@@ -31,7 +34,7 @@ impl Coordinator {
                 0
             },
             phase: self.phase(now),
-            problems: self.problems(),
+            problems: self.problems(now),
             attempt: metadata.attempt,
             needed: in_use.fold(self.job.replicas.max(replication.needed), u32::max),
             moving_key_groups: moving.map(|groups| groups.len()).sum(),
@@ -63,7 +66,7 @@ impl Coordinator {
                 .of_owner(owner)
                 .map_or(was_running, |it| it.progress.is_restored)
         };
-        if owners.is_empty() {
+        if owners.is_empty() || self.irreplaceable_owner(now).is_some() {
             JobPhase::Pending
         } else if halts().any(|problem| problem.code != BAD_RECORD) {
             JobPhase::Stopped
@@ -78,9 +81,57 @@ impl Coordinator {
         }
     }
 
+    /// A silent worker whose key groups no other member can take.
+    fn irreplaceable_owner(&self, now: Duration) -> Option<&str> {
+        let mut names = self.metadata.assignment.owners.iter().map(|it| &*it.name);
+        names
+            .find(|name| self.members.silence(name, now) >= self.config.failure_timeout())
+            .filter(|_| self.eligible().is_empty())
+    }
+
+    /// Names a worker that holds up the checkpoints, since it cannot report that itself.
+    fn blocking_worker(&self, now: Duration) -> Option<Problem> {
+        let long = self.config.failure_timeout() * 2;
+        let busy = self
+            .reports()
+            .find(|it| it.busy_ms > long.as_millis() as u64);
+        let message = if let Some(name) = self.irreplaceable_owner(now) {
+            format!(
+                "the worker on {name} is unreachable or makes no progress, and no other member \
+                 can take over; check its log and its disk"
+            )
+        } else {
+            format!(
+                "checkpoints wait for {}, which has been busy with one row or timer for over {} s \
+                 and is making progress",
+                busy?.name,
+                long.as_secs()
+            )
+        };
+        Some(Problem {
+            code: CHECKPOINT_FAILED.into(),
+            message,
+            ..Problem::default()
+        })
+    }
+
+    /// Whether two workers cannot hear each other only because one of them is busy or has failed.
+    fn is_explained(&self, reporter: &Report, problem: &Problem, now: Duration) -> bool {
+        problem.silent_peer.as_ref().is_some_and(|peer| {
+            self.members.get(peer).is_none()
+                || self.members.is_busy(peer, now)
+                || self.members.is_busy(&reporter.name, now)
+        })
+    }
+
     /// One problem of each code, starting with those that halt the job.
-    fn problems(&self) -> Vec<MemberProblem> {
-        let mut reported: Vec<_> = self.members.live().flat_map(|it| &it.problems).collect();
+    fn problems(&self, now: Duration) -> Vec<MemberProblem> {
+        let blocking = self.blocking_worker(now);
+        let reported = self.members.live().flat_map(|report| {
+            let problems = report.problems.iter();
+            problems.filter(move |problem| !self.is_explained(report, problem, now))
+        });
+        let mut reported: Vec<_> = reported.chain(&blocking).collect();
         reported.sort_by_key(|problem| (!problem.halts, &problem.code));
         reported.dedup_by_key(|problem| &problem.code);
         let reported = reported

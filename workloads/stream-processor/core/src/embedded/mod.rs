@@ -17,13 +17,14 @@ pub use test_cluster::TestCluster;
 use crate::coordinator::{Coordinator, Event, Output};
 use crate::metadata::{Metadata, ordinal};
 use crate::savepoint::{Import, Savepoint};
-use crate::{CheckpointStore, Config, Effect, Input, MemoryCheckpoints, Now, Worker};
+use crate::{CheckpointStore, Config, Effect, Input, MemoryCheckpoints, Now, Report, Worker};
 
 #[derive(Default)]
 struct Member {
     worker: Option<Worker>,
     store: MapStore,
     inputs: Vec<Input>,
+    is_held: bool,
 }
 
 /// Workers, and a coordinator that never fails. The caller connects them to brokers.
@@ -113,6 +114,16 @@ impl Cluster {
         member.worker = Some(Worker::new(config, Arc::new(member.store.clone())));
     }
 
+    /// Stops or resumes polling a member, as if one of its polls took that long.
+    pub fn hold(&mut self, member: usize, is_held: bool) {
+        self.members[member].is_held = is_held;
+    }
+
+    /// Passes a report to the coordinator.
+    pub fn report(&mut self, report: Box<Report>) {
+        self.notify(Event::Report(report));
+    }
+
     /// Queues an input, if the member runs.
     pub fn input(&mut self, member: usize, input: Input) {
         if let Some(member) = self
@@ -145,12 +156,11 @@ impl Cluster {
 
     /// The monotonic time of the next [`Self::poll`].
     pub fn deadline(&self) -> Duration {
-        if !self.coordinator_inputs.is_empty()
-            || self.members.iter().any(|it| !it.inputs.is_empty())
-        {
+        let members = || self.members.iter().filter(|member| !member.is_held);
+        if !self.coordinator_inputs.is_empty() || members().any(|it| !it.inputs.is_empty()) {
             return Duration::ZERO;
         }
-        let workers = self.members.iter().flat_map(|member| &member.worker);
+        let workers = members().flat_map(|member| &member.worker);
         workers
             .map(Worker::deadline)
             .fold(self.coordinator.deadline(), Duration::min)
@@ -163,6 +173,7 @@ impl Cluster {
             let Member {
                 worker: Some(worker),
                 inputs,
+                is_held: false,
                 ..
             } = &mut self.members[index]
             else {

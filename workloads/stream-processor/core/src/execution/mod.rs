@@ -133,7 +133,7 @@ impl Execution {
             first_call_id,
             active_node: config.active_node.clone(),
         };
-        let state = Overlay::new(store, config.state_buffer_bytes / 2);
+        let state = Overlay::new(store, config.state_buffer_bytes / 2, config.steps.clone());
         let mut execution = Self {
             config,
             id,

@@ -168,6 +168,7 @@ impl Execution {
         if changes.is_empty() {
             return Ok(());
         }
+        self.config.steps.add();
         self.vertices[node].status.rows += changes.len() as u64;
         let consumers = self.vertices[node].consumers.len();
         for index in 0..consumers {
@@ -216,6 +217,7 @@ impl Execution {
                     self.vertices[node]
                         .operator
                         .transform(change, now, &mut output);
+                    self.config.steps.add();
                     self.emit_if_full(node, kind, &mut output)?;
                 }
             }
@@ -300,7 +302,6 @@ impl Execution {
         output: &'a mut Output,
     ) -> (&'a Operator, Context<'a>) {
         self.config.active_node.set(node);
-        let may_pause = self.has_ordered_output();
         let vertex = &mut self.vertices[node];
         let Role::Stateful(slot) = vertex.role else {
             unreachable!("only stateful nodes have key groups");
@@ -312,7 +313,7 @@ impl Execution {
             now: self.now.unix_ms,
             horizon: vertex.horizon,
             budget: &mut vertex.budget,
-            may_pause,
+            level: self.assignment.level,
             output,
         };
         (&vertex.operator, context)

@@ -7,18 +7,20 @@ use quorate_multi_raft_core::metadata::{self, Get};
 use quorate_multi_raft_core::{FIRST_LEVEL, StateMachine, Txn, undecodable};
 use quorate_store::StateError;
 
-use super::{Assignment, Checkpoint, Lowering, Metadata, Segment};
+use super::{Assignment, Checkpoint, Lowering, Merge, Metadata, Segment};
 
 pub(crate) const STATE_KEY: &[u8] = b"metadata";
 /// The feature level from which the watermark can be lowered.
 pub(crate) const LOWERING_LEVEL: u32 = 2;
+/// The feature level from which deltas are merged with each other.
+pub(crate) const MERGE_LEVEL: u32 = 3;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Command {
     /// The version that the change applies to.
     #[prost(uint64, tag = "1")]
     pub version: u64,
-    #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7")]
+    #[prost(oneof = "Change", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub change: Option<Change>,
 }
 
@@ -39,6 +41,8 @@ pub(crate) enum Change {
     AddBase(Segment),
     #[prost(message, tag = "7")]
     LowerWatermark(Lowering),
+    #[prost(message, tag = "8")]
+    MergeDeltas(Merge),
 }
 
 impl Change {
@@ -46,6 +50,7 @@ impl Change {
     pub fn level(&self) -> u32 {
         match self {
             Self::LowerWatermark(_) => LOWERING_LEVEL,
+            Self::MergeDeltas(_) => MERGE_LEVEL,
             _ => FIRST_LEVEL,
         }
     }
@@ -94,6 +99,7 @@ impl Metadata {
                 self.min_epoch = self.min_epoch.max(completion.min_epoch);
             }
             Change::AddBase(base) => self.add_base(base),
+            Change::MergeDeltas(merge) => self.add_merge(merge),
             Change::LowerWatermark(lowering) => self.lowering = Some(lowering),
         }
         self.version = version + 1;

@@ -15,13 +15,15 @@ use quorate_stream_sql::EditHistory;
 use quorate_wire::stream_processor::{CheckpointStatus, Job};
 
 pub use machine::Machine;
-pub(crate) use machine::{Change, Command, Completion, LOWERING_LEVEL, STATE_KEY};
+pub(crate) use machine::{Change, Command, Completion, LOWERING_LEVEL, MERGE_LEVEL, STATE_KEY};
+pub(crate) use segment::Merge;
 pub use segment::Segment;
 
 use crate::group_set::GroupSet;
+use crate::state::keys::CONNECTOR_SLOT;
 
 /// The highest feature level of this version.
-pub const FEATURE_LEVEL: u32 = 2;
+pub const FEATURE_LEVEL: u32 = 3;
 /// The level from which sink shards follow output partitions, rows are merged in time order,
 /// checkpoints hold paused work, and an epoch can span transactions.
 pub(crate) const ORDERED_OUTPUT_LEVEL: u32 = 2;
@@ -76,6 +78,9 @@ pub struct Metadata {
     /// The [`EditHistory`] as JSON, or nothing if it is the default.
     #[prost(string, tag = "15")]
     pub edit_history: String,
+    /// The segments before this epoch may have the state of nodes that an edit has removed.
+    #[prost(uint64, tag = "16")]
+    pub obsolete_before: u64,
 }
 
 /// A lowering of the watermark. Workers apply it whenever they begin its epoch, so it is durable
@@ -224,6 +229,11 @@ impl Metadata {
             return EditHistory::default();
         }
         serde_json::from_str(&self.edit_history).expect("`parse` has checked the history")
+    }
+
+    /// Whether a slot belongs to the connectors or to a node of the script.
+    pub(crate) fn uses_slot(&self, slot: u32) -> bool {
+        slot == CONNECTOR_SLOT || self.slots.values().any(|it| *it == slot)
     }
 
     /// The workers on either side of the barrier. Those on both appear twice.

@@ -6,13 +6,13 @@ use super::Metadata;
 use crate::group_set::GroupSet;
 use crate::planted::planted;
 
-/// The state of some key groups (a base), or their changes in one epoch (a delta).
+/// The state of some key groups (a base), or their changes in one or more epochs (a delta).
 #[derive(Clone, PartialEq, prost::Message)]
 pub struct Segment {
     /// `CLUSTER-ATTEMPT-EPOCH-WRITER`.
     #[prost(string, tag = "1")]
     pub name: String,
-    /// The checkpoint. A base may also contain changes of later completed ones.
+    /// The checkpoint, or the last one of a merged delta. A base may also contain changes of later completed ones.
     #[prost(uint64, tag = "2")]
     pub epoch: u64,
     /// Whether it replaces all earlier state of its key groups.
@@ -30,6 +30,16 @@ pub struct Segment {
     /// The members that store its files. The empty name is the shared store.
     #[prost(string, repeated, tag = "7")]
     pub holders: Vec<String>,
+}
+
+/// A delta that replaces several. It has the last change of each of their keys.
+#[derive(Clone, PartialEq, prost::Message)]
+pub(crate) struct Merge {
+    #[prost(message, required, tag = "1")]
+    pub delta: Segment,
+    /// The deltas that it replaces, oldest first, each with the key groups for which it does.
+    #[prost(message, repeated, tag = "2")]
+    pub inputs: Vec<Segment>,
 }
 
 impl Segment {
@@ -97,6 +107,28 @@ impl Metadata {
         }
         self.segments.insert(older, base);
         self.segments.retain(|segment| !segment.groups.is_empty());
+    }
+
+    /// Whether no base and no other merge has replaced any part of the inputs.
+    pub(crate) fn accepts_merge(&self, merge: &Merge) -> bool {
+        let is_listed = |input: &Segment| {
+            let mut segments = self.segments.iter();
+            segments.any(|it| it.name == input.name && (input.groups - it.groups).is_empty())
+        };
+        self.is_fenced(&merge.delta.name) == Some(false) && merge.inputs.iter().all(is_listed)
+    }
+
+    pub(crate) fn add_merge(&mut self, Merge { delta, inputs }: Merge) {
+        for segment in &mut self.segments {
+            if let Some(input) = inputs.iter().find(|input| input.name == segment.name) {
+                segment.groups -= input.groups;
+            }
+        }
+        self.segments.retain(|segment| !segment.groups.is_empty());
+        let older = self
+            .segments
+            .partition_point(|segment| segment.epoch <= delta.epoch);
+        self.segments.insert(older, delta);
     }
 }
 

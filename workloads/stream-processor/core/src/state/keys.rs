@@ -23,6 +23,11 @@ pub(crate) fn group_of(key: &[u8]) -> usize {
     key[0].into()
 }
 
+pub(crate) fn slot_of(key: &[u8]) -> u32 {
+    let slot = key[1..].first_chunk().expect("a key starts with a prefix");
+    u32::from_be_bytes(*slot)
+}
+
 pub(crate) fn is_marker(key: &[u8]) -> bool {
     key.first() == Some(&MARKERS)
 }

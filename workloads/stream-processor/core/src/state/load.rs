@@ -1,5 +1,7 @@
 //! The tasks that write to the local store. No two run on the same key group at a time.
 
+use std::sync::atomic::Ordering::Relaxed;
+
 use bytes::{Bytes, BytesMut};
 use quorate_store::{Batch, BatchWrite, StateError, StateStore};
 
@@ -77,10 +79,18 @@ pub fn load(
     for group in groups.iter() {
         reached[group] = keys::read_marker(store, cluster_id, group)?.filter(|it| *it <= epoch);
     }
+    let lacking = |segment: &Segment| {
+        (segment.groups & groups).filter(|it| reached[it] < Some(segment.epoch))
+    };
+    let needed = metadata
+        .segments
+        .iter()
+        .filter(|it| !lacking(it).is_empty());
+    let total_bytes = needed.clone().map(|segment| segment.bytes).sum();
+    reader.progress.total_bytes.store(total_bytes, Relaxed);
     let (mut readable, mut failures) = (groups, Vec::new());
-    for segment in &metadata.segments {
-        let groups =
-            (segment.groups & readable).filter(|group| reached[group] < Some(segment.epoch));
+    for segment in needed {
+        let groups = lacking(segment) & readable;
         if groups.is_empty() {
             continue;
         }
@@ -115,6 +125,8 @@ fn load_segment(
 ) -> Result<Option<ReadError>, StateError> {
     if segment.is_base {
         discard(store, groups)?;
+        let whole_groups = &reader.progress.whole_groups;
+        whole_groups.fetch_add(groups.len().into(), Relaxed);
     }
     let mut rest = Bytes::new();
     for file in 0..segment.files {
@@ -125,11 +137,7 @@ fn load_segment(
         }
         rest = apply(store, groups, input.freeze(), batch_writes)?;
     }
-    let message = format!("checkpoint segment {} ends inside a record", segment.name);
-    Ok((!rest.is_empty()).then_some(ReadError {
-        is_lost: true,
-        message,
-    }))
+    Ok((!rest.is_empty()).then(|| ReadError::malformed(segment, "ends inside a record")))
 }
 
 /// Deletes the state of the nodes that edits have removed.

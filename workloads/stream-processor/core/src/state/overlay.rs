@@ -12,6 +12,7 @@ use super::keys::{self, PREFIX_BYTES};
 use super::range_cache::RangeCache;
 use crate::checkpoint::records;
 use crate::group_set::{GroupSet, KEY_GROUPS};
+use crate::keepalive::Steps;
 
 /// Encodes deltas as records.
 pub fn encode(deltas: &[Arc<Delta>]) -> Bytes {
@@ -40,10 +41,11 @@ pub struct Overlay {
     key: Vec<u8>,
     /// The cause of the latest [`StateError`], if it was the store.
     store_error: Option<quorate_store::StateError>,
+    steps: Steps,
 }
 
 impl Overlay {
-    pub fn new(store: Arc<dyn StateStore>, cache_bytes: usize) -> Self {
+    pub fn new(store: Arc<dyn StateStore>, cache_bytes: usize, steps: Steps) -> Self {
         Self {
             store,
             active: vec![Delta::new(); KEY_GROUPS],
@@ -52,6 +54,7 @@ impl Overlay {
             active_bytes: 0,
             key: vec![0; PREFIX_BYTES],
             store_error: None,
+            steps,
         }
     }
 
@@ -121,6 +124,7 @@ impl Overlay {
 
     /// Returns the selected key group.
     fn set_key(&mut self, key: &[u8]) -> usize {
+        self.steps.add();
         self.key.truncate(PREFIX_BYTES);
         self.key.extend_from_slice(key);
         keys::group_of(&self.key)
@@ -186,6 +190,7 @@ impl State for Overlay {
         let mut entries = Vec::new();
         // Returns whether more entries are wanted.
         let mut push = |key: &[u8], value: Option<&[u8]>| {
+            self.steps.add();
             if let Some(value) = value.filter(|_| entries.len() < limit) {
                 entries.push((key[PREFIX_BYTES..].to_vec(), value.to_vec()));
             }

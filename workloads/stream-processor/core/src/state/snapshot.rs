@@ -7,7 +7,7 @@ use crate::checkpoint::files::{self, Placement};
 use crate::checkpoint::records;
 use crate::checkpoint::store::CheckpointStore;
 use crate::group_set::GroupSet;
-use crate::metadata::Segment;
+use crate::metadata::{Metadata, Segment};
 
 /// A base takes no further key group once it has this many files. A member that needs one key group
 /// then reads little else.
@@ -19,11 +19,11 @@ pub fn write_base(
     checkpoints: &dyn CheckpointStore,
     placement: &Placement,
     empty: &Segment,
-    cluster_id: u64,
+    metadata: &Metadata,
     order: &[usize],
 ) -> Result<Result<Segment, String>, StateError> {
     for group in order {
-        if keys::read_marker(view, cluster_id, *group)? < Some(empty.epoch) {
+        if keys::read_marker(view, metadata.cluster_id, *group)? < Some(empty.epoch) {
             return Ok(Err(format!("key group {group} has left this member")));
         }
     }
@@ -37,14 +37,12 @@ pub fn write_base(
             base.groups |= GroupSet::of(group);
             let mut appended = Ok(());
             scanned = view.scan(&[group as u8], &[group as u8 + 1], &mut |key, value| {
-                records::encode(key, Some(value), &mut buffer);
-                while appended.is_ok() && buffer.len() >= placement.file_bytes {
-                    appended = files::append(
-                        checkpoints,
-                        base,
-                        buffer.drain(..placement.file_bytes).as_slice(),
-                    );
+                // The cleanup may not have deleted a removed node's state yet.
+                if !metadata.uses_slot(keys::slot_of(key)) {
+                    return true;
                 }
+                records::encode(key, Some(value), &mut buffer);
+                appended = placement.append_full(checkpoints, base, &mut buffer);
                 appended.is_ok()
             });
             appended?;

@@ -6,3 +6,4 @@ mod fan_out;
 mod jobs;
 mod order;
 mod properties;
+mod size;

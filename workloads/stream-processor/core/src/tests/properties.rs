@@ -39,7 +39,7 @@ fn the_overlay_equals_a_map_across_checkpoints() {
 
 #[test]
 fn an_entry_that_lives_within_one_epoch_is_not_checkpointed() {
-    let mut overlay = Overlay::new(Arc::new(MapStore::default()), 1 << 20);
+    let mut overlay = Overlay::new(Arc::new(MapStore::default()), 1 << 20, Default::default());
     overlay.select(0, 1).put(&[1, 7], b"timer");
     assert_eq!(overlay.scan(&[1], &[2], 9).unwrap().len(), 1);
     overlay.delete(&[1, 7]);
@@ -49,7 +49,7 @@ fn an_entry_that_lives_within_one_epoch_is_not_checkpointed() {
 
 fn compare_overlay_with_map(cache_bytes: usize) {
     let (mut rng, store) = (Rng::with_seed(1), MapStore::default());
-    let mut overlay = Overlay::new(Arc::new(store.clone()), cache_bytes);
+    let mut overlay = Overlay::new(Arc::new(store.clone()), cache_bytes, Default::default());
     let mut models: [MemoryState; 4] = Default::default();
     for step in 0..20_000 {
         if step % 100 == 0 {

@@ -1,4 +1,4 @@
-//! Schedules the writing of deltas and bases, and the cleanup of files.
+//! Schedules the writing of deltas, bases and merged deltas, and the cleanup of files.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -7,29 +7,32 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::Worker;
-use crate::checkpoint::compaction;
+use crate::checkpoint::compaction::{self, Compaction, Conditions};
 use crate::checkpoint::files::Placement;
 use crate::execution::Upload;
-use crate::metadata::{Metadata, Segment};
+use crate::group_set::GroupSet;
+use crate::metadata::{MERGE_LEVEL, Merge, Metadata, Segment};
 use crate::planted::planted;
 use crate::task::Work;
 
-/// A worker writes one base at a time.
+/// A worker writes one base or merged delta at a time.
 #[derive(Default)]
-pub enum Base {
+pub enum Compactor {
     #[default]
     Idle,
-    /// The base of this epoch is being written.
+    /// Files with this epoch in their names are being written.
     Writing(u64),
-    /// It waits for the coordinator.
+    /// The base waits for the coordinator.
     Written(Segment),
+    /// So does the merge, whose files have this epoch in their names.
+    Merged(u64, Merge),
     /// Writing has failed, and starts again at this time.
     Failed(Duration),
 }
 
 #[derive(Default)]
 pub struct Checkpoints {
-    pub base: Base,
+    pub compactor: Compactor,
     /// Why the latest delta could not be written.
     pub write_error: Option<String>,
     /// The names of the segments with a missing or corrupt copy.
@@ -123,6 +126,7 @@ impl Worker {
         };
         match result {
             Ok((delta, records)) => {
+                self.transfers.delta_bytes += delta.bytes;
                 sealed.upload = Upload::Durable(delta);
                 sealed.records.push(records);
                 self.checkpoints.write_error = None;
@@ -141,46 +145,85 @@ impl Worker {
         }
     }
 
-    /// Starts a base for the key groups that need repair or compaction.
-    pub(super) fn plan_base(&mut self) {
-        match &self.checkpoints.base {
-            Base::Writing(_) => return,
-            Base::Written(base)
-                if self.metadata.accepts_base(base) && base.is_held_by(&self.directive.holders) =>
-            {
-                return;
+    /// Starts a base or a merge for the key groups that need repair or compaction.
+    pub(super) fn plan_compaction(&mut self) {
+        let (metadata, holders) = (&self.metadata, &self.directive.holders);
+        let is_busy = match &self.checkpoints.compactor {
+            Compactor::Idle => false,
+            Compactor::Writing(_) => true,
+            Compactor::Written(base) => metadata.accepts_base(base) && base.is_held_by(holders),
+            Compactor::Merged(_, merge) => {
+                metadata.accepts_merge(merge) && merge.delta.is_held_by(holders)
             }
-            Base::Failed(retry_at) if self.now.monotonic < *retry_at => return,
-            _ => self.checkpoints.base = Base::Idle,
+            Compactor::Failed(retry_at) => self.now.monotonic < *retry_at,
+        };
+        if is_busy {
+            return;
         }
+        self.checkpoints.compactor = Compactor::Idle;
         let Some(execution) = &self.execution else {
             return;
         };
-        let groups = execution.owned & self.local.current;
-        let mut order: Vec<_> = (groups & self.directive.repair).iter().collect();
-        if order.is_empty() {
-            let is_moving = self
-                .job_status()
-                .is_some_and(|job| job.moving_key_groups > 0);
-            order = compaction::due(&self.metadata.segments, groups, is_moving, &self.config);
+        let Some(compaction) = self.due_compaction(execution.owned & self.local.current) else {
+            return;
+        };
+        // A merged delta is named after the last checkpoint too, or cleanup would delete its files.
+        let (mut empty, placement) = self.new_segment(execution.id, self.metadata.checkpoint.epoch);
+        self.checkpoints.compactor = Compactor::Writing(empty.epoch);
+        let work = match compaction {
+            Compaction::Rewrite(order) => {
+                empty.is_base = true;
+                Work::WriteBase {
+                    empty,
+                    order,
+                    placement,
+                }
+            }
+            Compaction::Merge(inputs) => {
+                empty.epoch = inputs.last().expect("a merge has inputs").epoch;
+                empty.groups = inputs.iter().map(|input| input.groups).collect();
+                Work::MergeDeltas {
+                    empty: Merge {
+                        delta: empty,
+                        inputs,
+                    },
+                    placement,
+                    preferred_holders: self.preferred_holders(),
+                }
+            }
+        };
+        self.spawn(work);
+    }
+
+    fn due_compaction(&self, groups: GroupSet) -> Option<Compaction> {
+        if groups.intersects(self.directive.repair) {
+            let order = (groups & self.directive.repair).iter().collect();
+            return Some(Compaction::Rewrite(order));
         }
-        if !order.is_empty() {
-            let (mut empty, placement) =
-                self.new_segment(execution.id, self.metadata.checkpoint.epoch);
-            empty.is_base = true;
-            self.checkpoints.base = Base::Writing(empty.epoch);
-            self.spawn(Work::WriteBase {
-                empty,
-                order,
-                placement,
-            });
-        }
+        let conditions = Conditions {
+            is_moving: (self.job_status()).is_some_and(|job| job.moving_key_groups > 0),
+            may_merge: self.directive.level.min(self.metadata.assignment.level) >= MERGE_LEVEL,
+        };
+        compaction::due(&self.metadata, groups, conditions, &self.config)
     }
 
     pub(super) fn on_base_written(&mut self, result: Result<Segment, String>) {
-        self.checkpoints.base = result.map(Base::Written).unwrap_or_else(|error| {
+        self.transfers.base_bytes += result.as_ref().map_or(0, |base| base.bytes);
+        self.on_compacted(result.map(Compactor::Written));
+    }
+
+    pub(super) fn on_deltas_merged(&mut self, result: Result<Merge, String>) {
+        let Compactor::Writing(epoch) = self.checkpoints.compactor else {
+            unreachable!("nothing else starts while a merge runs");
+        };
+        self.transfers.merged_bytes += result.as_ref().map_or(0, |merge| merge.delta.bytes);
+        self.on_compacted(result.map(|merge| Compactor::Merged(epoch, merge)));
+    }
+
+    fn on_compacted(&mut self, result: Result<Compactor, String>) {
+        self.checkpoints.compactor = result.unwrap_or_else(|error| {
             self.warn(error);
-            Base::Failed(self.now.monotonic + self.config.failure_timeout())
+            Compactor::Failed(self.now.monotonic + self.config.failure_timeout())
         });
     }
 }

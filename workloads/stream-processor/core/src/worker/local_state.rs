@@ -1,11 +1,15 @@
 //! Keeps the local copies of key groups at the last checkpoint. Recovery, standbys and copying ahead
 //! of a move are all this one operation.
 
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 use quorate_store::StateError;
+use quorate_wire::RecoveryProgress;
 
 use super::Worker;
+use crate::checkpoint::files::ReadProgress;
 use crate::execution::Upload;
 use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::planted::planted;
@@ -16,14 +20,21 @@ use crate::task::Work;
 /// An unused copy is kept for at least this many failure timeouts, in case its key group returns.
 const RETENTION_TIMEOUTS: u32 = 20;
 
+/// A running task that loads key groups.
+struct Load {
+    groups: GroupSet,
+    since: Duration,
+    progress: Arc<ReadProgress>,
+}
+
 pub struct LocalState {
     /// The checkpoint that each copy has reached.
     epochs: [Option<u64>; KEY_GROUPS],
     /// The copies that are at the last checkpoint.
     pub current: GroupSet,
-    /// The copies that a task is changing, and those among them that it loads.
+    /// The copies that a task is changing.
     busy: GroupSet,
-    loading: GroupSet,
+    loads: Vec<Load>,
     /// The copies that were wanted since the last discard.
     used: GroupSet,
     next_discard: Duration,
@@ -37,7 +48,7 @@ impl Default for LocalState {
             epochs: [None; KEY_GROUPS],
             current: GroupSet::EMPTY,
             busy: GroupSet::EMPTY,
-            loading: GroupSet::EMPTY,
+            loads: Vec::new(),
             used: GroupSet::ALL,
             next_discard: Duration::ZERO,
             failures: Vec::new(),
@@ -49,6 +60,17 @@ impl Default for LocalState {
 impl LocalState {
     pub fn unreadable(&self) -> GroupSet {
         self.failures.iter().map(|failure| failure.groups).collect()
+    }
+
+    /// The progress of the loads that began before `time`.
+    pub fn load_progress(&self, time: Duration) -> Option<RecoveryProgress> {
+        let (mut done, mut total) = (0, 0);
+        for load in self.loads.iter().filter(|load| load.since < time) {
+            done += load.progress.bytes.load(Relaxed);
+            total += load.progress.total_bytes.load(Relaxed);
+        }
+        let unit = RecoveryProgress::BYTES;
+        (total > 0).then(|| RecoveryProgress::new("loading a checkpoint", unit, done, Some(total)))
     }
 
     fn lock(&mut self, groups: GroupSet) {
@@ -143,14 +165,20 @@ impl Worker {
         groups: GroupSet,
         failures: Vec<Unreadable>,
     ) -> Result<(), StateError> {
-        if let Some(failure) = failures.first() {
+        // A long load can outlast files that a merge or a base has replaced. It continues at once
+        // with the new ones.
+        let is_listed = |name: &String| self.metadata.segments.iter().any(|it| it.name == *name);
+        if let Some(failure) = failures.iter().find(|it| is_listed(&it.segment)) {
             self.local.retry_at = self.now.monotonic + self.config.retry_interval();
             if self.local.failures.is_empty() {
                 self.warn(failure.error.message.clone());
             }
         }
         self.local.busy -= groups;
-        self.local.loading -= groups;
+        for load in self.local.loads.extract_if(.., |it| it.groups == groups) {
+            self.transfers.loaded_bytes += load.progress.bytes.load(Relaxed);
+            self.transfers.loaded_key_groups += load.progress.whole_groups.load(Relaxed);
+        }
         for failure in &mut self.local.failures {
             failure.groups -= groups;
         }
@@ -167,7 +195,7 @@ impl Worker {
                 self.spawn(Work::Free(deltas));
             }
         }
-        self.plan_base();
+        self.plan_compaction();
         Ok(())
     }
 
@@ -187,12 +215,18 @@ impl Worker {
         } else {
             stale
         };
-        if groups.intersects(assigned) || !groups.is_empty() && self.local.loading.is_empty() {
+        if groups.intersects(assigned) || !groups.is_empty() && self.local.loads.is_empty() {
             self.local.lock(groups);
-            self.local.loading |= groups;
+            let progress = Arc::<ReadProgress>::default();
+            self.local.loads.push(Load {
+                groups,
+                since: now,
+                progress: Arc::clone(&progress),
+            });
             self.spawn(Work::Load {
                 groups,
                 preferred_holders: self.preferred_holders(),
+                progress,
             });
         }
         // A current copy may be the last one if files are lost.

@@ -23,7 +23,7 @@ use self::requests::Requests;
 use crate::config::Config;
 use crate::connectors::ConnectorStatus;
 use crate::execution::Execution;
-use crate::io::{Effect, Input, Notice, Now};
+use crate::io::{Effect, Input, Notice, Now, Transfers};
 use crate::message::{Body, Directive, Envelope, Frame};
 use crate::metadata::Metadata;
 use crate::task::{Outcome, Task, Work};
@@ -51,6 +51,7 @@ pub struct Worker {
     early_frames: VecDeque<Frame>,
     local: LocalState,
     checkpoints: Checkpoints,
+    transfers: Transfers,
     requests: Requests,
     reporter: Reporter,
     is_draining: bool,
@@ -77,6 +78,7 @@ impl Worker {
             early_frames: VecDeque::new(),
             local: LocalState::default(),
             checkpoints: Checkpoints::default(),
+            transfers: Transfers::default(),
             requests: Requests::default(),
             reporter: Reporter::default(),
             is_draining: false,
@@ -143,6 +145,10 @@ impl Worker {
             (Input::Done(result), _) => match result.0? {
                 Outcome::Delta { name, result } => self.on_delta_written(&name, result),
                 Outcome::Base(result) => self.on_base_written(result),
+                Outcome::Merged { result, damaged } => {
+                    self.checkpoints.damaged.extend(damaged);
+                    self.on_deltas_merged(result);
+                }
                 Outcome::Updated {
                     groups,
                     failures,
@@ -207,7 +213,7 @@ impl Worker {
                 self.requests.on_new_coordinator();
             }
             (self.directive, self.directed_at) = (directive, Some(self.now.monotonic));
-            self.plan_base();
+            self.plan_compaction();
         }
         Ok(())
     }

@@ -1,22 +1,27 @@
 //! The worker's heartbeats to the coordinator, and its status.
 
+use std::sync::Arc;
 use std::time::Duration;
 
+use quorate_wire::RecoveryProgress;
 use quorate_wire::stream_processor::{
     CHECKPOINT_FAILED, CONNECTOR_FAILED, INCOMPATIBLE_SQL, JobStatus,
 };
 
 use super::Worker;
-use super::checkpoints::Base;
+use super::checkpoints::Compactor;
 use crate::connectors::ConnectorStatus;
 use crate::execution::Execution;
 use crate::group_set::GroupSet;
-use crate::io::{Effect, WorkerStatus};
-use crate::message::{Body, FutureWatermark, Problem, Progress, Report};
+use crate::io::WorkerStatus;
+use crate::keepalive::LastReport;
+use crate::message::{FutureWatermark, Problem, Progress, Report};
 use crate::metadata::FEATURE_LEVEL;
 
 /// Every majority of the metadata group includes one of this many first members.
 const SEED_MEMBERS: u32 = 3;
+/// A shorter load is not recovery. A standby loads every checkpoint.
+const LONG_LOAD_HEARTBEATS: u32 = 5;
 
 #[derive(Default)]
 pub struct Reporter {
@@ -24,6 +29,7 @@ pub struct Reporter {
     pub sequence: u64,
     progress: Progress,
     pub due: Duration,
+    last: Option<Arc<LastReport>>,
 }
 
 impl Worker {
@@ -42,7 +48,28 @@ impl Worker {
             buffered_bytes: execution.map_or(0, |it| it.state.active_bytes()),
             connectors: self.connector_status(),
             nodes: execution.map_or_else(Vec::new, Execution::node_statuses),
+            transfers: self.transfers,
+            recovery: self.recovery(owned),
         }
+    }
+
+    /// The latest report, for a [`crate::Keepalive`].
+    pub fn last_report(&self) -> Option<Arc<LastReport>> {
+        self.reporter.last.clone()
+    }
+
+    fn recovery(&self, owned: GroupSet) -> Vec<RecoveryProgress> {
+        let long = self.config.heartbeat_interval * LONG_LOAD_HEARTBEATS;
+        let loading = (self.local).load_progress(self.now.monotonic.saturating_sub(long));
+        let repairing = owned.intersects(self.directive.repair).then(|| {
+            RecoveryProgress::new(
+                "replacing lost checkpoint copies",
+                "key groups",
+                (owned - self.directive.repair).len().into(),
+                Some(owned.len().into()),
+            )
+        });
+        loading.into_iter().chain(repairing).collect()
     }
 
     pub(super) fn job_status(&self) -> Option<JobStatus> {
@@ -76,7 +103,10 @@ impl Worker {
             epoch: self.metadata.checkpoint.epoch,
             current: self.local.current,
             is_draining: self.is_draining,
-            has_base: matches!(self.checkpoints.base, Base::Written(_)),
+            has_base: matches!(
+                self.checkpoints.compactor,
+                Compactor::Written(_) | Compactor::Merged(..)
+            ),
             ..Progress::default()
         };
         if let Some(execution) = &self.execution {
@@ -104,29 +134,25 @@ impl Worker {
             sequence: self.reporter.sequence + 1,
             progress,
             due: self.now.monotonic + config.heartbeat_interval,
+            last: None,
         };
         self.checkpoints
             .damaged
             .retain(|name| segments.iter().any(|segment| segment.name == *name));
-        let report = Box::new(self.report());
-        let mut recipients =
-            Vec::from_iter(self.directed_at.map(|_| self.directive.coordinator.clone()));
-        if !self.was_directed_within(config.heartbeat_interval * 2) {
-            let (pool, _) = config
-                .name
-                .rsplit_once('-')
-                .expect("a member's name has an ordinal");
-            recipients.extend((0..SEED_MEMBERS).map(|ordinal| format!("{pool}-{ordinal}")));
-            recipients.sort_unstable();
-            recipients.dedup();
-        }
-        for recipient in recipients {
-            if recipient == self.config.name {
-                self.effects.push(Effect::Report(report.clone()));
-            } else {
-                self.send(&recipient, Body::Report(report.clone()));
+        let report = self.report();
+        let coordinator = self.directed_at.map(|_| &self.directive.coordinator);
+        let (pool, _) = (config.name.rsplit_once('-')).expect("a member's name has an ordinal");
+        let seeds = (0..SEED_MEMBERS).map(|ordinal| format!("{pool}-{ordinal}"));
+        let mut recipients: Vec<_> = seeds.chain(coordinator.cloned()).collect();
+        recipients.sort_unstable();
+        recipients.dedup();
+        let is_directed = self.was_directed_within(config.heartbeat_interval * 2);
+        for recipient in &recipients {
+            if !is_directed || Some(recipient) == coordinator {
+                self.effects.push(report.send_to(recipient.clone()));
             }
         }
+        self.reporter.last = Some(Arc::new(LastReport { report, recipients }));
     }
 
     fn report(&self) -> Report {
@@ -135,10 +161,11 @@ impl Worker {
             .watermark
             .as_ref()
             .or(connectors.idle_watermark.as_ref());
-        let (base, base_epoch) = match &self.checkpoints.base {
-            Base::Idle | Base::Failed(_) => (None, None),
-            Base::Writing(epoch) => (None, Some(*epoch)),
-            Base::Written(base) => (Some(base.clone()), Some(base.epoch)),
+        let (base, merge, base_epoch) = match &self.checkpoints.compactor {
+            Compactor::Idle | Compactor::Failed(_) => (None, None, None),
+            Compactor::Writing(epoch) => (None, None, Some(*epoch)),
+            Compactor::Written(base) => (Some(base.clone()), None, Some(base.epoch)),
+            Compactor::Merged(epoch, merge) => (None, Some(merge.clone()), Some(*epoch)),
         };
         Report {
             name: self.config.name.clone(),
@@ -156,6 +183,8 @@ impl Worker {
                 .cloned(),
             base,
             base_epoch,
+            merge,
+            busy_ms: 0,
             damaged: self.checkpoints.damaged.iter().cloned().collect(),
             unreadable: self.local.unreadable() & self.assigned(),
             problems: self.problems(&connectors),
@@ -185,6 +214,7 @@ impl Worker {
                 code: code.into(),
                 message,
                 halts,
+                silent_peer: None,
             })
         };
         if let Some(problem) = execution
@@ -225,11 +255,12 @@ impl Worker {
             add(CONNECTOR_FAILED, error.clone(), false);
         }
         if let Some(peer) = execution.and_then(Execution::unreachable_peer) {
-            add(
-                CHECKPOINT_FAILED,
-                format!("{name} cannot reach {peer}; check the network between them"),
-                false,
-            );
+            problems.push(Problem {
+                code: CHECKPOINT_FAILED.into(),
+                message: format!("{name} cannot reach {peer}; check the network between them"),
+                halts: false,
+                silent_peer: Some(peer.into()),
+            });
         }
         problems
     }

@@ -3,7 +3,9 @@
 //! An edit appends calls, so a stored accumulator can lack the last ones. Such a call starts empty,
 //! unless its result follows from the stored ones.
 
-use quorate_stream_sql::AggregateFunction::{ArrayAgg, LastValue, ListAgg, Max, Min};
+use quorate_stream_sql::AggregateFunction::{
+    ArrayAgg, Avg, Count, LastValue, ListAgg, Max, Min, Sum,
+};
 use quorate_stream_sql::{AggregateCall, Node, Row, Value};
 
 use super::function::{Aggregator, Summary, is_invertible};
@@ -13,7 +15,7 @@ use crate::codec::{
     decode_int, decode_value, decode_values, encode_int, encode_row, encode_sort_key, encode_value,
     with_ints,
 };
-use crate::store::{Result, Space, Store};
+use crate::store::{Cursor, Result, Space, Store, missing_entry};
 
 /// Prefixes of a call's details.
 const OCCURRENCES: i64 = 0;
@@ -79,6 +81,13 @@ impl Origin {
             }
         }
     }
+}
+
+/// The ID of the entry that holds an accumulator.
+#[derive(Clone, Copy)]
+enum Owner<'a> {
+    Group(&'a [u8]),
+    Pane(&'a [u8]),
 }
 
 /// The partial results of one group.
@@ -180,6 +189,15 @@ impl Aggregates {
             .all(|call| call.plan.is_mergeable(self.retractable))
     }
 
+    /// Whether [`Self::apply_to_pane`] is possible. Otherwise a window must keep its rows.
+    pub fn fits_panes(&self, store: &Store<'_>) -> bool {
+        let keeps_values = !self.retractable && store.has_incremental_windows();
+        self.calls.iter().all(|call| {
+            call.plan.is_mergeable(self.retractable)
+                || keeps_values && matches!(call.plan.function, Count | Sum | Avg)
+        })
+    }
+
     pub fn empty(&self) -> Accumulator {
         let partial = |call: &Call| Partial {
             ranking: call.ranks.then(Box::default),
@@ -219,6 +237,28 @@ impl Aggregates {
         owner: &[u8],
         store: &mut Store<'_>,
     ) -> Result {
+        self.update(accumulator, change, Owner::Group(owner), store)
+    }
+
+    /// Adds a row to a pane, which will be merged with others. A distinct call only stores its
+    /// argument under the pane's `id`, for [`Self::merge_value`], since other panes may have it too.
+    pub fn apply_to_pane(
+        &self,
+        accumulator: &mut Accumulator,
+        change: &Change,
+        id: &[u8],
+        store: &mut Store<'_>,
+    ) -> Result {
+        self.update(accumulator, change, Owner::Pane(id), store)
+    }
+
+    fn update(
+        &self,
+        accumulator: &mut Accumulator,
+        change: &Change,
+        owner: Owner<'_>,
+        store: &mut Store<'_>,
+    ) -> Result {
         let weight = change.kind.weight();
         assert!(
             weight > 0 || self.retractable,
@@ -248,6 +288,13 @@ impl Aggregates {
             {
                 continue;
             }
+            let owner = match owner {
+                Owner::Pane(id) if call.deduplicates => {
+                    keep_value(with_ints(id, &[index]), value, store)?;
+                    continue;
+                }
+                Owner::Pane(id) | Owner::Group(id) => id,
+            };
             if partial.missed_rows == Some(true)
                 && !track_row(with_ints(owner, &[index, ADDED_ROWS]), row, weight, store)?
             {
@@ -315,6 +362,24 @@ impl Aggregates {
         }
     }
 
+    /// Adds a pane's distinct value, unless `owner` has it. `entry` is its ID behind the pane's.
+    pub fn merge_value(
+        &self,
+        into: &mut Accumulator,
+        mut entry: &[u8],
+        owner: &[u8],
+        store: &mut Store<'_>,
+    ) -> Result {
+        let index = decode_int(&mut entry)?;
+        let value = decode_value(&mut entry)?;
+        let mut calls = self.calls.iter().zip(&mut into.partials);
+        let (call, partial) = calls.nth(index as usize).ok_or_else(missing_entry)?;
+        if self.count_occurrence(with_ints(owner, &[index, OCCURRENCES]), &value, 1, store)? {
+            call.aggregator.apply(&mut partial.summary, &value, 1);
+        }
+        Ok(())
+    }
+
     /// The key at the start of `id`, then the result of each call.
     pub fn result(&self, mut id: &[u8], accumulator: &Accumulator) -> Result<Row> {
         let mut row = Vec::with_capacity(self.key_columns + self.calls.len() + 3);
@@ -336,6 +401,25 @@ impl Aggregates {
         }
         Ok(())
     }
+
+    /// The same as a step of a timer. Returns false if the timer must pause.
+    pub fn drain_details(
+        &self,
+        owner: &[u8],
+        step: (i64, &mut Cursor),
+        store: &mut Store<'_>,
+    ) -> Result<bool> {
+        Ok(!self.has_details() || store.drain_details(owner, step)?)
+    }
+}
+
+fn keep_value(mut id: Vec<u8>, value: &Value, store: &mut Store<'_>) -> Result {
+    encode_value(value, &mut id);
+    // Writing a known value again would add it to every checkpoint.
+    if store.get(Space::DistinctValues, &id)?.is_none() {
+        store.put(Space::DistinctValues, &id, &[]);
+    }
+    Ok(())
 }
 
 /// Counts the copies of a row. Returns false for the retraction of a row that has none.

@@ -66,7 +66,7 @@ impl Store<'_> {
     }
 
     pub fn must_pause(&self) -> bool {
-        self.may_pause && self.is_spent()
+        self.may_pause() && self.is_spent()
     }
 
     /// Lets the next row visit one entry, even if the budget is spent.
@@ -76,7 +76,7 @@ impl Store<'_> {
 
     /// How many of `wanted` copies of a row fit the budget. At least one does.
     pub fn affordable_copies(&self, wanted: i64, row: &[Value], other: &[Value]) -> i64 {
-        if wanted == 1 || !self.may_pause {
+        if wanted == 1 || !self.may_pause() {
             return wanted;
         }
         let cost = ENTRY_COST + row_size(row) + row_size(other);
@@ -118,6 +118,39 @@ impl Store<'_> {
         }
     }
 
+    /// Deletes and visits a range as one step of a timer, unless `cursor` is past that step. Returns
+    /// false if the timer must pause. A timer numbers its steps in ascending order.
+    pub fn drain(
+        &mut self,
+        space: Space,
+        (first, last): (&[u8], &[u8]),
+        (step, cursor): (i64, &mut Cursor),
+        mut visit: impl FnMut(&mut Self, &[u8], &[u8]) -> Result,
+    ) -> Result<bool> {
+        if cursor.matches > step {
+            return Ok(true);
+        }
+        cursor.matches = step;
+        let mut take = |store: &mut Self, id: &[u8], value: &[u8]| {
+            store.delete(space, id);
+            visit(store, id, value)
+        };
+        if !self.has_incremental_windows() {
+            return self.for_each(space, first, last, take).map(|()| true);
+        }
+        self.resume_each(
+            space,
+            (first, last),
+            &mut cursor.next,
+            |store, id, value| take(store, id, value).map(|()| true),
+        )
+    }
+
+    /// Deletes the details of `owner` as a step of [`Self::drain`].
+    pub fn drain_details(&mut self, owner: &[u8], step: (i64, &mut Cursor)) -> Result<bool> {
+        self.drain(Space::Details, (owner, owner), step, |_, _, _| Ok(()))
+    }
+
     /// Where the current row or timer continues.
     pub fn take_cursor(&mut self) -> Cursor {
         let Some(cursor) = self.timers.cursor.take() else {
@@ -133,7 +166,7 @@ impl Store<'_> {
 
     /// Makes the current timer fire again, before any other work of the key group.
     pub fn pause(&mut self, cursor: Cursor) {
-        assert!(self.may_pause && !self.is_paused());
+        assert!(self.may_pause() && !self.is_paused());
         let mut stored = with_ints(&[], &[cursor.matches, cursor.copies]);
         encode_slice(&cursor.next, &mut stored);
         encode_slice(&cursor.outer, &mut stored);

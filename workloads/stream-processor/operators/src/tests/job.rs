@@ -20,6 +20,9 @@ struct Task {
     operator: Operator,
     groups: [(MemoryState, Timers); GROUPS as usize],
     watermark: i64,
+    level: u32,
+    /// The most entries that one call has deleted.
+    max_deleted: usize,
     /// The table that the output describes.
     table: BTreeMap<Row, usize>,
 }
@@ -56,6 +59,8 @@ impl Job {
             operator: Operator::new(&plan, index, None),
             groups: Default::default(),
             watermark: i64::MIN,
+            level: 3,
+            max_deleted: 0,
             table: BTreeMap::new(),
         };
         Self {
@@ -78,6 +83,15 @@ impl Job {
                 *timers = Timers::default();
             }
         }
+    }
+
+    pub fn set_level(&mut self, level: u32) {
+        self.tasks.iter_mut().for_each(|task| task.level = level);
+    }
+
+    /// The most entries that timers have deleted without a pause.
+    pub fn max_deleted(&self) -> usize {
+        self.tasks.iter().map(|it| it.max_deleted).max().unwrap()
     }
 
     pub fn send(&mut self, table: &str, kind: ChangeKind, record: &Record) {
@@ -252,7 +266,7 @@ impl Task {
             now,
             horizon: i64::MAX,
             budget: &mut 0,
-            may_pause: true,
+            level: self.level,
             output,
         };
         self.operator.process(input, change, &mut context).unwrap();
@@ -261,6 +275,7 @@ impl Task {
     fn advance(&mut self, now: i64, output: &mut Output) {
         for (state, timers) in &mut self.groups {
             while self.operator.is_keyed() && timers.is_due(self.watermark, now) {
+                let entries = state.len();
                 let mut context = Context {
                     state,
                     timers,
@@ -268,10 +283,11 @@ impl Task {
                     now,
                     horizon: i64::MAX,
                     budget: &mut 1,
-                    may_pause: true,
+                    level: self.level,
                     output,
                 };
                 self.operator.advance(&mut context).unwrap();
+                self.max_deleted = self.max_deleted.max(entries.saturating_sub(state.len()));
                 if timers.cursor.is_some() {
                     *timers = Timers::default();
                 }

@@ -9,3 +9,5 @@ mod ordered;
 mod scalar;
 mod stateful;
 mod time_zones;
+
+pub(crate) use job::Job;

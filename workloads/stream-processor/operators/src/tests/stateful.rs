@@ -10,8 +10,12 @@ const HOP: &str = "HOP(TABLE a, DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '1
 const CUMULATE: &str =
     "CUMULATE(TABLE a, DESCRIPTOR(ts), INTERVAL '5' SECOND, INTERVAL '10' SECOND)";
 const SESSION: &str = "SESSION(TABLE a PARTITION BY k, DESCRIPTOR(ts), INTERVAL '5' SECOND)";
-/// One aggregate whose panes merge, and one whose panes do not.
-const SUMS: [&str; 2] = ["SUM(v)", "SUM(DISTINCT v)"];
+/// Aggregates and feature levels with which panes keep a sum, distinct values, and rows.
+const SUMS: [(&str, u32); 3] = [
+    ("SUM(v)", 3),
+    ("SUM(DISTINCT v)", 3),
+    ("SUM(DISTINCT v)", 2),
+];
 
 impl Job {
     fn windowed(window: &str, sum: &str) -> Self {
@@ -70,8 +74,9 @@ fn a_delayed_row_counts_in_the_windows_that_are_still_open() {
         (CUMULATE, "+I 3,0,10"),
         (SESSION, "+I 3,1,11"),
     ] {
-        for sum in SUMS {
+        for (sum, level) in SUMS {
             let mut job = Job::windowed(window, sum);
+            job.set_level(level);
             job.add("a", 1, 1, 6);
             job.advance(8000);
             job.add("a", 1, 2, 1);
@@ -84,6 +89,48 @@ fn a_delayed_row_counts_in_the_windows_that_are_still_open() {
 }
 
 #[test]
+fn distinct_aggregates_keep_each_value_once_per_pane() {
+    for window in [TUMBLE, HOP, CUMULATE, SESSION] {
+        let mut job = Job::windowed(window, "COUNT(DISTINCT v), COUNT(*)");
+        (0..300).for_each(|row| job.add("a", 1, row % 5, 3 + row % 4));
+        assert!(job.state_entries() <= 21, "{window}");
+        job.advance(60_000);
+        assert!(job.changes().contains("+I 5,300,"), "{window}");
+        assert_eq!(job.state_entries(), 0);
+    }
+}
+
+#[test]
+fn closing_a_window_pauses_between_two_entries() {
+    for window in [TUMBLE, HOP, CUMULATE, SESSION] {
+        for sum in ["SUM(DISTINCT v)", "SUM(v) + 0 * FIRST_VALUE(v)"] {
+            let mut job = Job::windowed(window, sum);
+            (1..=100).for_each(|v| job.add("a", 1, v, 3 + v % 4));
+            job.advance(60_000);
+            assert!(job.changes().contains("+I 5050,"), "{window} {sum}");
+            assert!(job.max_deleted() <= 5, "{window} {sum}");
+            assert_eq!(job.state_entries(), 0);
+        }
+    }
+}
+
+#[test]
+fn a_window_adds_the_rows_from_before_an_upgrade_to_the_values_after_it() {
+    for window in [CUMULATE, SESSION] {
+        let mut job = Job::windowed(window, "SUM(DISTINCT v), COUNT(*)");
+        job.set_level(2);
+        (0..30).for_each(|row| job.add("a", 1, 1 + row % 2, 6));
+        assert!(job.state_entries() > 30, "level 2 keeps the rows");
+        job.set_level(3);
+        job.restart(None);
+        (0..30).for_each(|row| job.add("a", 1, 2 + row % 2, 6));
+        job.advance(60_000);
+        assert!(job.changes().starts_with("+I 6,60,"), "{window}");
+        assert_eq!(job.state_entries(), 0);
+    }
+}
+
+#[test]
 fn a_lookup_shows_the_open_windows() {
     for (window, expected) in [
         (TUMBLE, &[3, 4][..]),
@@ -91,8 +138,9 @@ fn a_lookup_shows_the_open_windows() {
         (CUMULATE, &[3, 4]),
         (SESSION, &[3, 4]),
     ] {
-        for sum in SUMS {
+        for (sum, level) in SUMS {
             let mut job = Job::windowed(window, sum);
+            job.set_level(level);
             for (v, second) in [(1, 3), (2, 6), (4, 17)] {
                 (0..4).for_each(|k| job.add("a", k, v * k, second));
             }

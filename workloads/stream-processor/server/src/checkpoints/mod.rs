@@ -28,7 +28,7 @@ pub struct Checkpoints {
     own: Directory,
     remote: RemoteVolumes,
     shared: Option<Shared>,
-    /// Fails the network calls, which would otherwise delay the exit.
+    /// Fails the calls, since a slow one or a long load would otherwise delay the exit.
     pub closed: CancellationToken,
 }
 
@@ -78,12 +78,24 @@ impl Checkpoints {
 
     fn wait<T>(&self, call: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         let result = Handle::current().block_on(self.closed.run_until_cancelled(call));
-        result.ok_or_else(|| io::Error::other("the member is stopping"))?
+        result.ok_or_else(stopping)?
     }
+
+    fn check_open(&self) -> io::Result<()> {
+        if self.closed.is_cancelled() {
+            return Err(stopping());
+        }
+        Ok(())
+    }
+}
+
+fn stopping() -> io::Error {
+    io::Error::other("the member is stopping")
 }
 
 impl CheckpointStore for Checkpoints {
     fn put(&self, holder: &str, name: &str, content: Bytes) -> io::Result<()> {
+        self.check_open()?;
         if self.shared.is_some() {
             // A completed checkpoint is applied to the local store, wherever its files are.
             self.own.check_space()?;
@@ -109,6 +121,7 @@ impl CheckpointStore for Checkpoints {
     }
 
     fn get(&self, holder: &str, name: &str) -> io::Result<Bytes> {
+        self.check_open()?;
         match &self.shared {
             None if holder == self.name => self.own.get(name),
             None => self.wait(self.remote.call(holder, name, None)),

@@ -82,8 +82,13 @@ impl Consumer for Over {
             set_timeout(key, due, store);
             return Ok(());
         }
-        self.retention().save(key, &[], store);
-        store.delete_details(key)
+        let mut cursor = store.take_cursor();
+        if store.drain_details(key, (0, &mut cursor))? {
+            self.retention().save(key, &[], store);
+        } else {
+            store.pause(cursor);
+        }
+        Ok(())
     }
 
     fn has_details(&self) -> bool {

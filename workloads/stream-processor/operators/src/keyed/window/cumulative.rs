@@ -3,18 +3,71 @@
 
 use quorate_stream_sql::{Row, Time, Window};
 
-use super::pane::{Pane, buffer, drain, preview};
+use super::pane::{Contents, Pane, buffer, preview};
 use crate::change::Change;
 use crate::codec::with_ints;
 use crate::keyed::KeyedOperator;
 use crate::keyed::accumulator::Aggregates;
-use crate::store::{Result, Space, Store};
+use crate::store::{Cursor, Result, Space, Store};
 use crate::windows::open_windows;
 
 pub(super) struct CumulativeWindows {
     pub time: Time,
     pub window: Window,
     pub aggregates: Aggregates,
+}
+
+impl CumulativeWindows {
+    /// Emits the window that ends at `time`. Returns false if that must pause.
+    fn close(
+        &self,
+        time: i64,
+        key: &[u8],
+        cursor: &mut Cursor,
+        store: &mut Store<'_>,
+    ) -> Result<bool> {
+        let aggregates = &self.aggregates;
+        let mut windows = open_windows(self.window, time, i64::MIN);
+        let bounds = windows.next().expect("cumulative windows have no gaps");
+        let mut total = Pane::load(key, aggregates, store)?;
+        // After the watermark was lowered, the key may hold the total of a period in the future.
+        let future = total.take_if(|it| it.bounds.start != bounds.start);
+        if future.is_some() && !aggregates.drain_details(key, (0, cursor), store)? {
+            return Ok(false);
+        }
+        let mut total = total.unwrap_or_else(|| Pane {
+            bounds,
+            accumulator: aggregates.empty(),
+        });
+        let id = with_ints(key, &[time]);
+        if let Some(pane) = Pane::load(&id, aggregates, store)? {
+            let contents = Contents {
+                key,
+                panes: [time; 2],
+                times: [time; 2],
+            };
+            if !contents.drain_into(&mut total.accumulator, key, aggregates, (1, cursor), store)? {
+                total.save(key, store);
+                return Ok(false);
+            }
+            aggregates.merge(&mut total.accumulator, &pane.accumulator);
+            store.delete(Space::Panes, &id);
+        }
+        let next = windows.next();
+        if next.is_none() && !aggregates.drain_details(key, (1 + Contents::STEPS, cursor), store)? {
+            total.save(key, store);
+            return Ok(false);
+        }
+        total.emit(key, aggregates, store)?;
+        if let Some(next) = next {
+            total.bounds = next;
+            total.save(key, store);
+            store.set_timer(next.last(), key);
+        } else {
+            store.delete(Space::Panes, key);
+        }
+        Ok(true)
+    }
 }
 
 impl KeyedOperator for CumulativeWindows {
@@ -27,9 +80,9 @@ impl KeyedOperator for CumulativeWindows {
         };
         let id = with_ints(key, &[first.last()]);
         let mut pane = Pane::open(&id, first, key, &self.aggregates, store)?;
-        if self.aggregates.is_mergeable() {
+        if self.aggregates.fits_panes(store) {
             self.aggregates
-                .apply(&mut pane.accumulator, &change, &id, store)?;
+                .apply_to_pane(&mut pane.accumulator, &change, &id, store)?;
         } else {
             buffer(key, first.last(), &change, store);
         }
@@ -38,40 +91,10 @@ impl KeyedOperator for CumulativeWindows {
     }
 
     fn fire(&self, time: i64, key: &[u8], store: &mut Store<'_>) -> Result {
-        let aggregates = &self.aggregates;
-        let mut windows = open_windows(self.window, time, i64::MIN);
-        let bounds = windows.next().expect("cumulative windows have no gaps");
-        let mut total = Pane::load(key, aggregates, store)?;
-        // After the watermark was lowered, the key may hold the total of a period in the future.
-        if total
-            .take_if(|it| it.bounds.start != bounds.start)
-            .is_some()
-        {
-            aggregates.delete_details(key, store)?;
+        let mut cursor = store.take_cursor();
+        if !self.close(time, key, &mut cursor, store)? {
+            store.pause(cursor);
         }
-        let mut total = total.unwrap_or_else(|| Pane {
-            bounds,
-            accumulator: aggregates.empty(),
-        });
-        let id = with_ints(key, &[time]);
-        if let Some(pane) = Pane::load(&id, aggregates, store)? {
-            store.delete(Space::Panes, &id);
-            if aggregates.is_mergeable() {
-                aggregates.merge(&mut total.accumulator, &pane.accumulator);
-            } else {
-                drain(key, time, time, store, |store, change| {
-                    aggregates.apply(&mut total.accumulator, &change, key, store)
-                })?;
-            }
-        }
-        total.emit(key, aggregates, store)?;
-        let Some(next) = windows.next() else {
-            store.delete(Space::Panes, key);
-            return aggregates.delete_details(key, store);
-        };
-        total.bounds = next;
-        total.save(key, store);
-        store.set_timer(next.last(), key);
         Ok(())
     }
 

@@ -46,9 +46,13 @@ impl KeyedOperator for SeparateWindows {
     }
 
     fn fire(&self, _: i64, id: &[u8], store: &mut Store<'_>) -> Result {
+        let mut cursor = store.take_cursor();
+        if !self.aggregates.drain_details(id, (0, &mut cursor), store)? {
+            store.pause(cursor);
+            return Ok(());
+        }
         let pane = Pane::decode(&store.take(Space::Panes, id)?, &self.aggregates)?;
-        pane.emit(id, &self.aggregates, store)?;
-        self.aggregates.delete_details(id, store)
+        pane.emit(id, &self.aggregates, store)
     }
 
     fn emits_at_timers(&self) -> bool {

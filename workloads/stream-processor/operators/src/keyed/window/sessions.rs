@@ -2,11 +2,12 @@
 //!
 //! Time is divided into panes as long as the gap, so the rows of a pane are in one session and a
 //! row needs no scan. A gap after its last row, a pane is merged into the next one if they touch.
-//! Otherwise it is a complete session.
+//! Otherwise it is a complete session. Distinct values stay with the pane of their row's time until
+//! then.
 
 use quorate_stream_sql::{Row, Time};
 
-use super::pane::{Pane, buffer, drain, preview};
+use super::pane::{Contents, Pane, buffer, preview};
 use super::window_id;
 use crate::change::Change;
 use crate::codec::{decode_change, with_ints};
@@ -23,15 +24,8 @@ pub(in crate::keyed) struct Sessions {
 }
 
 impl Sessions {
-    /// The aggregates that panes hold. Without them, rows are buffered.
-    fn mergeable(&self) -> Option<&Aggregates> {
-        self.aggregates
-            .as_ref()
-            .filter(|aggregates| aggregates.is_mergeable())
-    }
-
     fn pane_aggregates(&self) -> &Aggregates {
-        self.mergeable().unwrap_or(&NO_AGGREGATES)
+        self.aggregates.as_ref().unwrap_or(&NO_AGGREGATES)
     }
 
     fn pane_id(&self, key: &[u8], time: i64) -> Vec<u8> {
@@ -41,9 +35,9 @@ impl Sessions {
     fn emit(&self, key: &[u8], id: &[u8], mut session: Pane, store: &mut Store<'_>) -> Result {
         let bounds = session.bounds;
         let (first, last) = (bounds.start, bounds.end - self.gap);
+        let mut cursor = store.take_cursor();
         let Some(aggregates) = &self.aggregates else {
             let [from, to] = [first, last].map(|time| with_ints(key, &[time]));
-            let mut cursor = store.take_cursor();
             let visit = |store: &mut Store<'_>, id: &[u8], mut stored: &[u8]| {
                 store.delete(Space::Buffer, id);
                 let change = decode_change(&mut stored)?;
@@ -56,15 +50,21 @@ impl Sessions {
             }
             return Ok(());
         };
-        if !aggregates.is_mergeable() {
-            let owner = window_id(key, bounds);
-            session.accumulator = aggregates.empty();
-            drain(key, first, last, store, |store, change| {
-                aggregates.apply(&mut session.accumulator, &change, &owner, store)
-            })?;
-            aggregates.delete_details(&owner, store)?;
+        let owner = window_id(key, bounds);
+        let contents = Contents {
+            key,
+            panes: [first, last].map(|time| time.div_euclid(self.gap)),
+            times: [first, last],
+        };
+        let accumulator = &mut session.accumulator;
+        if contents.drain_into(accumulator, &owner, aggregates, (0, &mut cursor), store)?
+            && aggregates.drain_details(&owner, (Contents::STEPS, &mut cursor), store)?
+        {
+            return session.emit(key, aggregates, store);
         }
-        session.emit(key, aggregates, store)
+        session.save(id, store);
+        store.pause(cursor);
+        Ok(())
     }
 }
 
@@ -98,9 +98,12 @@ impl KeyedOperator for Sessions {
         };
         pane.bounds.start = pane.bounds.start.min(bounds.start);
         pane.bounds.end = pane.bounds.end.max(bounds.end);
-        match self.mergeable() {
-            Some(aggregates) => aggregates.apply(&mut pane.accumulator, &change, &id, store)?,
-            None => buffer(key, time, &change, store),
+        match &self.aggregates {
+            Some(aggregates) if aggregates.fits_panes(store) => {
+                let own_id = self.pane_id(key, time);
+                aggregates.apply_to_pane(&mut pane.accumulator, &change, &own_id, store)?
+            }
+            _ => buffer(key, time, &change, store),
         }
         pane.save(&id, store);
         Ok(())
