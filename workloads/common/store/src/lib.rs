@@ -16,8 +16,8 @@ mod state;
 
 pub use fs::*;
 pub use log::{
-    LogError, LogOptions, NEWEST, Position, Recovered, RecoveryPointFile, SegmentLog, TornTail,
-    Visit, read_intact_prefix,
+    DamagedTail, LogError, LogOptions, NEWEST, Position, Recovered, RecoveryPointFile, SegmentLog,
+    TornTail, Visit, read_intact_prefix,
 };
 pub use map::MapStore;
 pub use mem::{DiskCounters, MemFs};

@@ -19,6 +19,7 @@
 //! trailing segments are detected, because [`newest`] names the last one. The loss of the whole directory must be detected
 //! by the caller, from its identity file and state store.
 
+mod damaged_tail;
 mod frame;
 mod intact_prefix;
 mod newest;
@@ -36,6 +37,7 @@ use rustix::io::Errno;
 
 use crate::fs::{Disk, File};
 
+pub use damaged_tail::DamagedTail;
 pub use intact_prefix::read_intact_prefix;
 pub use newest::NEWEST;
 pub use recovery_point::RecoveryPointFile;

@@ -142,7 +142,7 @@ fn read_header(disk: &Disk, dir: &Path, number: u64) -> Result<Header, LogError>
 }
 
 /// The length without trailing zeros. Segments are preallocated, so there may be megabytes of them.
-fn written_len(mut bytes: &[u8]) -> u64 {
+pub(super) fn written_len(mut bytes: &[u8]) -> u64 {
     while let Some(rest) = bytes.strip_suffix(&[0; 256]) {
         bytes = rest;
     }
