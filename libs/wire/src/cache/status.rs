@@ -13,6 +13,16 @@ pub const SNAPSHOT_FAILED: &str = "SnapshotFailed";
 /// member that may have its keys is silent.
 pub const RECOVERY_BLOCKED: &str = "RecoveryBlocked";
 
+/// The [`crate::MemberProblem::code`] of a member that cannot load its damaged log or snapshot.
+pub const KEYS_DAMAGED: &str = "KeysDamaged";
+
+/// Annotation of a Cache: the ids of the damaged logs that may be cut, separated by commas. A
+/// member names its id in its [`KEYS_DAMAGED`] problem.
+pub const TRUNCATE_LOG: &str = "quorate.dev/truncate-log";
+
+/// The file with the value of [`TRUNCATE_LOG`], beside the members' configuration file.
+pub const TRUNCATE_LOG_FILE: &str = "truncate-log";
+
 /// Memory use and hit statistics of a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]

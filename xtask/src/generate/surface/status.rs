@@ -18,6 +18,7 @@ const CODES: &[&str] = &[
     wire::RECOVERY_STALLED,
     wire::RESTORE_FAILED,
     quorate_plan::Reason::LOG_FAILED.name(),
+    wire::cache::KEYS_DAMAGED,
     wire::cache::RECOVERY_BLOCKED,
     wire::cache::SNAPSHOT_FAILED,
     wire::commit_log::DATA_OFFLINE,

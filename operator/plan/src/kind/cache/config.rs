@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use quorate_wire::cache::LIMITS;
+use quorate_wire::cache::{LIMITS, TRUNCATE_LOG_FILE};
 use serde_json::json;
 
 use super::ValidCache;
@@ -68,6 +68,14 @@ pub(super) fn hot_keys(valid: &ValidCache) -> LiveFile {
         variable: "QUORATE_HOT_KEY_REQUESTS_FILE",
         content: valid.hot_key_requests.to_string(),
     }
+}
+
+/// The user's consent to cut damaged logs. It is no setting, because that would restart every member.
+pub(super) fn consent_file(valid: &ValidCache) -> Option<(String, String)> {
+    Some((
+        TRUNCATE_LOG_FILE.to_owned(),
+        valid.logs_to_truncate.clone()?,
+    ))
 }
 
 /// Mounts the Secret with the ACL users, if there is one.

@@ -106,6 +106,10 @@ impl StatefulKind for Caches {
             startup_timeout_seconds: STARTUP_TIMEOUT_SECONDS,
             problems: &[
                 Problem {
+                    code: Reason::KEYS_DAMAGED,
+                    affects_readiness: true,
+                },
+                Problem {
                     code: Reason::RECOVERY_BLOCKED,
                     affects_readiness: true,
                 },
@@ -121,6 +125,7 @@ impl StatefulKind for Caches {
         };
         let program = config::with_acl(with_password(program, valid.auth.as_ref()), valid);
         vec![Pool {
+            optional_files: Vec::from_iter(config::consent_file(valid)),
             needs_service_proxy: valid.mode == CacheMode::Replicated,
             egress_urls: valid.origins.iter().map(|it| it.url.clone()).collect(),
             ..Pool::new(&valid.common, POOL, valid.members(), program)

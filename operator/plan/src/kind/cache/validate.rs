@@ -6,6 +6,7 @@ use quorate_api::{
     Acknowledge, Auth, Cache, CacheAcl, CacheLimits, CacheMode, CacheOrigin, Eviction, quantity,
 };
 use quorate_wire::DataSettings;
+use quorate_wire::cache::TRUNCATE_LOG;
 
 use super::constants::{NAMES, POOL};
 use crate::common::backup::BackupPlan;
@@ -38,6 +39,8 @@ pub struct ValidCache {
     pub(super) persistence: Option<CachePersistence>,
     /// `None` without a log.
     pub(super) append_fsync: Option<AppendFsync>,
+    /// The value of [`TRUNCATE_LOG`].
+    pub(super) logs_to_truncate: Option<String>,
     pub(super) sentinel_master_name: Option<String>,
     pub(super) origins: Vec<CacheOrigin>,
     /// Accepted HTTP `Host` names, besides the member's own address.
@@ -137,6 +140,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
     common.allowed_hosts.take_if(|hosts| hosts.is_empty());
     let mut allowed_hosts = client_names(&common.owner, POOL, env);
     allowed_hosts.extend(pod_patterns(&common.owner, POOL, env));
+    let annotations = resource.metadata.annotations.as_ref();
     let valid = ValidCache {
         common,
         mode: spec.mode,
@@ -154,6 +158,7 @@ pub fn validate(resource: &Cache, env: &Env) -> Result<ValidCache, Vec<Invalid>>
         tier_bytes,
         persistence: spec.persistence.clone(),
         append_fsync,
+        logs_to_truncate: annotations.and_then(|it| it.get(TRUNCATE_LOG)).cloned(),
         sentinel_master_name: spec.sentinel_master_name.clone(),
         origins: spec.origins.clone(),
         allowed_hosts,
