@@ -4,6 +4,7 @@
 mod availability;
 mod collections;
 mod connections;
+mod damage;
 mod faults;
 mod features;
 mod health;

@@ -114,6 +114,7 @@ impl Parameters {
             drift_percent: DRIFT_PERCENT,
             renew_interval: Duration::from_millis(60),
             replication_timeout: Duration::from_millis(rng.u64(130..250)),
+            resync_timeout: Duration::from_millis(700),
             acknowledge,
             is_persistent: false,
             backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),

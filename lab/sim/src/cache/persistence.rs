@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use quorate_cache_core::aof::{AppendFsync, Checkpoint, LogFile, LogFileOptions, Provenance};
 use quorate_cache_core::cluster::Acknowledge;
-use quorate_cache_core::cluster::member::Input;
+use quorate_cache_core::cluster::member::{Damage, Input};
 
 use super::process::{OpenLog, Process};
 use super::state::{Event, RECOVERY, SAVE, World};
@@ -22,6 +22,9 @@ fn stream_of(end: Checkpoint) -> Option<(u32, u64)> {
 impl World {
     /// Loads the snapshot and the log.
     pub(super) fn load(&mut self, at: usize) {
+        if self.awaits_repair(at) {
+            return;
+        }
         let now = self.now();
         let host = &mut self.nodes[at];
         let (Some(process), Some(fsync)) = (&mut host.process, self.kind.parameters.fsync) else {
@@ -72,12 +75,36 @@ impl World {
         self.in_progress(RECOVERY, [at, self.group_leader().unwrap_or(at)]);
     }
 
-    /// Fault: a node restarts without its snapshot and its log. It keeps its Raft data.
+    /// Whether the node has to keep a damaged volume for now. The volume is empty afterwards.
+    fn awaits_repair(&mut self, at: usize) -> bool {
+        let now = self.now();
+        let volume = self.kind.volumes.entry(at).or_default();
+        let (Some(until), Some(process)) = (volume.damaged_until, &self.nodes[at].process) else {
+            return false;
+        };
+        let is_dispensable = process.node.damage() == Some(Damage::Dispensable);
+        // A blocked node would get its input after the load.
+        if process.stalled.is_none() {
+            if is_dispensable || now >= until {
+                volume.damaged_until = None;
+                self.counters
+                    .add_if("damaged volumes replaced", is_dispensable);
+                return false;
+            }
+            self.step_node(at, Input::Damaged);
+        }
+        self.after_on(ms(20), at, Event::Load { at });
+        true
+    }
+
+    /// Fault: a node restarts with its snapshot and its log gone or damaged. It keeps its Raft data.
     pub(super) fn lose_volume(&mut self, at: usize) {
         self.counters.add("volumes lost");
         self.crash(at);
         self.nodes[at].disk.fs = Default::default();
         self.kind.volumes.remove(&at);
+        let damaged_until = self.rng.bool().then_some(self.now() + ms(800));
+        self.kind.volumes.entry(at).or_default().damaged_until = damaged_until;
         let oracle = &mut self.kind.oracle;
         oracle.unsynced.retain(|(node, _), _| *node != at);
         let parameters = &self.kind.parameters;

@@ -264,6 +264,17 @@ impl World {
                 _ => {}
             }
         }
+        let is_resend = matches!(
+            message,
+            Message::Replication(ReplicationMessage::Resend { .. })
+        );
+        self.counters.add_if("gaps in a copy repaired", is_resend);
+        let is_resumed = matches!(
+            message,
+            Message::Replication(ReplicationMessage::ResumeSnapshot { .. })
+        );
+        self.counters
+            .add_if("requests to resume a copy", is_resumed);
         self.check_message(&from, [at, target], &message);
         self.report_progress([at, target], &message);
         let envelope = Envelope { from, message };

@@ -50,6 +50,8 @@ pub(super) struct Volume {
     pub synced: u64,
     /// The disk's count at the latest load.
     pub power_losses: u64,
+    /// While it is damaged: when the user gives up waiting, and deletes it.
+    pub damaged_until: Option<crate::queue::Time>,
 }
 
 /// An event of the cache simulation.

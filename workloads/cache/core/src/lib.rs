@@ -27,6 +27,7 @@ mod keyspace;
 mod memory;
 mod origin;
 mod planted;
+mod progress;
 mod pubsub;
 mod push;
 mod services;
@@ -55,6 +56,7 @@ pub use memory::Kind;
 pub use origin::Origin;
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
+pub use progress::ProgressHook;
 pub use push::{Outbox, Publication, Push};
 pub use quorate_lua::Stopwatch;
 pub use session::{IoMode, Session};

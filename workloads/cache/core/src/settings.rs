@@ -9,6 +9,7 @@ use crate::collection::NodeSizes;
 use crate::event_classes::EventClasses;
 use crate::eviction::Eviction;
 use crate::origin::Origin;
+use crate::progress::ProgressHook;
 
 /// The engine's configuration.
 #[derive(Clone, Debug)]
@@ -46,6 +47,7 @@ pub struct Settings {
     pub max_expiry_steps: usize,
     /// Times scripts. The default stands still.
     pub stopwatch: Stopwatch,
+    pub on_progress: ProgressHook,
 }
 
 impl Settings {
@@ -74,6 +76,7 @@ impl Default for Settings {
             node_sizes: NodeSizes::default(),
             max_expiry_steps: 1000,
             stopwatch: Duration::default,
+            on_progress: ProgressHook::default(),
         }
     }
 }

@@ -16,6 +16,7 @@ mod limits;
 mod member;
 mod password;
 mod persistence;
+mod progress;
 mod reservation;
 mod settings;
 mod staging;

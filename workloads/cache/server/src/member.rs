@@ -1,7 +1,7 @@
 //! Starts and stops a Cache member (one server instance): its storage engine, listeners and cluster tasks.
 
 use anyhow::Context;
-use quorate_cache_core::{Engine, Settings};
+use quorate_cache_core::{Engine, ProgressHook, Settings};
 use quorate_member_runtime::backup::Backups;
 use quorate_member_runtime::metadata::MetadataGroup;
 use quorate_member_runtime::volume::{DEFAULT_RESERVE_BYTES, Volume};
@@ -53,7 +53,11 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
 
     let ((handle, jobs), limits) = (data::job_channel(), settings.limits(connections.redis));
     let authenticator = member.client_password(settings.password_file.as_deref())?;
-    let engine = settings.engine(authenticator.as_ref().map(password::current))?;
+    let heartbeat = member.heartbeat.clone();
+    let engine = Settings {
+        on_progress: ProgressHook::new(move || heartbeat.touch()),
+        ..settings.engine(authenticator.as_ref().map(password::current))?
+    };
     let mut acl_file = settings.acl_file.clone().map(WatchedFile::new);
     let acl = match &mut acl_file {
         Some(file) => Some(read_acl(file, engine.clone()).await.context("acl-file")?),
@@ -156,7 +160,8 @@ pub async fn run(mut settings: MemberSettings) -> anyhow::Result<()> {
     };
     let failure = async {
         tokio::select! {
-            Err(error) = load => error,
+            // A load that the shutdown interrupts is no failure.
+            Some(error) = async { load.await.err().filter(|_| !member.stop.is_cancelled()) } => error,
             error = cluster::failure(node_status) => error,
         }
     };

@@ -8,12 +8,14 @@ use tokio::sync::watch;
 
 use crate::data::{SnapshotHandle, SnapshotReceiver, snapshot_channel};
 use crate::persistence::Persistence;
+use crate::progress::StartupProgress;
 use crate::settings::Mode;
 use crate::staging::{self, StagingClient, UploadStatus};
 
 pub struct Startup {
     source: Source,
     pub is_loading: watch::Sender<bool>,
+    pub progress: StartupProgress,
     /// Set for a member that can upload its keys to a staging pod.
     pub upload: Option<watch::Sender<UploadStatus>>,
 }
@@ -45,6 +47,7 @@ impl Startup {
         let startup = Self {
             source,
             is_loading: watch::Sender::new(receiver.is_some()),
+            progress: StartupProgress::default(),
             upload: can_upload.then(watch::Sender::default),
         };
         (startup, receiver)
@@ -55,12 +58,17 @@ impl Startup {
             Source::Empty => {}
             Source::Volume(persistence, client) => {
                 if let Some(client) = &client {
-                    staging::download_to_volume(client, Arc::clone(&persistence)).await?;
+                    staging::download_to_volume(
+                        client,
+                        Arc::clone(&persistence),
+                        self.progress.clone(),
+                    )
+                    .await?;
                 }
-                persistence.start(backups).await?;
+                persistence.start(backups, self.progress).await?;
             }
             Source::Staging(data, client) => {
-                staging::download_to_memory(&client, Arc::clone(&data)).await?;
+                staging::download_to_memory(&client, Arc::clone(&data), self.progress).await?;
                 if let Some(status) = self.upload {
                     tokio::spawn(staging::upload_on_request(client, data, status));
                 }

@@ -9,7 +9,8 @@ use quorate_server_base::health::StatusSource;
 use quorate_server_base::member_info::MemberInfo;
 use quorate_wire::cache::{CacheMemberStatus, RECOVERY_BLOCKED};
 use quorate_wire::{
-    LeadershipDeficit, MemberProblem, MemberStatus, RestartBlocker, ShardLossReport, SummaryPair,
+    LeadershipDeficit, MemberProblem, MemberStatus, RecoveryProgress, RestartBlocker,
+    ShardLossReport, SummaryPair,
 };
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -17,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cluster::{Cluster, NodeStatus, layout_status};
 use crate::data::Report;
 use crate::persistence::Persistence;
+use crate::progress::StartupProgress;
 use crate::staging::UploadStatus;
 use crate::startup::Startup;
 
@@ -30,6 +32,7 @@ pub struct CacheStatusSource {
     cluster: Option<ClusterStatus>,
     persistence: Option<Arc<Persistence>>,
     is_loading: watch::Receiver<bool>,
+    progress: StartupProgress,
     upload: Option<watch::Receiver<UploadStatus>>,
     stop: CancellationToken,
 }
@@ -65,6 +68,7 @@ impl CacheStatusSource {
             data_id: persistence.as_deref().and_then(Persistence::data_id),
             persistence,
             is_loading: startup.is_loading.subscribe(),
+            progress: startup.progress.clone(),
             upload: startup.upload.as_ref().map(watch::Sender::subscribe),
             stop,
         }
@@ -84,6 +88,10 @@ impl StatusSource for CacheStatusSource {
                 own.shard_losses = cluster.shard_losses();
                 let mut status = cluster.group.status();
                 status.problems.extend(cluster.recovery_problem());
+                let copied_bytes = self.reports.borrow().copied_bytes;
+                status
+                    .recovery
+                    .extend(copied_bytes.map(|bytes| cluster.copy_progress(bytes)));
                 status.restart_blockers.extend(cluster.blocker());
                 status.leadership_deficit = cluster.leadership_deficit();
                 status
@@ -95,6 +103,7 @@ impl StatusSource for CacheStatusSource {
             status.problems.retain(|other| other.code != problem.code);
             status.problems.push(problem);
         }
+        status.recovery.extend(self.progress.current());
         status.ready = ready;
         status.summary = summary(&own);
         status.kind_status = serde_json::to_value(&own).ok();
@@ -167,6 +176,14 @@ impl ClusterStatus {
             }
             Role::Primary { .. } | Role::Idle => None,
         }
+    }
+
+    fn copy_progress(&self, bytes: u64) -> RecoveryProgress {
+        let activity = match self.node_status.borrow().role {
+            Role::Primary { .. } => "importing slots",
+            Role::Replica { .. } | Role::Idle => "copying its primary's keys",
+        };
+        RecoveryProgress::new(activity, RecoveryProgress::BYTES, bytes, None)
     }
 
     fn shard_losses(&self) -> Vec<ShardLossReport> {

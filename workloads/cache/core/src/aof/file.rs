@@ -7,6 +7,7 @@ use std::time::Duration;
 use quorate_store::{Disk, LogError, LogOptions, SegmentLog};
 
 use super::batch::{Batch, Checkpoint};
+use super::recovery::Replay;
 use crate::planted::planted;
 
 const SYNC_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +51,14 @@ impl LogFile {
     pub fn open(
         options: LogFileOptions,
         snapshot: Checkpoint,
-        mut replay: impl FnMut(&[u8]) -> Result<(), String>,
+        replay: impl FnMut(&[u8]) -> Result<(), String>,
+    ) -> Result<Self, LogError> {
+        Self::open_with(options, &mut Replay::after(snapshot, replay))
+    }
+
+    pub(super) fn open_with(
+        options: LogFileOptions,
+        replay: &mut Replay<impl FnMut(&[u8]) -> Result<(), String>>,
     ) -> Result<Self, LogError> {
         let LogFileOptions {
             disk,
@@ -58,29 +66,16 @@ impl LogFile {
             fsync,
             segment_bytes,
         } = options;
-        let mut end = snapshot;
         let mut segment_ends = BTreeMap::new();
         let mut visit = |segment: u64, record: &[u8]| {
-            let (batch, frames) =
-                Batch::decode(record).ok_or("it has an unknown format; use a newer version")?;
-            segment_ends.insert(segment, batch);
-            if batch.index() <= snapshot.index() {
-                return Ok(());
-            }
-            if batch.index() != (end.generation, end.sequence + 1) {
-                return Err(format!(
-                    "the writes before batch {} are missing",
-                    batch.sequence
-                ));
-            }
-            end = batch;
-            replay(frames)
+            segment_ends.insert(segment, replay.visit(record)?);
+            Ok(())
         };
         let (log, _) = SegmentLog::open(disk, dir, LogOptions { segment_bytes }, &mut visit)?;
         Ok(Self {
             log,
             fsync,
-            end,
+            end: replay.end,
             segment_ends,
             sync_deadline: None,
         })
@@ -122,11 +117,22 @@ impl LogFile {
 
     /// Deletes the segments that a durable snapshot has replaced.
     pub fn compact(&mut self, snapshot: Checkpoint) -> Result<(), LogError> {
+        self.compact_step(snapshot, u64::MAX).map(drop)
+    }
+
+    /// Like [`Self::compact`], for at most `max_segments`. Returns whether more remain.
+    pub fn compact_step(
+        &mut self,
+        snapshot: Checkpoint,
+        max_segments: u64,
+    ) -> Result<bool, LogError> {
         self.segment_ends
             .retain(|_, last| last.index() > snapshot.index());
-        let first_needed = self.segment_ends.keys().next();
-        self.log
-            .drop_below(first_needed.copied().unwrap_or(u64::MAX))
+        let first_needed = self.segment_ends.keys().next().copied();
+        let first_needed = first_needed.unwrap_or(self.log.segment());
+        let limit = self.log.first_segment().saturating_add(max_segments);
+        self.log.drop_below(first_needed.min(limit))?;
+        Ok(limit < first_needed)
     }
 
     /// The end of the latest batch, or of the snapshot if that is later.

@@ -14,7 +14,9 @@
 mod batch;
 mod buffer;
 mod file;
+mod recovery;
 
 pub use batch::{Batch, Checkpoint, Provenance};
 pub use buffer::{DiskState, LogBuffer};
 pub use file::{AppendFsync, LogFile, LogFileOptions};
+pub use recovery::{DamagedLog, Recovered};

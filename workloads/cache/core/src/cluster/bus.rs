@@ -9,11 +9,12 @@ use bytes::Bytes;
 use super::map::{ClusterMap, Endpoint, Name, ProcessId};
 use super::wire::{Malformed, wire};
 use crate::push::Publication;
+use crate::slot::Slots;
 
 /// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
 /// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
 /// Level 4 adds streams, `ReadIndexRequest` and `ReadIndex`.
-/// Level 5 adds `RecordLoss`, and the map's losses.
+/// Level 5 adds `RecordLoss`, the map's losses, `Resend`, `ResumeSnapshot` and `Remaining`.
 pub const FEATURE_LEVEL: u32 = 5;
 
 /// The latest feature level that changed the replication frames. Snapshots and backups record it, so
@@ -194,6 +195,15 @@ pub struct Position {
 }
 wire!(struct Position { epoch, offset });
 
+impl Position {
+    /// What a node reports while its volume is damaged. It comes with map version 0, so a controller of an earlier release takes
+    /// the node to be loading.
+    pub const DAMAGED: Self = Self {
+        epoch: 0,
+        offset: u64::MAX,
+    };
+}
+
 /// A message of replication or slot migration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ReplicationMessage {
@@ -244,6 +254,24 @@ pub enum ReplicationMessage {
         /// The importing primary's epoch.
         to_epoch: u64,
     },
+    /// The receiver of a snapshot has seen a gap. Unlike `Ack`, it says nothing about what is logged.
+    Resend {
+        /// The sender's epoch.
+        epoch: u64,
+        stream_id: u64,
+        /// The first missing sequence number.
+        next: u64,
+    },
+    /// Like `Psync`, from a replica that has a part of a snapshot.
+    ResumeSnapshot {
+        /// The primary's epoch.
+        epoch: u64,
+        stream_id: u64,
+        /// The position of the slots that are complete.
+        position: Position,
+        /// The other slots.
+        missing: Arc<Slots>,
+    },
 }
 wire!(enum ReplicationMessage {
     1 Psync { epoch, stream_id, position },
@@ -251,6 +279,8 @@ wire!(enum ReplicationMessage {
     3 Ack { epoch, stream_id, next },
     4 Disconnect { epoch },
     5 Import { epoch, stream_id, migration, to_epoch },
+    6 Resend { epoch, stream_id, next },
+    7 ResumeSnapshot { epoch, stream_id, position, missing },
 });
 
 /// The content of a [`ReplicationMessage::Data`].
@@ -276,9 +306,11 @@ pub enum Payload {
     Heartbeat,
     /// Starts a snapshot of the changed slots only. The replica keeps its other slots.
     SlotResync {
-        /// The primary's replication offset.
+        /// The offset from which frames follow.
         offset: u64,
     },
+    /// The slots that the snapshot has yet to complete.
+    Remaining(Arc<Slots>),
 }
 wire!(enum Payload {
     1 PartialResync { offset },
@@ -288,4 +320,5 @@ wire!(enum Payload {
     5 Frames(frames),
     6 Heartbeat,
     7 SlotResync { offset },
+    8 Remaining(slots),
 });

@@ -13,13 +13,13 @@ use super::settings::Settings;
 pub struct Keepalive {
     interval: Duration,
     max_stall: Duration,
-    /// The node's last renewal, and its time.
+    /// The node's last renewal, and the time of that or of its latest progress.
     last: Option<(ControllerRequest, Duration)>,
     deadline: Duration,
 }
 
 impl Keepalive {
-    /// A node that is blocked for `max_stall` counts as hung, and loses its lease.
+    /// A node that is blocked for `max_stall` without progress counts as hung, and loses its lease.
     pub fn new(settings: &Settings, max_stall: Duration) -> Self {
         Self {
             interval: settings.renew_interval * 4 / 3,
@@ -34,6 +34,13 @@ impl Keepalive {
         if let ControllerRequest::Renew { .. } = request {
             self.last = Some((request.clone(), now));
             self.deadline = now + self.interval;
+        }
+    }
+
+    /// Reports when the command that blocks the node last advanced.
+    pub fn on_progress(&mut self, at: Duration) {
+        if let Some((_, last)) = &mut self.last {
+            *last = at.max(*last);
         }
     }
 
@@ -79,5 +86,8 @@ mod tests {
         assert!(keepalive.deadline() > settings.renew_interval);
         assert_eq!(keepalive.tick(seconds(29)), Some(renewal(29_000_000)));
         assert_eq!(keepalive.tick(seconds(30)), None);
+        keepalive.on_progress(seconds(100));
+        assert_eq!(keepalive.tick(seconds(129)), Some(renewal(129_000_000)));
+        assert_eq!(keepalive.tick(seconds(130)), None);
     }
 }

@@ -67,6 +67,7 @@ pub mod control {
 /// The node, with its inputs and effects.
 pub mod member {
     pub use super::node::{
-        AdmitError, Barrier, Effect, EngineHandle, Health, Input, Node, Release, Route, WaitError,
+        AdmitError, Barrier, Damage, Effect, EngineHandle, Health, Input, Node, Release, Route,
+        TransferStatistics, WaitError,
     };
 }

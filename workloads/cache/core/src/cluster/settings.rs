@@ -25,6 +25,8 @@ pub struct Settings {
     pub renew_interval: Duration,
     /// A replica or primary counts as disconnected after this much silence.
     pub replication_timeout: Duration,
+    /// A resync or a slot migration starts again after this long without progress, like Redis's `repl-timeout`.
+    pub resync_timeout: Duration,
     /// When writes are acknowledged.
     pub acknowledge: Acknowledge,
     /// Whether nodes keep their keys on disk. It differs between nodes while it is rolled out.
@@ -48,6 +50,7 @@ impl Default for Settings {
             drift_percent: 5,
             renew_interval: Duration::from_millis(300),
             replication_timeout: Duration::from_millis(1000),
+            resync_timeout: Duration::from_secs(60),
             acknowledge: Acknowledge::Primary,
             is_persistent: false,
             backlog: 16 << 20,

@@ -56,6 +56,7 @@ fn filter_visible(
     kind: Option<&[u8]>,
 ) -> Vec<EntryAddr> {
     let is_visible = |addr: &EntryAddr| {
+        call.keyspace.progress.step();
         let entry = call.entry(*addr);
         !entry.is_expired(call.keyspace.now)
             && pattern.is_none_or(|pattern| glob::matches(pattern, entry.key()))

@@ -70,11 +70,6 @@ impl Snapshot {
         }
     }
 
-    /// Whether a large collection is being copied.
-    pub fn has_pending_pieces(&self) -> bool {
-        !self.pending.is_empty()
-    }
-
     /// Takes note of journal frames that the receiver applies before the next chunk.
     pub fn observe(&mut self, bytes: &[u8]) {
         for change in frames(bytes).flat_map(Frame::changes).flatten() {

@@ -7,6 +7,7 @@ use crate::Millis;
 use crate::change::Journal;
 use crate::collection::{Collection, Edit, Garbage, MEMORY_OVERHEAD};
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind};
+use crate::progress::Progress;
 use crate::stream::Stream;
 
 /// An entry's value is the collection's type and its handle.
@@ -88,13 +89,13 @@ impl Collections {
         }
     }
 
-    pub fn clear(&mut self) {
+    pub fn clear(&mut self, progress: &Progress) {
         let old = std::mem::replace(self, Self::new(self.is_copied_in_pieces()));
         self.garbage = old.garbage;
-        old.slab
-            .into_iter()
-            .flatten()
-            .for_each(|it| self.garbage.push(*it));
+        for collection in old.slab.into_iter().flatten() {
+            progress.step();
+            self.garbage.push(*collection);
+        }
     }
 
     pub fn bytes(&self) -> usize {

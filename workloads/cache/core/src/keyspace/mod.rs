@@ -43,6 +43,7 @@ use crate::collection::NodeSizes;
 use crate::eviction::{Eviction, Policy};
 use crate::hashing::Hashing;
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, PAGE, Pages};
+use crate::progress::Progress;
 use crate::table::Table;
 
 use crate::{Millis, Settings};
@@ -150,6 +151,7 @@ pub(crate) struct Keyspace {
     undo: UndoLog,
     export: Option<Box<Export>>,
     pub statistics: Statistics,
+    pub progress: Progress,
     versions: Versions,
     pub leases: Leases,
     large_hashes: LargeHashes,
@@ -186,6 +188,7 @@ impl Keyspace {
             node_sizes: settings.node_sizes,
             journal: Journal::new(settings.journal),
             statistics: Statistics::default(),
+            progress: Progress::new(settings.on_progress.clone()),
             versions: Versions::default(),
             leases: Leases::new(settings),
             large_hashes: LargeHashes::default(),
@@ -619,6 +622,7 @@ impl Keyspace {
         self.eviction = eviction;
         let mut policy = eviction.policy();
         for addr in self.index.addrs() {
+            self.progress.step();
             if self.pages.entry(addr).kind() == Kind::Demoted {
                 continue;
             }

@@ -30,6 +30,7 @@ impl Keyspace {
 
     /// Removes an entry that is already out of the eviction policy's queues.
     pub(super) fn unlink(&mut self, addr: EntryAddr, cause: Cause) {
+        self.progress.step();
         self.export_before_removal(addr, cause);
         self.unschedule(addr);
         let entry = self.pages.entry(addr);
@@ -134,6 +135,7 @@ impl Keyspace {
         if others.map(|other| self.len(other)).sum::<usize>() == 0 && !self.undo.is_active {
             if self.versions.size() > 0 {
                 for addr in self.index.addrs() {
+                    self.progress.step();
                     let key = self.pages.entry(addr).key();
                     let key = self.index.hashing.key(database, key);
                     self.versions.changed(key.identity());
@@ -144,7 +146,7 @@ impl Keyspace {
             self.pages = Pages::new();
             self.index = Index::new(self.index.hashing.clone());
             self.large_hashes.clear();
-            self.collections.clear();
+            self.collections.clear(&self.progress);
             self.tier.clear();
             self.wheel = TimingWheel::new();
             self.expiring = Default::default();

@@ -96,6 +96,7 @@ impl Keyspace {
     ) -> (Vec<EntryAddr>, Option<Cursor>) {
         let mut addrs = Vec::new();
         while cursor.slot < SLOTS {
+            self.progress.step();
             let next = self.segment(database, cursor, &mut addrs);
             cursor = next.unwrap_or(Cursor::at(cursor.slot + 1));
             if addrs.len() >= wanted && cursor.slot < SLOTS {

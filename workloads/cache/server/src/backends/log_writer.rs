@@ -15,6 +15,8 @@ use tokio::sync::watch;
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// A disk that takes longer for one write counts as failed, until the write ends.
 const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// The segments that are deleted between two writes. Replies must not wait for the deletion of a whole log.
+const COMPACTED_SEGMENTS: u64 = 2;
 
 enum Job {
     Append(Vec<Batch>),
@@ -133,6 +135,7 @@ impl Worker {
     fn run(mut self, jobs: &mpsc::Receiver<Job>) {
         loop {
             let timeout = match self.file.as_ref().map(LogFile::sync_deadline) {
+                Some(_) if self.needs_compaction => Duration::ZERO,
                 Some(Some(deadline)) => deadline.saturating_sub(self.started.elapsed()),
                 Some(None) => Duration::MAX,
                 None => RETRY_DELAY,
@@ -184,6 +187,8 @@ impl Worker {
     }
 
     fn write(&mut self) -> Result<LogFile> {
+        // After an error the disk may be full, and all the space is needed at once.
+        let max_segments = self.file.as_ref().map_or(u64::MAX, |_| COMPACTED_SEGMENTS);
         let mut file = match self.file.take() {
             Some(file) => file,
             None => LogFile::open(self.options.clone(), self.snapshot, |_| Ok(()))?,
@@ -193,8 +198,7 @@ impl Worker {
             "the disk has lost writes, which the next snapshot replaces"
         );
         if self.needs_compaction {
-            file.compact(self.snapshot)?;
-            self.needs_compaction = false;
+            self.needs_compaction = file.compact_step(self.snapshot, max_segments)?;
         }
         file.append(&self.pending, self.started.elapsed())?;
         self.pending.clear();

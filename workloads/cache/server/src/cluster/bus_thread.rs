@@ -102,6 +102,7 @@ async fn run(
         id,
         settings,
         clock,
+        heartbeat,
         peer_config,
         listener,
         mut responses,
@@ -146,6 +147,7 @@ async fn run(
             }
             Some((to, message)) = responses.recv() => send(to, message).await,
             () = tokio::time::sleep(keepalive.deadline().saturating_sub(clock.now())) => {
+                keepalive.on_progress(clock.now().saturating_sub(heartbeat.age()));
                 if let Some(renewal) = keepalive.tick(clock.now()).filter(|_| is_primary()) {
                     for voter in &settings.group {
                         send(voter.clone(), Message::Request(renewal.clone())).await;

@@ -22,6 +22,7 @@ use quorate_member_runtime::Member;
 use quorate_member_runtime::metadata::{MetadataGroup, QUEUE_CAPACITY};
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_server_base::dial::Dialler;
+use quorate_server_base::health::Heartbeat;
 use tokio::net::TcpListener;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -42,6 +43,8 @@ pub struct ClusterContext {
     pub endpoint: Endpoint,
     pub settings: Settings,
     pub clock: Clock,
+    /// Shows when the data thread last made progress.
+    pub heartbeat: Heartbeat,
     pub peer_config: PeerConfig,
     /// Set in mode Replicated.
     pub primary_tracker: Option<PrimaryTracker>,
@@ -141,6 +144,7 @@ pub async fn start(
         forwarding: None,
         settings: cluster,
         clock,
+        heartbeat: member.heartbeat.clone(),
         listener,
         requests: requests.clone(),
         responses,

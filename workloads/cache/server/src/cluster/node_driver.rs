@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use prometheus::IntCounter;
 use quorate_cache_core::cluster::member::{
-    AdmitError, Barrier, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
+    AdmitError, Barrier, Damage, Effect, EngineHandle, Input, Node, Release, Route, WaitError,
 };
 use quorate_cache_core::cluster::{
     ClusterMap, ControllerRequest, Endpoint, Envelope, Message, Name, ProcessId, Role, Settings,
@@ -41,6 +41,8 @@ pub struct NodeStatus {
     pub is_only_copy: bool,
     /// See [`Node::recovery_blockers`].
     pub recovery_blockers: Vec<Name>,
+    /// See [`Node::damage`].
+    pub damage: Option<Damage>,
     /// The latest known map.
     pub map: Arc<ClusterMap>,
     /// The reason, if the process must exit.
@@ -241,12 +243,14 @@ impl NodeDriver {
         self.status.send_if_modified(|status| {
             let changed = status.map.version != map.version
                 || status.recovery_blockers != recovery_blockers
+                || status.damage != self.node.damage()
                 || (status.role, status.is_ready, status.is_only_copy)
                     != (role, is_ready, is_only_copy);
             if changed {
                 (status.role, status.is_ready, status.is_only_copy) =
                     (role, is_ready, is_only_copy);
                 status.recovery_blockers = recovery_blockers;
+                status.damage = self.node.damage();
                 status.map = Arc::clone(map);
             }
             changed

@@ -32,6 +32,8 @@ pub struct Metrics {
     /// Pub/sub messages that were not forwarded to a slow member.
     pub dropped_messages: IntCounter,
     aborted_scripts: IntCounter,
+    resyncs: IntCounterVec,
+    received: IntCounterVec,
     tier: IntCounterVec,
     unserved: IntCounterVec,
     requests: IntCounter,
@@ -87,6 +89,16 @@ impl Metrics {
             aborted_scripts: counter(
                 "quorate_cache_aborted_scripts_total",
                 "Scripts that exceeded a limit and were undone",
+            )?,
+            resyncs: counters(
+                "quorate_cache_resyncs_total",
+                "Resyncs that this member began to receive: of all keys, of some slots, from the backlog, or of migrating slots",
+                "type",
+            )?,
+            received: counters(
+                "quorate_cache_replication_received_bytes_total",
+                "Bytes received from a primary, as a copy of its keys or as its writes",
+                "part",
             )?,
             tier: counters(
                 "quorate_cache_tier_values_total",
@@ -167,6 +179,17 @@ impl Metrics {
             ("lost", statistics.tier_errors),
         ] {
             raise(&self.tier.with_label_values(&[event]), count);
+        }
+        let transfers = &report.transfers;
+        for (counters, label, count) in [
+            (&self.resyncs, "full", transfers.full_resyncs),
+            (&self.resyncs, "slots", transfers.slot_resyncs),
+            (&self.resyncs, "partial", transfers.partial_resyncs),
+            (&self.resyncs, "migration", transfers.imports),
+            (&self.received, "snapshot", transfers.snapshot_bytes),
+            (&self.received, "stream", transfers.stream_bytes),
+        ] {
+            raise(&counters.with_label_values(&[label]), count);
         }
         self.keys.set(report.keys as i64);
         self.hot_keys.set(report.hot_keys as i64);

@@ -39,6 +39,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use quorate_cache_core::cluster::member::TransferStatistics;
 use quorate_cache_core::{MemoryUsage, Millis, Statistics};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
@@ -115,6 +116,10 @@ pub struct Report {
     pub clients: u64,
     /// The untracked part of the external memory: the program itself.
     pub program: u64,
+    /// What a node has received from other nodes.
+    pub transfers: TransferStatistics,
+    /// The bytes so far, while it receives a copy.
+    pub copied_bytes: Option<u64>,
 }
 
 impl Report {

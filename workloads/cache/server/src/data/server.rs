@@ -151,7 +151,10 @@ impl Server {
     }
 
     pub fn report(&self) -> Report {
+        let node = self.driver.as_ref().map(|driver| driver.node());
         let report = Report {
+            transfers: node.map(|it| it.transfer_statistics()).unwrap_or_default(),
+            copied_bytes: node.and_then(|it| it.copied_bytes()),
             memory: self.engine.memory_usage(),
             statistics: *self.engine.statistics(),
             keys: (0..DATABASES)

@@ -20,7 +20,7 @@ use crate::backends::LogWriter;
 /// The keys that are encoded between two requests of clients.
 const CHUNK_BYTES: usize = 128 << 10;
 /// A snapshot is abandoned when it holds up writes and its disk has taken nothing for this long.
-const STALL_TIMEOUT: Duration = Duration::from_secs(2);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// The buffers of the thread that writes a snapshot.
 const WRITER_BYTES: usize = 3 << 20;
 
@@ -171,6 +171,19 @@ impl SnapshotHandle {
     /// Starts to load a snapshot that was taken with a tier of this size.
     pub fn begin_load(&self, tier_bytes: u64) -> Result<()> {
         self.call(move |server| server.engine.begin_load(tier_bytes))
+    }
+
+    pub fn count_keys(&self) -> Result<u64> {
+        self.call(|server| server.report().keys)
+    }
+
+    /// Tells a node that its keys cannot be loaded.
+    pub fn report_damage(&self) -> Result<()> {
+        self.call(|server| {
+            if let Some(driver) = &mut server.driver {
+                driver.step(Input::Damaged, &mut server.engine, now());
+            }
+        })
     }
 
     /// Returns the number of keys that the loading has evicted.

@@ -12,6 +12,7 @@ use tokio::sync::watch;
 use super::Persistence;
 use super::folder::{self, Record};
 use crate::cluster::NodeStatus;
+use crate::progress::StartupProgress;
 
 /// A member's place among the others, unless it is standalone.
 #[derive(Clone)]
@@ -48,7 +49,11 @@ impl Membership {
 
 impl Persistence {
     /// Makes a pending backup the first snapshot of an unused volume.
-    pub(super) async fn restore(self: Arc<Self>, backups: &Backups) -> Result<()> {
+    pub(super) async fn restore(
+        self: Arc<Self>,
+        backups: &Backups,
+        progress: StartupProgress,
+    ) -> Result<()> {
         if !backups.is_restore_pending()? || !self.folder().is_unused()? {
             return Ok(());
         }
@@ -61,8 +66,15 @@ impl Persistence {
         }
         backups
             .restore(move |backup| {
+                let step = progress.begin("restoring a backup", None);
                 self.folder().replace(&self.stop, |sink| {
-                    folder::read(backup, &mut copy_to(sink, slots.clone()))
+                    let mut copy = copy_to(sink, slots.clone());
+                    folder::read(backup, &mut |record| {
+                        if let Record::Frames(frames) = record {
+                            step.advance(frames.len());
+                        }
+                        copy(record)
+                    })
                 })
             })
             .await;

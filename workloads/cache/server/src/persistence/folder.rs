@@ -137,6 +137,16 @@ impl SnapshotFolder {
         Ok(())
     }
 
+    /// Deletes all snapshots and a closed log. The log goes last, because a snapshot without it would pass for a whole copy.
+    pub fn clear(&self) -> Result<()> {
+        ignore_missing(fs::remove_dir_all(self.0.join(STAGING)))?;
+        for number in self.numbers()? {
+            fs::remove_dir_all(self.0.join(number.to_string()))?;
+        }
+        fs::File::open(&self.0)?.sync_all()?;
+        self.remove_log()
+    }
+
     fn store(&self, stop: &CancellationToken) -> Result<BackupStore> {
         Ok(BackupStore::on_volume(&self.0, "")?.until(stop.clone()))
     }

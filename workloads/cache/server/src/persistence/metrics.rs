@@ -9,6 +9,7 @@ pub struct PersistenceMetrics {
     pub duration: Gauge,
     pub log_failures: IntCounter,
     pub log_bytes: Gauge,
+    pub repairs: IntCounter,
 }
 
 impl PersistenceMetrics {
@@ -27,6 +28,13 @@ impl PersistenceMetrics {
                 IntCounter::new(
                     "quorate_cache_log_failures_total",
                     "Attempts to write or sync the append-only log that failed",
+                ),
+            )?,
+            repairs: register(
+                registry,
+                IntCounter::new(
+                    "quorate_cache_volume_repairs_total",
+                    "Damaged logs and snapshots that were cut, or deleted for a copy from the primary",
                 ),
             )?,
             log_bytes: gauge("quorate_cache_log_bytes", "The size of the append-only log")?,

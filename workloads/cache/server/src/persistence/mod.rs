@@ -1,6 +1,7 @@
 //! A member's persistence: snapshots, and optionally an append-only log that they compact.
 
 mod backup;
+mod damage;
 mod data_dir;
 mod folder;
 mod load;
@@ -9,6 +10,7 @@ mod save;
 mod schedule;
 
 use std::fs;
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -20,7 +22,7 @@ use quorate_member_runtime::backup::{Backups, Sink};
 use quorate_member_runtime::volume::Volume;
 use quorate_server_base::required_task::required;
 use quorate_store::RealFs;
-use quorate_wire::cache::SNAPSHOT_FAILED;
+use quorate_wire::cache::{KEYS_DAMAGED, SNAPSHOT_FAILED};
 use quorate_wire::{DISK_FULL, MemberProblem};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
@@ -32,6 +34,7 @@ use self::schedule::Schedule;
 use crate::backends::{LogWriter, TierFile};
 use crate::cluster::NodeStatus;
 use crate::data::{SnapshotHandle, SnapshotReceiver, snapshot_channel};
+use crate::progress::StartupProgress;
 use crate::settings::{MemberSettings, Mode};
 
 pub use backup::BackupSource;
@@ -42,6 +45,10 @@ pub use metrics::PersistenceMetrics;
 const LOG_FAILED: &str = "LogFailed";
 
 pub struct Persistence {
+    name: String,
+    consent_file: PathBuf,
+    /// Set while the member cannot load its keys: the damage, and what the user can do.
+    damage: watch::Sender<Option<String>>,
     /// Locked while a snapshot is written or read.
     folder: Mutex<SnapshotFolder>,
     volume: Arc<Volume>,
@@ -87,6 +94,9 @@ impl Persistence {
         let tier = tier.filter(|_| settings.keeps_tier());
         let fsync = settings.append_fsync.map(AppendFsync::from);
         let persistence = Self {
+            name: settings.common.name.clone(),
+            consent_file: damage::consent_file(data_dir),
+            damage: watch::Sender::default(),
             log_options: LogFileOptions {
                 disk: Arc::new(RealFs::open(&folder.0)?),
                 dir: SnapshotFolder::LOG.into(),
@@ -142,12 +152,16 @@ impl Persistence {
     }
 
     /// Restores a pending backup to an empty volume, loads the keys and starts the schedule.
-    pub async fn start(self: Arc<Self>, backups: &Backups) -> Result<()> {
-        Arc::clone(&self).restore(backups).await?;
+    pub async fn start(
+        self: Arc<Self>,
+        backups: &Backups,
+        progress: StartupProgress,
+    ) -> Result<()> {
+        Arc::clone(&self).restore(backups, progress.clone()).await?;
         // An empty snapshot would take the place of the backup at the next start.
         ensure!(!self.stop.is_cancelled(), "the member is stopping");
         let this = Arc::clone(&self);
-        spawn_blocking(move || this.load()).await?.with_context(|| {
+        spawn_blocking(move || this.load(&progress)).await?.with_context(|| {
             format!(
                 "cannot load the keys in {} (to start empty, delete that folder or the member's volume)",
                 self.folder().0.display()
@@ -171,7 +185,9 @@ impl Persistence {
     /// applies is enough.
     pub fn problem(&self) -> Option<MemberProblem> {
         let log = self.log.get();
-        let (code, message) = if let Some(error) = log.and_then(LogWriter::failure) {
+        let (code, message) = if let Some(damage) = self.damage.borrow().clone() {
+            (KEYS_DAMAGED, damage)
+        } else if let Some(error) = log.and_then(LogWriter::failure) {
             (
                 LOG_FAILED,
                 format!("it refuses writes because its log failed; check the volume: {error}"),

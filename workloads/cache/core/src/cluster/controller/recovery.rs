@@ -8,6 +8,9 @@
 //! a timeout, for every node that could have a better copy. The wait for a node that is gone ends
 //! when its replacement reports that it is empty.
 //!
+//! A node with a damaged volume is passed over if an intact in-sync copy exists, as a dead primary
+//! is in a failover. Otherwise the choice waits for the user, who may cut its log or delete its volume.
+//!
 //! Persistence changes what the nodes report, not the rule. The controller's own setting would be
 //! no guide, because it differs between the nodes while it is rolled out.
 
@@ -26,6 +29,8 @@ enum Report {
     NoAnswer,
     /// It has no keys, or only a part of a snapshot.
     Empty,
+    /// Its volume is damaged. A part of any copy may be left.
+    Damaged,
     Copy(Position),
 }
 
@@ -40,7 +45,7 @@ impl Holder<'_> {
     fn position(&self) -> Option<Position> {
         match self.report {
             Report::Copy(position) => Some(position),
-            Report::NoAnswer | Report::Empty => None,
+            Report::NoAnswer | Report::Empty | Report::Damaged => None,
         }
     }
 
@@ -96,11 +101,13 @@ impl Controller {
 
     fn report(&self, name: &Name, shard: u32, now: Duration) -> Report {
         let id = self.map.process(name);
+        let heartbeat = id.and_then(|id| self.recent_heartbeat(&id, now));
+        if heartbeat.is_some_and(|it| it.position == Some(Position::DAMAGED)) {
+            return Report::Damaged;
+        }
         // With an older map a node may still be loading, have the keys of another shard, or be
         // about to discard its own for the former primary.
-        let heartbeat = id
-            .and_then(|id| self.recent_heartbeat(&id, now))
-            .filter(|it| it.map_version >= self.failover.changed_at(shard));
+        let heartbeat = heartbeat.filter(|it| it.map_version >= self.failover.changed_at(shard));
         heartbeat.map_or(Report::NoAnswer, |it| {
             it.position.map_or(Report::Empty, Report::Copy)
         })
@@ -114,12 +121,18 @@ fn choose<'a, 'n>(holders: &'a [Holder<'n>]) -> Option<&'a Holder<'n>> {
         if planted!(RecoversWithoutSilentMembers) {
             return false;
         }
-        it.report == Report::NoAnswer && (it.was_in_sync || in_sync.is_none())
+        match it.report {
+            Report::NoAnswer => it.was_in_sync || in_sync.is_none(),
+            Report::Damaged => in_sync.is_none(),
+            Report::Empty | Report::Copy(_) => false,
+        }
     };
     if holders.iter().any(is_awaited) {
         return None;
     }
-    let mut answered = holders.iter().filter(|it| it.report != Report::NoAnswer);
+    let mut answered = holders
+        .iter()
+        .filter(|it| matches!(it.report, Report::Empty | Report::Copy(_)));
     if planted!(RecoversFromAnyDisk) {
         return answered.next_back();
     }

@@ -1,4 +1,7 @@
-//! The Cache's replication backlog, as in Redis: the tail of a shard's replication stream, in the blocks in which it was sent.
+//! The Cache's replication backlog, as in Redis: the tail of a shard's replication stream.
+//!
+//! Nodes divide the same stream into different blocks. Every offset that one of them reaches is between two frames, so a read
+//! may start inside a block.
 
 use std::collections::VecDeque;
 
@@ -10,6 +13,10 @@ use crate::slot::{SLOTS, Slots};
 const MAX_BLOCK_BYTES: usize = 256 << 10;
 /// Memory overhead per block. For a single small write it is ten times the payload.
 const OVERHEAD: u64 = 256;
+/// This many small blocks in a row are merged. Their overhead would otherwise take the place of writes.
+const MERGED_BLOCKS: usize = 64;
+/// Merged blocks stay below 1/N of the limit, because a block is dropped whole.
+const MERGED_BYTES_DIVISOR: u64 = 8;
 /// The total overhead that is allowed however small the limit is.
 const MIN_OVERHEAD_LIMIT: u64 = 1 << 20;
 
@@ -17,6 +24,8 @@ const MIN_OVERHEAD_LIMIT: u64 = 1 << 20;
 #[derive(Debug, Default)]
 pub(super) struct Backlog {
     blocks: VecDeque<(u64, Bytes)>,
+    /// How many of the latest blocks may still be merged.
+    unmerged: usize,
     open: Vec<u8>,
     end: u64,
     bytes: u64,
@@ -124,6 +133,7 @@ impl Backlog {
             self.large = Some((self.end - length, length));
         }
         self.blocks.push_back((self.end - length, block));
+        self.merge_small_blocks();
         // The latest block stays whatever its size: it has not been sent yet.
         while self.is_too_long()
             && self.blocks.len() > 1
@@ -134,17 +144,53 @@ impl Backlog {
         }
     }
 
-    /// Whether a partial resync can start at this offset: it is the end, or the start of a retained block.
-    pub fn covers(&self, offset: u64) -> bool {
-        offset == self.end || self.block(offset).is_some()
+    fn max_merged_bytes(&self) -> u64 {
+        (self.limit / MERGED_BYTES_DIVISOR).min(MAX_BLOCK_BYTES as u64)
     }
 
-    /// The block that starts at this offset.
-    pub fn block(&self, offset: u64) -> Option<&Bytes> {
-        let at = self
-            .blocks
-            .binary_search_by_key(&offset, |(start, _)| *start);
-        at.ok().map(|at| &self.blocks[at].1)
+    fn merge_small_blocks(&mut self) {
+        self.unmerged = (self.unmerged + 1).min(self.blocks.len());
+        let first = self.blocks.len() - self.unmerged;
+        let start = self.blocks[first].0;
+        if self.end - start > self.max_merged_bytes() {
+            self.unmerged = 0;
+        } else if self.unmerged == MERGED_BLOCKS {
+            let merged = self.read(start).expect("a block starts there");
+            self.blocks.truncate(first);
+            self.blocks.push_back((start, merged));
+            self.unmerged = 0;
+        }
+    }
+
+    /// Whether a partial resync can start at this offset.
+    pub fn covers(&self, offset: u64) -> bool {
+        offset == self.end || self.find(offset).is_some()
+    }
+
+    /// The index of the block that contains an offset.
+    fn find(&self, offset: u64) -> Option<usize> {
+        let after = self.blocks.partition_point(|(start, _)| *start <= offset);
+        let (start, block) = &self.blocks[after.checked_sub(1)?];
+        (offset < start + block.len() as u64).then(|| after - 1)
+    }
+
+    /// The sealed frames from an offset on, for one message. Small blocks are joined, so that a receiver that lags is limited by
+    /// its bandwidth and not by the number of messages in flight.
+    pub fn read(&self, offset: u64) -> Option<Bytes> {
+        let index = self.find(offset)?;
+        let (start, first) = &self.blocks[index];
+        let first = first.slice((offset - start) as usize..);
+        let limit = offset + self.max_merged_bytes();
+        let later = self.blocks.range(index + 1..);
+        let mut later = later
+            .take_while(|(start, block)| start + block.len() as u64 <= limit)
+            .map(|(_, block)| &block[..])
+            .peekable();
+        if later.peek().is_none() {
+            return Some(first);
+        }
+        let parts: Vec<&[u8]> = std::iter::once(&first[..]).chain(later).collect();
+        Some(parts.concat().into())
     }
 }
 
@@ -158,12 +204,12 @@ mod tests {
         backlog.restart(100);
         backlog.write(b"ab", &[]);
         backlog.write(b"c", &[]);
-        assert!(!backlog.covers(100) && backlog.block(100).is_none());
+        assert!(!backlog.covers(100) && backlog.read(100).is_none());
         backlog.seal();
         backlog.seal();
-        assert_eq!(backlog.block(100).unwrap(), &b"abc"[..]);
+        assert_eq!(backlog.read(100).unwrap(), &b"abc"[..]);
         backlog.push(Bytes::from_static(b"defgh"));
-        assert!(backlog.covers(100) && backlog.covers(103) && !backlog.covers(101));
+        assert!(backlog.covers(100) && backlog.covers(103) && !backlog.covers(109));
         backlog.push(Bytes::from_static(b"i"));
         assert!(!backlog.covers(100) && backlog.covers(103) && backlog.covers(109));
         assert_eq!(
@@ -180,15 +226,25 @@ mod tests {
         backlog.write(b"b", &[]);
         backlog.seal();
         assert!(backlog.covers(0) && backlog.covers(1));
-        (0..100_000).for_each(|_| backlog.push(Bytes::from_static(b"c")));
+        (0..20_000).for_each(|_| backlog.push(Bytes::from_static(&[0; 100])));
         assert!(backlog.memory_bytes() < 2 << 20);
     }
 
     #[test]
-    fn the_overhead_of_blocks_may_reach_the_limit() {
-        let mut backlog = Backlog::new(MIN_OVERHEAD_LIMIT);
-        (0..=MIN_OVERHEAD_LIMIT / OVERHEAD).for_each(|_| backlog.push(Bytes::from_static(b"a")));
-        assert!(!backlog.covers(0) && backlog.covers(1));
+    fn small_writes_fill_the_whole_limit_and_are_read_from_any_offset() {
+        let mut backlog = Backlog::new(1 << 20);
+        let writes: Vec<_> = (0..10_000u32).map(|it| [it as u8; 100]).collect();
+        for write in &writes {
+            backlog.push(Bytes::copy_from_slice(write));
+        }
+        assert!(backlog.covers(0) && backlog.memory_bytes() < 1_100_000);
+        let mut read = Vec::new();
+        let mut messages = 0;
+        while let Some(frames) = backlog.read(300 + read.len() as u64) {
+            read.extend_from_slice(&frames);
+            messages += 1;
+        }
+        assert!(read == writes[3..].concat() && messages == 8, "{messages}");
     }
 
     #[test]

@@ -47,6 +47,7 @@ impl Node {
             "a node loads before it takes a role"
         );
         self.startup = Startup::Loaded(provenance);
+        self.damage = None;
         self.replication.is_complete = true;
         self.update_served_slots(data);
         match provenance {

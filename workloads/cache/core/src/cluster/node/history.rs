@@ -1,7 +1,9 @@
 //! A Cache node's position in its shard's replication stream, and its replication backlog.
 
 use super::backlog::Backlog;
+use crate::change::{Change, Frame, frames};
 use crate::cluster::bus::Position;
+use crate::slot::{self, Slots};
 
 /// The local part of the replication stream.
 #[derive(Debug)]
@@ -10,6 +12,8 @@ pub(super) struct ReplicationState {
     pub epoch: u64,
     /// Whether the keyspace reflects the stream up to the backlog's end. False during a snapshot.
     pub is_complete: bool,
+    /// During a snapshot, once the primary has said so: the only slots that do not reflect the stream.
+    pub missing: Option<Slots>,
     /// The tail of the stream.
     pub backlog: Backlog,
 }
@@ -19,15 +23,65 @@ impl ReplicationState {
         Self {
             epoch: 0,
             is_complete: false,
+            missing: None,
             backlog: Backlog::new(limit),
         }
     }
 
     pub fn position(&self) -> Option<Position> {
-        let position = Position {
+        self.is_complete.then_some(self.stream_position())
+    }
+
+    /// How far the stream was applied, also to a partial snapshot.
+    pub fn stream_position(&self) -> Position {
+        Position {
             epoch: self.epoch,
             offset: self.backlog.end(),
+        }
+    }
+
+    /// Takes note of frames that were applied. A key that is copied or renamed is only as complete as its source.
+    pub fn observe(&mut self, bytes: &[u8]) {
+        let Some(missing) = &mut self.missing else {
+            return;
         };
-        self.is_complete.then_some(position)
+        for change in frames(bytes).flat_map(Frame::changes).flatten() {
+            if let Change::Copy { from, key, .. } = change
+                && missing.contains(slot::of(from))
+            {
+                missing.insert(slot::of(key));
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::Settings;
+    use crate::engine::tests::Client;
+
+    #[test]
+    fn a_rename_out_of_a_missing_slot_makes_its_target_slot_missing() {
+        let mut client = Client::new(Settings {
+            journal: true,
+            ..Settings::default()
+        });
+        let elements = "x ".repeat(1000);
+        for request in [
+            &format!("rpush a {elements}"),
+            &format!("rpush c {elements}"),
+            "rename a b",
+            "rename c d",
+        ] {
+            client.request(request);
+        }
+        let mut state = ReplicationState::new(0);
+        state.missing = Some([slot::of(b"a")].into_iter().collect());
+        state.observe(client.engine.journal().bytes());
+        assert_eq!(
+            state.missing,
+            Some([slot::of(b"a"), slot::of(b"b")].into_iter().collect())
+        );
     }
 }

@@ -2,7 +2,8 @@
 //! so its replicas get them too. The slots are served only after the map commits the migration.
 //!
 //! # Invariants
-//! - Messages apply in order and once. A gap, silence or a new source starts a new stream.
+//! - Messages apply in order and once. A new source starts a new stream, and so does a long silence
+//!   (see [`super::receiver`]).
 //! - A message is acknowledged only when every failover candidate of this shard has it. The source
 //!   commits on the last acknowledgement, so a failover here then loses no migrated key.
 
@@ -11,11 +12,13 @@ use std::time::Duration;
 
 use super::backlog::Backlog;
 use super::history::ReplicationState;
+use super::receiver::{Receiver, Request};
 use super::{Effect, EngineHandle};
 use crate::CorruptFrame;
 use crate::change;
 use crate::cluster::bus::{Message, Payload, ReplicationMessage};
 use crate::cluster::map::ProcessId;
+use crate::cluster::settings::Settings;
 
 /// Imports and replication use the same messages, and a node may import from its former primary. Import stream ids are above
 /// this value, so that a delayed message of one kind of stream never matches the other.
@@ -34,11 +37,9 @@ pub(super) struct ImportSource {
 #[derive(Debug, Default)]
 pub(super) struct Importing {
     from: Option<ImportSource>,
-    stream_id: u64,
-    next: u64,
-    last_heard: Option<Duration>,
-    /// Whether a message was applied in this round.
-    has_applied: bool,
+    pub receiver: Receiver,
+    /// The messages before this one are acknowledged.
+    acked: u64,
     /// For each applied, unacknowledged message: the next sequence number and the local offset after it.
     unacked: VecDeque<(u64, u64)>,
 }
@@ -48,16 +49,14 @@ impl Importing {
     pub fn set_source(&mut self, from: Option<ImportSource>) {
         if self.from != from {
             self.from = from;
-            self.restart();
+            self.receiver = Receiver::after(self.receiver.stream_id.max(IMPORT_STREAM_ID_BASE));
+            self.receiver.stop();
         }
     }
 
-    fn restart(&mut self) {
-        self.stream_id = self.stream_id.max(IMPORT_STREAM_ID_BASE) + 1;
-        self.next = 0;
-        self.last_heard = None;
-        self.has_applied = false;
-        self.unacked.clear();
+    /// Whether the source has begun to send.
+    pub fn has_begun(&self) -> bool {
+        self.receiver.next > 0
     }
 
     /// Whether a message is the next in the import stream.
@@ -65,17 +64,12 @@ impl Importing {
         &mut self,
         id: &ProcessId,
         (epoch, stream_id, sequence): (u64, u64, u64),
-        now: Duration,
+        repairs_gaps: bool,
     ) -> bool {
         let is_source = |from: &ImportSource| from.id == *id && from.epoch == epoch;
-        if !self.from.as_ref().is_some_and(is_source) || stream_id != self.stream_id {
-            return false;
-        }
-        self.last_heard = Some(now);
-        if sequence > self.next {
-            self.restart();
-        }
-        sequence == self.next
+        self.from.as_ref().is_some_and(is_source)
+            && stream_id == self.receiver.stream_id
+            && self.receiver.expects(sequence, repairs_gaps)
     }
 
     /// Applies the next message.
@@ -91,13 +85,12 @@ impl Importing {
         assert!(
             self.unacked
                 .back()
-                .is_none_or(|(next, _)| *next == self.next),
+                .is_none_or(|(next, _)| *next == self.receiver.next),
             "the unacknowledged messages are consecutive and of one stream"
         );
-        self.next += 1;
-        self.has_applied = true;
+        self.receiver.next += 1;
         self.unacked
-            .push_back((self.next, replication.backlog.end()));
+            .push_back((self.receiver.next, replication.backlog.end()));
         Ok(())
     }
 
@@ -106,7 +99,7 @@ impl Importing {
         &mut self,
         to_epoch: u64,
         committed: u64,
-        timeout: Duration,
+        settings: &Settings,
         now: Duration,
         out: &mut Vec<Effect>,
     ) {
@@ -118,34 +111,43 @@ impl Importing {
         else {
             return;
         };
-        if std::mem::take(&mut self.has_applied) {
-            // The time that it took to apply the messages is not silence.
-            self.last_heard = Some(now);
-        }
+        let request = self.receiver.poll(true, settings, now);
+        let Receiver {
+            stream_id, next, ..
+        } = self.receiver;
         assert!(
-            self.stream_id > IMPORT_STREAM_ID_BASE,
+            stream_id > IMPORT_STREAM_ID_BASE,
             "an import's stream id matches no replication stream"
         );
-        let stream = if self.last_heard.is_none_or(|at| now >= at + timeout) {
-            self.restart();
-            self.last_heard = Some(now);
-            let stream_id = self.stream_id;
-            ReplicationMessage::Import {
-                epoch,
-                stream_id,
-                migration,
-                to_epoch,
+        let stream = match request {
+            Some(Request::Restart) => {
+                self.acked = 0;
+                self.unacked.clear();
+                ReplicationMessage::Import {
+                    epoch,
+                    stream_id,
+                    migration,
+                    to_epoch,
+                }
             }
-        } else {
-            let held = self.unacked.partition_point(|(_, end)| *end <= committed);
-            let Some((next, _)) = self.unacked.drain(..held).next_back() else {
-                return;
-            };
-            let stream_id = self.stream_id;
-            ReplicationMessage::Ack {
+            Some(Request::Resend) => ReplicationMessage::Resend {
                 epoch,
                 stream_id,
                 next,
+            },
+            Some(Request::RepeatAck) | None => {
+                let held = self.unacked.partition_point(|(_, end)| *end <= committed);
+                match self.unacked.drain(..held).next_back() {
+                    Some((next, _)) => self.acked = next,
+                    None if request.is_none() => return,
+                    None => {}
+                }
+                self.receiver.on_ack_sent(now);
+                ReplicationMessage::Ack {
+                    epoch,
+                    stream_id,
+                    next: self.acked,
+                }
             }
         };
         out.push(Effect::Send {
@@ -182,17 +184,16 @@ fn import(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Settings;
     use crate::engine::tests::Client;
 
     #[test]
     fn an_importing_primary_and_its_replica_stay_within_the_budget_between_rounds() {
         const MEMORY: u64 = 4 << 20;
         let [mut source, mut target, mut replica] = [16 * MEMORY, MEMORY, MEMORY].map(|memory| {
-            Client::new(Settings {
+            Client::new(crate::Settings {
                 memory,
                 journal: true,
-                ..Settings::default()
+                ..crate::Settings::default()
             })
         });
         for key in 0..400 {
@@ -211,8 +212,8 @@ mod tests {
 
         replication.backlog.seal();
         let mut offset = 0;
-        while let Some(block) = replication.backlog.block(offset) {
-            for frame in change::frames(block) {
+        while let Some(block) = replication.backlog.read(offset) {
+            for frame in change::frames(&block) {
                 replica.engine.apply(frame, 0).unwrap();
                 // The evictions for a frame follow it.
                 assert!(replica.engine.memory_usage().used() <= MEMORY + MEMORY / 10);
@@ -220,31 +221,5 @@ mod tests {
             offset += block.len() as u64;
         }
         assert_eq!(replica.engine.len(0), target.engine.len(0));
-    }
-
-    #[test]
-    fn the_stream_restarts_after_silence_but_not_after_a_slow_round() {
-        let mut importing = Importing::default();
-        importing.set_source(Some(ImportSource {
-            id: ProcessId {
-                name: "a".into(),
-                incarnation: 1,
-            },
-            epoch: 1,
-            migration: 1,
-        }));
-        let timeout = Duration::from_secs(10);
-        for (seconds, has_applied, restarts) in [
-            (0, false, true),
-            (9, false, false),
-            (30, true, false),
-            (39, false, false),
-            (40, false, true),
-        ] {
-            let mut out = Vec::new();
-            importing.has_applied = has_applied;
-            importing.flush(1, 0, timeout, Duration::from_secs(seconds), &mut out);
-            assert_eq!(out.len(), usize::from(restarts), "at {seconds} s");
-        }
     }
 }

@@ -74,10 +74,9 @@ impl Migrating {
         self.commit_requested.is_some()
     }
 
-    pub fn on_ack(&mut self, id: &ProcessId, stream_id: u64, next: u64, now: Duration) {
-        if self.to.id == *id && self.to.stream_id == stream_id {
-            self.to.on_ack(next, now);
-        }
+    /// The link, if it carries this stream.
+    pub fn stream(&mut self, id: &ProcessId, stream_id: u64) -> Option<&mut ReplicaLink> {
+        (self.to.id == *id && self.to.stream_id == stream_id).then_some(&mut self.to)
     }
 
     /// The stream to the importing primary.
@@ -100,7 +99,9 @@ impl Migrating {
             self.to.send_pending(context, data, false, out);
             let lag = self.to.lag(context.history.backlog.end());
             if !self.stopped_serving {
-                self.stopped_serving = lag <= 1;
+                // Under steady writes the window may never drain. What is in it takes one round trip.
+                let has_snapshot = self.to.acked_offset().is_some();
+                self.stopped_serving = lag <= 1 || has_snapshot && lag < usize::MAX;
                 return if self.stopped_serving {
                     Step::StopServing
                 } else {

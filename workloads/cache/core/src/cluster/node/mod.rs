@@ -3,6 +3,7 @@
 
 mod backlog;
 mod controller_client;
+mod damage;
 mod durability;
 mod engine_handle;
 mod health;
@@ -11,6 +12,7 @@ mod importing;
 mod migrating;
 mod primary;
 mod primary_round;
+mod receiver;
 mod replica;
 mod replica_link;
 #[cfg(test)]
@@ -21,13 +23,16 @@ mod staleness;
 mod stall;
 #[cfg(test)]
 mod tests;
+mod transfers;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use damage::Damage;
 pub use engine_handle::EngineHandle;
 pub use health::Health;
+pub use transfers::TransferStatistics;
 
 use self::controller_client::ControllerClient;
 use self::durability::{LogProgress, Startup};
@@ -36,9 +41,11 @@ use self::history::ReplicationState;
 use self::importing::Importing;
 use self::migrating::Migrating;
 use self::primary::Primary;
+use self::receiver::RESEND_LEVEL;
 use self::replica::Replica;
 use self::shutdown::Handover;
 use self::staleness::ReadIndexes;
+use self::transfers::Transfers;
 use super::bus::{ControllerRequest, ControllerResponse, Message, Position, ReplicationMessage};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
@@ -65,6 +72,8 @@ pub enum Input {
     /// The engine of a persistent node has loaded its keys, and started its log. For any other
     /// node it can only be the first input, with the keys of a former standalone member.
     Loaded(Provenance),
+    /// The volume of a persistent node cannot be loaded. `Loaded` follows once it is repaired or emptied.
+    Damaged,
 }
 
 /// An action for the node's driver.
@@ -179,10 +188,14 @@ pub struct Node {
     replica: Replica,
     migrating: Option<Migrating>,
     importing: Importing,
+    transfers: Transfers,
+    /// The cluster's feature level, as far as a controller has reported it.
+    feature_level: u32,
     handover: Handover,
     failures: FailureReport,
     read_indexes: ReadIndexes,
     startup: Startup,
+    damage: Option<Damage>,
     log: LogProgress,
     /// The deadline of a requested step-down. Writes are paused until then.
     step_down_until: Duration,
@@ -207,6 +220,8 @@ impl Node {
             replica: Replica::default(),
             migrating: None,
             importing: Importing::default(),
+            transfers: Transfers::default(),
+            feature_level: 0,
             handover: Handover::default(),
             failures: FailureReport::default(),
             read_indexes: ReadIndexes::default(),
@@ -215,6 +230,7 @@ impl Node {
             } else {
                 Startup::Done
             },
+            damage: None,
             log: LogProgress::default(),
             step_down_until: Duration::ZERO,
             is_shutting_down: false,
@@ -239,8 +255,14 @@ impl Node {
         match input {
             Input::Tick => {}
             Input::Loaded(provenance) => self.on_loaded(provenance, now, data, out),
+            Input::Damaged => {
+                assert_eq!(self.startup, Startup::Loading, "loading finds the damage");
+                self.damage.get_or_insert(Damage::MayBeNeeded);
+            }
             Input::Disconnected(name) => match &mut self.primary {
                 Some(primary) => primary.on_disconnect(&name),
+                // A snapshot continues on the next connection.
+                None if !self.replication.is_complete => {}
                 None => self.replica.on_disconnect(&name),
             },
             Input::StepDown => self.step_down_until = now + self.settings.renew_interval,
@@ -256,6 +278,9 @@ impl Node {
                     .for_each(|message| data.engine.deliver(message)),
                 Message::HotKeys(keys) => keys.iter().for_each(|key| data.engine.touch(key)),
                 Message::ReadIndexRequest(sent) => self.answer_read_index(from, sent, now, out),
+                Message::ReadIndex(index) if self.damage.is_some() => {
+                    self.on_intact_copy(&from, index)
+                }
                 Message::ReadIndex(index) => self.on_read_index(index),
                 Message::Response(response) => {
                     self.handle_response(&from, response, now, data, out)
@@ -274,12 +299,13 @@ impl Node {
                         matches!(self.role, Role::Replica { .. }) && !self.is_shard_recovering();
                     let was_complete = self.replication.is_complete;
                     let replication = &mut self.replication;
-                    let taken = if self
-                        .importing
-                        .expects(&from, (epoch, stream_id, number), now)
-                    {
+                    let place = (epoch, stream_id, number);
+                    let can_resend = self.feature_level >= RESEND_LEVEL;
+                    let taken = if self.importing.expects(&from, place, can_resend) {
+                        self.transfers.record(&payload, true);
                         self.importing.apply(payload, replication, data)
-                    } else if follows && self.replica.expects(epoch, stream_id, number, now) {
+                    } else if follows && self.replica.expects(place, can_resend && !was_complete) {
+                        self.transfers.record(&payload, false);
                         self.replica.apply(payload, replication, data)
                     } else {
                         return;
@@ -326,9 +352,8 @@ impl Node {
                     .shard(shard)
                     .and_then(|state| state.primary.as_ref());
                 if let Some(primary) = primary {
-                    let position = self.replication.position();
                     self.replica
-                        .flush(&primary.name, position, &self.settings, now, out);
+                        .flush(&primary.name, &self.replication, &self.settings, now, out);
                 }
             }
         }
@@ -394,7 +419,10 @@ impl Node {
                 self.controller
                     .on_active_controller(&from.name, active, now);
             }
-            ControllerResponse::Level(level) => data.engine.raise_feature_level(level),
+            ControllerResponse::Level(level) => {
+                self.feature_level = self.feature_level.max(level);
+                data.engine.raise_feature_level(level);
+            }
             ControllerResponse::Failed(failed) => self.failures.failed = failed,
             ControllerResponse::ReportPosition => {
                 // The old primary may learn of a promotion first. The two would then redirect clients to each other.
@@ -433,7 +461,8 @@ impl Node {
         now: Duration,
         data: &mut EngineHandle<'_>,
     ) {
-        if let ReplicationMessage::Psync { epoch, .. } = stream
+        if let ReplicationMessage::Psync { epoch, .. }
+        | ReplicationMessage::ResumeSnapshot { epoch, .. } = stream
             && self.shard().is_none_or(|state| state.epoch < epoch)
         {
             // The replica learned of this node's promotion first, and would ask again only after its timeout.
@@ -453,6 +482,21 @@ impl Node {
                 self.replication.backlog.seal();
                 primary.on_psync(from, stream_id, position, &self.replication, now);
             }
+            ReplicationMessage::ResumeSnapshot {
+                epoch,
+                stream_id,
+                position,
+                missing,
+            } if epoch == state.epoch && state.includes(from) && self.map.is_registered(from) => {
+                self.replication.backlog.seal();
+                primary.on_resume_snapshot(
+                    from,
+                    stream_id,
+                    (position, &missing),
+                    &self.replication,
+                    now,
+                );
+            }
             ReplicationMessage::Ack {
                 epoch,
                 stream_id,
@@ -460,8 +504,20 @@ impl Node {
             } if epoch == state.epoch => {
                 primary.on_ack(from, stream_id, next, now);
                 primary.advance_committed();
-                if let Some(migrating) = &mut self.migrating {
-                    migrating.on_ack(from, stream_id, next, now);
+                let migrating = self.migrating.as_mut();
+                if let Some(link) = migrating.and_then(|it| it.stream(from, stream_id)) {
+                    link.on_ack(next, now);
+                }
+            }
+            ReplicationMessage::Resend {
+                epoch,
+                stream_id,
+                next,
+            } if epoch == state.epoch => {
+                let migrating = self.migrating.as_mut();
+                let link = migrating.and_then(|it| it.stream(from, stream_id));
+                if let Some(link) = link.or(primary.stream(from, stream_id)) {
+                    link.on_resend_request(next);
                 }
             }
             ReplicationMessage::Import {
@@ -499,9 +555,13 @@ impl Node {
         let renew = ControllerRequest::Renew {
             sent: u64::try_from(now.as_micros()).unwrap_or(u64::MAX),
             version: self.reported_map_version(),
-            position: self.replication.position(),
+            position: match self.damage {
+                Some(_) => Some(Position::DAMAGED),
+                None => self.replication.position(),
+            },
         };
         self.controller.send(renew, &self.settings, out);
+        self.look_for_intact_copy(now, out);
     }
 }
 
@@ -580,7 +640,7 @@ impl Node {
         self.map.layout.replicas > 0 && !is_copied
     }
 
-    /// Whether writes must wait because half of the backlog is unsent. More writes would push a healthy replica out of it.
+    /// Whether writes must wait because half of the backlog is unsent. More writes would push a replica out of it.
     pub fn should_throttle_writes(&self, now: Duration) -> bool {
         let half = self.offset().saturating_sub(self.settings.backlog / 2);
         self.primary
@@ -699,6 +759,17 @@ impl Node {
         self.replication.is_complete
     }
 
+    /// What this process has received.
+    pub fn transfer_statistics(&self) -> TransferStatistics {
+        self.transfers.statistics
+    }
+
+    /// The bytes received so far, while a replica copies its primary or a primary imports slots.
+    pub fn copied_bytes(&self) -> Option<u64> {
+        let is_resyncing = !self.replication.is_complete && self.replica.receiver.next > 0;
+        (is_resyncing || self.importing.has_begun()).then_some(self.transfers.current_bytes)
+    }
+
     /// The connected replicas, with their acknowledged offsets.
     pub fn replicas(&self) -> impl Iterator<Item = (&Name, u64)> {
         self.primary.iter().flat_map(Primary::replicas)
@@ -713,7 +784,8 @@ impl Node {
     pub fn memory_bytes(&self) -> u64 {
         let held = self.replication.backlog.memory_bytes();
         let in_flight = self.primary.as_ref().map_or(0, Primary::in_flight_bytes);
-        // Allow as much again for allocator fragmentation and for copies in flight.
-        held + held.min(self.settings.backlog).max(in_flight as u64)
+        // Allow as much again for allocator fragmentation and for messages in flight. Each of them is kept for a resend, and
+        // is also encoded for its socket.
+        held + held.min(self.settings.backlog).max(2 * in_flight as u64)
     }
 }

@@ -14,6 +14,7 @@ use crate::cluster::bus::Position;
 use crate::cluster::map::{ClusterMap, Name, ProcessId, Shard};
 use crate::cluster::settings::{Acknowledge, Settings};
 use crate::planted::planted;
+use crate::slot::Slots;
 
 /// The state of a node while it is a primary.
 #[derive(Debug)]
@@ -78,14 +79,38 @@ impl Primary {
         replication: &ReplicationState,
         now: Duration,
     ) {
-        let known = self.links.get(&id.name);
-        if known.is_some_and(|known| known.id == *id && known.stream_id >= stream_id) {
+        if self.is_outdated(id, stream_id) {
             return;
         }
         let resumes = position.filter(|position| self.can_resume(*position, replication));
         let mut link = ReplicaLink::new(id.clone(), stream_id, resumes, now);
         link.has_copy = position.is_some();
         self.links.insert(id.name.clone(), link);
+    }
+
+    /// Starts a stream to a replica that has a part of a snapshot, usually from the previous primary.
+    pub fn on_resume_snapshot(
+        &mut self,
+        id: &ProcessId,
+        stream_id: u64,
+        (position, missing): (Position, &Slots),
+        replication: &ReplicationState,
+        now: Duration,
+    ) {
+        if self.is_outdated(id, stream_id) {
+            return;
+        }
+        let mut link = ReplicaLink::new(id.clone(), stream_id, None, now);
+        if self.can_resume(position, replication) {
+            link.resume_snapshot(position.offset, missing.clone());
+        }
+        self.links.insert(id.name.clone(), link);
+    }
+
+    /// Whether this or a later stream of the replica has already started.
+    fn is_outdated(&self, id: &ProcessId, stream_id: u64) -> bool {
+        self.link(id)
+            .is_some_and(|known| known.stream_id >= stream_id)
     }
 
     /// Whether a replica's data is a prefix of this stream, and can be caught up without a full resync.
@@ -104,13 +129,18 @@ impl Primary {
     }
 
     pub fn on_ack(&mut self, id: &ProcessId, stream_id: u64, next: u64, now: Duration) {
-        let link = self.links.get_mut(&id.name);
-        if let Some(link) = link.filter(|known| known.id == *id && known.stream_id == stream_id) {
+        if let Some(link) = self.stream(id, stream_id) {
             link.on_ack(next, now);
         }
     }
 
-    /// Marks a replica as disconnected until its next `Psync`.
+    /// The link that carries a stream.
+    pub fn stream(&mut self, id: &ProcessId, stream_id: u64) -> Option<&mut ReplicaLink> {
+        let link = self.links.get_mut(&id.name);
+        link.filter(|known| known.id == *id && known.stream_id == stream_id)
+    }
+
+    /// Marks a replica as disconnected until its next `Psync`, or until it makes progress again.
     pub fn on_disconnect(&mut self, name: &Name) {
         if let Some(link) = self.links.get_mut(name) {
             link.last_heard = None;

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use super::migrating::Step;
+use super::receiver::RESEND_LEVEL;
 use super::replica_link::SendContext;
 use super::{Effect, EngineHandle, Node};
 use crate::cluster::bus::ControllerRequest;
@@ -28,6 +29,7 @@ impl Node {
             snapshot_chunk_bytes: self.settings.snapshot_chunk_bytes,
             send_window: self.settings.send_window,
             heartbeat_interval: self.settings.renew_interval,
+            reports_remaining: self.feature_level >= RESEND_LEVEL,
             now,
         };
         primary.send_pending(&context, data, is_serving, out);
@@ -43,8 +45,7 @@ impl Node {
         }
         primary.advance_committed();
         let safe = primary.safe_offset(self.replication.backlog.end());
-        self.importing
-            .flush(epoch, safe, self.settings.replication_timeout, now, out);
+        self.importing.flush(epoch, safe, &self.settings, now, out);
         let (Some(migrating), Some(migration)) = (&mut self.migrating, &state.migration) else {
             return;
         };

@@ -1,15 +1,17 @@
-//! The replica's side of Cache replication. It applies messages in sequence, and sends a new `Psync` after a gap. Each `Psync`
-//! has its own stream id, so messages of an earlier stream or primary are ignored.
+//! The replica's side of Cache replication. It applies messages in sequence (see [`super::receiver`]). Each `Psync` has its own
+//! stream id, so messages of an earlier stream or primary are ignored.
 
 use std::time::Duration;
 
 use super::history::ReplicationState;
+use super::receiver::{Receiver, Request};
 use super::{Effect, EngineHandle};
 use crate::CorruptFrame;
-use crate::cluster::bus::{Message, Payload, Position, ReplicationMessage};
+use crate::cluster::bus::{Message, Payload, ReplicationMessage};
 use crate::cluster::map::Name;
 use crate::cluster::settings::Settings;
 use crate::planted::planted;
+use crate::slot::Slots;
 
 /// The state of the stream from the primary.
 #[derive(Debug, Default)]
@@ -17,11 +19,7 @@ pub(super) struct Replica {
     /// The recipient of the latest `Psync`.
     primary: Option<Name>,
     epoch: u64,
-    stream_id: u64,
-    next: u64,
-    /// The time of the latest `Psync` or message from the primary. `None` triggers a `Psync`.
-    last_heard: Option<Duration>,
-    ack_due: bool,
+    pub receiver: Receiver,
 }
 
 impl Replica {
@@ -33,34 +31,30 @@ impl Replica {
 
     /// Abandons the current stream.
     pub fn stop(&mut self) {
-        self.stream_id += 1;
-        self.next = 0;
-        self.last_heard = None;
-        self.ack_due = false;
+        self.receiver.stop();
     }
 
-    /// Resyncs immediately if the primary disconnected. If it has not responded yet, the retry waits for the timeout.
+    /// Requests a partial resync immediately if the primary disconnected. If it has not responded yet, the retry waits for the
+    /// timeout.
     pub fn on_disconnect(&mut self, name: &Name) {
-        if self.primary.as_ref() == Some(name) && self.next > 0 {
+        if self.primary.as_ref() == Some(name) && self.receiver.next > 0 {
             self.stop();
         }
     }
 
     /// Whether a message is the next in the stream.
-    pub fn expects(&mut self, epoch: u64, stream_id: u64, sequence: u64, now: Duration) -> bool {
-        if (epoch, stream_id) != (self.epoch, self.stream_id) {
+    pub fn expects(
+        &mut self,
+        (epoch, stream_id, sequence): (u64, u64, u64),
+        repairs_gaps: bool,
+    ) -> bool {
+        if (epoch, stream_id) != (self.epoch, self.receiver.stream_id) {
             if planted!(AppliesOlderEpoch) {
                 return epoch < self.epoch;
             }
             return false;
         }
-        self.last_heard = Some(now);
-        self.ack_due = true;
-        if sequence > self.next {
-            // A gap: the rest of this stream is unusable.
-            self.stop();
-        }
-        sequence == self.next
+        self.receiver.expects(sequence, repairs_gaps)
     }
 
     /// Applies the next message.
@@ -70,25 +64,32 @@ impl Replica {
         replication: &mut ReplicationState,
         data: &mut EngineHandle<'_>,
     ) -> Result<(), CorruptFrame> {
-        self.next += 1;
+        self.receiver.next += 1;
         match payload {
             Payload::Heartbeat => {}
             Payload::PartialResync { .. } => replication.epoch = self.epoch,
             Payload::FullResync { offset } => {
                 data.clear();
                 replication.is_complete = false;
+                replication.missing = None;
                 replication.epoch = self.epoch;
                 replication.backlog.restart(offset);
             }
             Payload::SlotResync { offset } => {
                 replication.is_complete = false;
+                replication.missing = None;
                 replication.epoch = self.epoch;
                 replication.backlog.restart(offset);
             }
             Payload::Snapshot(frames) => data.apply(&frames)?,
-            Payload::SnapshotEnd => replication.is_complete = true,
+            Payload::Remaining(slots) => replication.missing = Some(Slots::clone(&slots)),
+            Payload::SnapshotEnd => {
+                replication.is_complete = true;
+                replication.missing = None;
+            }
             Payload::Frames(frames) => {
                 data.apply(&frames)?;
+                replication.observe(&frames);
                 replication.backlog.push(frames);
             }
         }
@@ -99,38 +100,48 @@ impl Replica {
     pub fn flush(
         &mut self,
         primary: &Name,
-        position: Option<Position>,
+        replication: &ReplicationState,
         settings: &Settings,
         now: Duration,
         out: &mut Vec<Effect>,
     ) {
+        let has_heard = self.receiver.has_heard();
+        let request = self.receiver.poll(!replication.is_complete, settings, now);
         let epoch = self.epoch;
-        if self.ack_due {
-            // The time that it took to apply the messages is not silence.
-            self.last_heard = Some(now);
-        }
-        let silent = self
-            .last_heard
-            .is_none_or(|at| now >= at + settings.replication_timeout);
-        let stream = if silent {
-            self.stop();
-            self.last_heard = Some(now);
-            self.primary = Some(primary.clone());
-            let stream_id = self.stream_id;
-            ReplicationMessage::Psync {
-                epoch,
-                stream_id,
-                position,
+        let Receiver {
+            stream_id, next, ..
+        } = self.receiver;
+        let stream = match request {
+            Some(Request::Restart) => {
+                self.primary = Some(primary.clone());
+                match &replication.missing {
+                    Some(missing) => ReplicationMessage::ResumeSnapshot {
+                        epoch,
+                        stream_id,
+                        position: replication.stream_position(),
+                        missing: missing.clone().into(),
+                    },
+                    None => ReplicationMessage::Psync {
+                        epoch,
+                        stream_id,
+                        position: replication.position(),
+                    },
+                }
             }
-        } else if std::mem::take(&mut self.ack_due) {
-            let (stream_id, next) = (self.stream_id, self.next);
-            ReplicationMessage::Ack {
+            Some(Request::Resend) => ReplicationMessage::Resend {
                 epoch,
                 stream_id,
                 next,
+            },
+            None if !has_heard => return,
+            Some(Request::RepeatAck) | None => {
+                self.receiver.on_ack_sent(now);
+                ReplicationMessage::Ack {
+                    epoch,
+                    stream_id,
+                    next,
+                }
             }
-        } else {
-            return;
         };
         out.push(Effect::Send {
             to: primary.clone(),

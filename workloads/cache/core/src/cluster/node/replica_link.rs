@@ -4,7 +4,8 @@
 //! earlier writes were sent, so a frame never follows a chunk that already contains its effect. A chunk with a whole
 //! collection may take many messages, and later writes wait in the backlog until all of them are sent.
 //!
-//! A replica that falls out of the backlog keeps its data and gets a snapshot of the slots that have changed.
+//! Writes wait for a receiver that makes progress, so only a silent one falls out of the backlog. It keeps its data and gets a
+//! snapshot of the slots that have changed. Messages are kept until they are acknowledged, for [`super::receiver`]'s repairs.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -22,13 +23,15 @@ use crate::slot::Slots;
 
 /// The maximum unacknowledged bytes. For a slow replica, each message waits in memory as a copy.
 const WINDOW_BYTES: usize = 2 << 20;
+/// A replica is told which slots remain after this many chunks. It resumes from there after a failover.
+const CHUNKS_PER_REPORT: u32 = 16;
 
 /// The primary's view of one replica, or of an importing primary.
 #[derive(Debug)]
 pub(super) struct ReplicaLink {
     pub id: ProcessId,
     pub stream_id: u64,
-    /// `None` if the replica is disconnected.
+    /// When the replica last made progress; `None` if it is disconnected.
     pub last_heard: Option<Duration>,
     /// The time of the latest acknowledgement. Unlike `last_heard`, it outlasts a disconnect.
     pub last_ack: Duration,
@@ -39,17 +42,26 @@ pub(super) struct ReplicaLink {
     sync_state: SyncState,
     /// The unsent frames of the latest snapshot chunk.
     chunk: Bytes,
-    /// Whether that chunk needs more than one message.
-    is_chunk_split: bool,
-    /// Whether the snapshot has reached a large collection, which is too costly to copy again.
-    has_large_collection: bool,
+    /// The chunks since the snapshot began, or since the latest `Remaining`.
+    unreported_chunks: u32,
     /// The offset up to which the stream was sent.
     sent: u64,
-    /// The next sequence number. `in_flight` has each unacknowledged message's resulting offset and size.
     next_sequence: u64,
-    in_flight: VecDeque<(Option<u64>, usize)>,
+    in_flight: VecDeque<InFlight>,
+    /// The sequence number from which the receiver has asked for the messages again.
+    resend_from: Option<u64>,
+    /// Whether the receiver has repeated an acknowledgement while messages are in flight.
+    needs_probe: bool,
     acked_offset: Option<u64>,
     last_sent: Duration,
+}
+
+/// An unacknowledged message.
+#[derive(Debug)]
+struct InFlight {
+    payload: Payload,
+    /// The receiver's offset after it, if the receiver's data is then complete.
+    offset: Option<u64>,
 }
 
 /// The state and settings that a primary sends from.
@@ -59,6 +71,8 @@ pub(super) struct SendContext<'a> {
     pub send_window: usize,
     /// An idle stream gets a heartbeat after this time.
     pub heartbeat_interval: Duration,
+    /// Whether replicas know `Remaining`.
+    pub reports_remaining: bool,
     pub now: Duration,
 }
 
@@ -66,7 +80,7 @@ pub(super) struct SendContext<'a> {
 enum SyncState {
     /// The replica continues from its position.
     PartialResync,
-    /// The replica needs these slots and all that changed since `sent`; with `None`, a full resync.
+    /// The replica needs these slots, and the changes of the others since `sent`; with `None`, a full resync.
     NeedsSnapshot(Option<Slots>),
     SendingSnapshot(Snapshot),
     /// Only the end marker of the snapshot remains to be sent.
@@ -89,11 +103,12 @@ impl ReplicaLink {
                 None => SyncState::NeedsSnapshot(None),
             },
             chunk: Bytes::new(),
-            is_chunk_split: false,
-            has_large_collection: false,
+            unreported_chunks: 0,
             sent: offset.unwrap_or(0),
             next_sequence: 0,
             in_flight: VecDeque::new(),
+            resend_from: None,
+            needs_probe: false,
             acked_offset: offset,
             last_sent: now,
         }
@@ -105,6 +120,12 @@ impl ReplicaLink {
             slot_filter: Some(slots),
             ..Self::new(id, stream_id, None, now)
         }
+    }
+
+    /// Continues a snapshot whose other slots the replica has as of `offset`.
+    pub fn resume_snapshot(&mut self, offset: u64, missing: Slots) {
+        self.sync_state = SyncState::NeedsSnapshot(Some(missing));
+        self.sent = offset;
     }
 
     /// The number of unacknowledged messages; `usize::MAX` while anything is unsent.
@@ -130,27 +151,57 @@ impl ReplicaLink {
         self.is_alive(now, timeout) && self.acked_offset.is_some()
     }
 
-    /// Whether writes must wait until the stream is sent up to an offset. They wait for a healthy replica, and for a large
-    /// collection, whose copy would start again each time that the receiver fell out of the backlog.
+    /// Whether writes must wait until the stream is sent up to an offset. A receiver that fell out of the backlog would have to
+    /// copy the changed slots, and under a steady load that is all of them, again and again.
     pub fn holds_backlog_before(&self, end: u64, now: Duration, timeout: Duration) -> bool {
         self.sent < end
             && self.is_alive(now, timeout)
-            && (self.is_chunk_split
-                || self.has_large_collection
-                || self.slot_filter.is_none() && self.acked_offset.is_some())
+            && !matches!(self.sync_state, SyncState::NeedsSnapshot(_))
+    }
+
+    /// The sequence number of the oldest unacknowledged message.
+    fn first_in_flight(&self) -> u64 {
+        self.next_sequence - self.in_flight.len() as u64
     }
 
     /// Acknowledges all messages before `next`.
     pub fn on_ack(&mut self, next: u64, now: Duration) {
-        self.last_heard = Some(now);
         self.last_ack = now;
-        while self.next_sequence - (self.in_flight.len() as u64) < next {
-            let Some((acked_offset, _)) = self.in_flight.pop_front() else {
-                return;
-            };
-            self.acked_offset = acked_offset;
-            self.has_copy |= acked_offset.is_some();
+        // A repetition is no progress. Writes must not wait for a receiver that hears nothing.
+        self.needs_probe = next <= self.first_in_flight() && !self.in_flight.is_empty();
+        if self.needs_probe {
+            return;
         }
+        self.last_heard = Some(now);
+        while self.first_in_flight() < next
+            && let Some(message) = self.in_flight.pop_front()
+        {
+            self.acked_offset = message.offset;
+            self.has_copy |= message.offset.is_some();
+        }
+    }
+
+    pub fn on_resend_request(&mut self, next: u64) {
+        self.resend_from = Some(next);
+    }
+
+    /// Repeats the messages that the receiver has asked for, or lets it find out whether it has lost any.
+    fn repair(&mut self, context: &SendContext<'_>, out: &mut Vec<Effect>) {
+        let mut from = self.resend_from.take();
+        let is_idle = context.now >= self.last_sent + context.heartbeat_interval;
+        if std::mem::take(&mut self.needs_probe) && is_idle && from.is_none() {
+            // One heartbeat is repeated, so that a long wait does not grow the window.
+            match self.in_flight.back().map(|it| &it.payload) {
+                Some(Payload::Heartbeat) => from = Some(self.next_sequence - 1),
+                _ => self.send(context, Payload::Heartbeat, out),
+            }
+        }
+        let Some(from) = from else { return };
+        let messages = (self.first_in_flight()..).zip(&self.in_flight);
+        for (sequence, message) in messages.filter(|(sequence, _)| *sequence >= from) {
+            out.push(self.message(context, sequence, message.payload.clone()));
+        }
+        self.last_sent = context.now;
     }
 
     /// Fills the send window, or sends a heartbeat when idle. With `keeps_data` no snapshot starts, because that would
@@ -162,10 +213,11 @@ impl ReplicaLink {
         keeps_data: bool,
         out: &mut Vec<Effect>,
     ) {
+        self.repair(context, out);
         if self.last_heard.is_none() {
             return;
         }
-        while self.has_room(context.send_window) {
+        while self.has_room(context.send_window) || self.owes_chunk(context) {
             let idle = context.now >= self.last_sent + context.heartbeat_interval;
             let payload = match self.next_payload(context, data, keeps_data) {
                 Some(payload) => payload,
@@ -180,11 +232,26 @@ impl ReplicaLink {
 
     /// The unacknowledged bytes.
     pub fn in_flight_bytes(&self) -> usize {
-        self.in_flight.iter().map(|(_, bytes)| bytes).sum()
+        let bytes = |message: &InFlight| match &message.payload {
+            Payload::Frames(frames) | Payload::Snapshot(frames) => frames.len(),
+            _ => 0,
+        };
+        self.in_flight.iter().map(bytes).sum()
     }
 
     fn has_room(&self, window: usize) -> bool {
         self.in_flight.len() < window && self.in_flight_bytes() < WINDOW_BYTES
+    }
+
+    /// Whether the latest message has caught up with the writes. A chunk then follows it even if the window is full, or steady
+    /// writes would take every place that becomes free.
+    fn owes_chunk(&self, context: &SendContext<'_>) -> bool {
+        let latest = self.in_flight.back().map(|it| &it.payload);
+        matches!(
+            self.sync_state,
+            SyncState::SendingSnapshot(_) | SyncState::SnapshotSent
+        ) && matches!(latest, Some(Payload::Frames(_)))
+            && self.sent == context.history.backlog.end()
     }
 
     fn next_payload(
@@ -208,14 +275,19 @@ impl ReplicaLink {
             if keeps_data {
                 return None;
             }
-            let missing = rest.as_ref().and_then(|rest| {
-                let mut missing = context.history.backlog.changed_since(self.sent)?;
-                missing.insert_all(rest);
+            // Replaying the backlog costs less than copying every slot that it has touched.
+            let backlog = &context.history.backlog;
+            let replays = rest.is_some() && backlog.covers(self.sent);
+            let offset = if replays { self.sent } else { end };
+            let missing = rest.clone().and_then(|mut missing| {
+                if !replays {
+                    missing.insert_all(&backlog.changed_since(self.sent)?);
+                }
                 Some(missing)
             });
             let payload = match &missing {
-                Some(_) => Payload::SlotResync { offset: end },
-                None => Payload::FullResync { offset: end },
+                Some(_) => Payload::SlotResync { offset },
+                None => Payload::FullResync { offset },
             };
             // A replica gets every slot, including those being imported.
             let mut slots = missing.unwrap_or_else(Slots::all);
@@ -223,7 +295,8 @@ impl ReplicaLink {
                 slots = only.intersection(&slots);
             }
             self.sync_state = SyncState::SendingSnapshot(Snapshot::of(&slots));
-            self.sent = end;
+            self.sent = offset;
+            self.unreported_chunks = 0;
             self.has_copy = false;
             return Some(payload);
         }
@@ -237,15 +310,15 @@ impl ReplicaLink {
             {
                 break;
             }
-            let Some(frames) = context.history.backlog.block(self.sent) else {
+            let Some(frames) = context.history.backlog.read(self.sent) else {
                 // The replica has fallen out of the backlog.
                 self.require_snapshot();
                 return self.next_payload(context, data, keeps_data);
             };
             self.sent += frames.len() as u64;
             let frames = match &self.slot_filter {
-                Some(only) => change::filter_slots(frames, only).into(),
-                None => frames.clone(),
+                Some(only) => change::filter_slots(&frames, only).into(),
+                None => frames,
             };
             if let SyncState::SendingSnapshot(snapshot) = &mut self.sync_state {
                 snapshot.observe(&frames);
@@ -254,17 +327,22 @@ impl ReplicaLink {
                 return Some(Payload::Frames(frames));
             }
         }
+        let is_report_due = self.unreported_chunks >= CHUNKS_PER_REPORT
+            && context.reports_remaining
+            && self.slot_filter.is_none();
         match &mut self.sync_state {
+            SyncState::SendingSnapshot(snapshot) if is_report_due => {
+                self.unreported_chunks = 0;
+                Some(Payload::Remaining(snapshot.remaining_slots().into()))
+            }
             SyncState::SendingSnapshot(snapshot) => {
+                self.unreported_chunks = self.unreported_chunks.saturating_add(1);
                 let (frames, more) = data.snapshot_chunk(snapshot, context.snapshot_chunk_bytes);
-                self.has_large_collection |= snapshot.has_pending_pieces();
                 if !more {
                     self.sync_state = SyncState::SnapshotSent;
                 }
                 self.chunk = frames;
-                let part = self.next_chunk_part(context);
-                self.is_chunk_split = !self.chunk.is_empty();
-                Some(part)
+                Some(self.next_chunk_part(context))
             }
             SyncState::SnapshotSent => {
                 self.sync_state = SyncState::Online;
@@ -298,7 +376,7 @@ impl ReplicaLink {
         self.acked_offset = None;
         self.in_flight
             .iter_mut()
-            .for_each(|(acked_offset, _)| *acked_offset = None);
+            .for_each(|message| message.offset = None);
     }
 
     fn send(&mut self, context: &SendContext<'_>, payload: Payload, out: &mut Vec<Effect>) {
@@ -310,24 +388,25 @@ impl ReplicaLink {
             self.sync_state,
             SyncState::PartialResync | SyncState::Online
         );
-        let bytes = match &payload {
-            Payload::Frames(frames) | Payload::Snapshot(frames) => frames.len(),
-            _ => 0,
-        };
-        self.in_flight
-            .push_back((is_complete.then_some(self.sent), bytes));
-        let message = ReplicationMessage::Data {
-            to: self.id.incarnation,
-            epoch: context.history.epoch,
-            stream_id: self.stream_id,
-            sequence: self.next_sequence,
+        out.push(self.message(context, self.next_sequence, payload.clone()));
+        self.in_flight.push_back(InFlight {
             payload,
-        };
+            offset: is_complete.then_some(self.sent),
+        });
         self.next_sequence += 1;
         self.last_sent = context.now;
-        out.push(Effect::Send {
+    }
+
+    fn message(&self, context: &SendContext<'_>, sequence: u64, payload: Payload) -> Effect {
+        Effect::Send {
             to: self.id.name.clone(),
-            message: Message::Replication(message),
-        });
+            message: Message::Replication(ReplicationMessage::Data {
+                to: self.id.incarnation,
+                epoch: context.history.epoch,
+                stream_id: self.stream_id,
+                sequence,
+                payload,
+            }),
+        }
     }
 }

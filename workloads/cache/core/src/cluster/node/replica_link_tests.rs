@@ -45,6 +45,7 @@ impl Stream {
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: SECOND,
+            reports_remaining: true,
             now: self.now,
         };
         let (engine, mut out) = (&mut Engine::new(Settings::default()), Vec::new());
@@ -74,7 +75,8 @@ fn a_late_ack_does_not_count_once_the_replica_needs_a_snapshot() {
 fn the_window_limits_messages_and_bytes() {
     for (bytes, window) in [(1, 16), (256 << 10, 8)] {
         let mut stream = Stream::new(8 << 20);
-        assert_eq!(stream.send(window + 1, bytes), window);
+        let sent: usize = (0..=window).map(|_| stream.send(1, bytes)).sum();
+        assert_eq!(sent, window);
         let end = stream.history.backlog.end();
         assert_eq!(stream.link.lag(end), usize::MAX);
         assert!(stream.link.holds_backlog_before(end, stream.now, SECOND));

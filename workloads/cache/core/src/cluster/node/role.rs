@@ -122,6 +122,9 @@ impl Node {
         if !stays && !has_loaded_keys {
             self.replication.is_complete = false;
         }
+        if !stays || !matches!(role, Role::Replica { .. }) {
+            self.replication.missing = None;
+        }
         self.role = role;
         self.log.recovery_sync = None;
         let was_primary = stays && self.primary.is_some();

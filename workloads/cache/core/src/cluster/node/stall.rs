@@ -14,6 +14,8 @@ impl Node {
         }
         self.controller.extend_timeout(length);
         self.handover.extend_timeout(length);
+        self.replica.receiver.extend_timeout(length);
+        self.importing.receiver.extend_timeout(length);
         if let Some(primary) = &mut self.primary {
             primary.extend_timeouts(length);
         }

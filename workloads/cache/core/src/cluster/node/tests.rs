@@ -2,6 +2,7 @@
 
 mod availability;
 mod recovery;
+mod resync;
 
 use quorate_resp::Request;
 

@@ -39,6 +39,7 @@ fn cluster_context(
     };
     let from: IpAddr = name.parse().unwrap();
     let context = ClusterContext {
+        heartbeat: Default::default(),
         primary_tracker: None,
         forwarding: None,
         step_down: Arc::default(),

@@ -171,3 +171,28 @@ fn a_migration_is_not_committed_after_its_importer_has_restarted() {
         assert_eq!(has_moved, !has_restarted);
     }
 }
+
+#[test]
+fn a_damaged_member_is_passed_over_only_for_an_intact_copy_that_was_in_sync() {
+    let damaged = ControllerRequest::Renew {
+        sent: 0,
+        version: 0,
+        position: Some(Position::DAMAGED),
+    };
+    for (in_sync_copy, expected) in [
+        (Some((1, 10)), (2, Some("b"), None)),
+        (None, (1, Some("a"), None)),
+    ] {
+        let mut fixture = Fixture::recording_losses(&["a", "b", "c"], 1, true);
+        fixture.set_in_sync(&["a", "b"]);
+        for name in ["a", "b", "c"] {
+            fixture.restart(name);
+        }
+        fixture.wait(LEASE * 2);
+        let from = fixture.map.process(&"a".into()).unwrap();
+        fixture.step(Input::Event(Event::Request(from, damaged.clone())));
+        fixture.report("c", Some((1, 5)));
+        fixture.report("b", in_sync_copy);
+        assert_eq!(fixture.outcome(), expected);
+    }
+}

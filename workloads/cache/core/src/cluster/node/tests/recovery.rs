@@ -100,6 +100,7 @@ fn the_last_fallback_copy_is_replaced_only_after_another_replica_has_resynced() 
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: LEASE,
+            reports_remaining: true,
             now,
         };
         for expected in [first, second] {
@@ -150,4 +151,38 @@ fn a_recovering_shard_names_the_failed_members_that_it_waits_for() {
     assert!(fixture.nodes[1].node.recovery_blockers().is_empty());
     fixture.restart_a();
     assert_eq!(fixture.nodes[1].node.recovery_blockers(), [Name::from("c")]);
+}
+
+#[test]
+fn damaged_files_are_kept_until_a_primary_with_a_lease_answers() {
+    let mut fixture = Fixture::new(Acknowledge::Primary);
+    let settings = Settings {
+        is_persistent: true,
+        group: vec!["a".into()],
+        ..Settings::default()
+    };
+    let damaged = &mut fixture.nodes[1];
+    damaged.node = Node::new(id("b"), Endpoint::default(), settings, fixture.now);
+    let mut data = EngineHandle {
+        engine: &mut damaged.engine,
+        now: 0,
+    };
+    damaged
+        .node
+        .step(Input::Damaged, fixture.now, &mut data, &mut Vec::new());
+    fixture.publish_map();
+    fixture.deliver(1, Message::Response(ControllerResponse::Level(4)));
+    for expected in [Damage::MayBeNeeded, Damage::Dispensable] {
+        fixture.now += LEASE / 2;
+        for effect in fixture.flush(1) {
+            if let Effect::Send { message, .. } = effect {
+                fixture.deliver(0, message);
+            }
+        }
+        for (_, message) in std::mem::take(&mut fixture.nodes[0].outbox) {
+            fixture.deliver(1, message);
+        }
+        assert_eq!(fixture.nodes[1].node.damage(), Some(expected));
+        fixture.lease();
+    }
 }
