@@ -58,27 +58,17 @@ impl ReplicationState {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Settings;
-    use crate::engine::tests::Client;
+    use crate::Journal;
 
     #[test]
     fn a_rename_out_of_a_missing_slot_makes_its_target_slot_missing() {
-        let mut client = Client::new(Settings {
-            journal: true,
-            ..Settings::default()
-        });
-        let elements = "x ".repeat(1000);
-        for request in [
-            &format!("rpush a {elements}"),
-            &format!("rpush c {elements}"),
-            "rename a b",
-            "rename c d",
-        ] {
-            client.request(request);
-        }
+        let mut journal = Journal::new(true);
+        journal.copy_key((0, b"a"), (0, b"b"), true);
+        journal.copy_key((0, b"c"), (0, b"d"), true);
+        journal.end_frame();
         let mut state = ReplicationState::new(0);
         state.missing = Some([slot::of(b"a")].into_iter().collect());
-        state.observe(client.engine.journal().bytes());
+        state.observe(journal.bytes());
         assert_eq!(
             state.missing,
             Some([slot::of(b"a"), slot::of(b"b")].into_iter().collect())
