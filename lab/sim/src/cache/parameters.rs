@@ -119,6 +119,7 @@ impl Parameters {
             is_persistent: false,
             backlog: 1 << rng.u32(6..16).min(rng.u32(6..20)),
             snapshot_chunk_bytes: 1 << rng.u32(0..10).min(rng.u32(0..12)),
+            chunks_per_report: 2,
             send_window: 16,
             group: (0..voters).map(|at| format!("n-{at}").into()).collect(),
             bootstrap_wait: Duration::from_millis(500),

@@ -35,6 +35,8 @@ pub struct Settings {
     pub backlog: u64,
     /// The approximate size of one snapshot message.
     pub snapshot_chunk_bytes: usize,
+    /// A replica is told which slots remain after this many of them. It resumes from there after a failover. Not zero.
+    pub chunks_per_report: u32,
     /// The maximum number of unacknowledged messages per replica. Not zero.
     pub send_window: usize,
     /// The nodes that run the Raft members.
@@ -55,6 +57,7 @@ impl Default for Settings {
             is_persistent: false,
             backlog: 16 << 20,
             snapshot_chunk_bytes: 64 << 10,
+            chunks_per_report: 16,
             send_window: 16,
             group: Vec::new(),
             bootstrap_wait: Duration::from_secs(3),

@@ -29,7 +29,8 @@ impl Node {
             snapshot_chunk_bytes: self.settings.snapshot_chunk_bytes,
             send_window: self.settings.send_window,
             heartbeat_interval: self.settings.renew_interval,
-            reports_remaining: self.feature_level >= RESEND_LEVEL,
+            chunks_per_report: (self.feature_level >= RESEND_LEVEL)
+                .then_some(self.settings.chunks_per_report),
             now,
         };
         primary.send_pending(&context, data, is_serving, out);

@@ -23,8 +23,6 @@ use crate::slot::Slots;
 
 /// The maximum unacknowledged bytes. For a slow replica, each message waits in memory as a copy.
 const WINDOW_BYTES: usize = 2 << 20;
-/// A replica is told which slots remain after this many chunks. It resumes from there after a failover.
-const CHUNKS_PER_REPORT: u32 = 16;
 
 /// The primary's view of one replica, or of an importing primary.
 #[derive(Debug)]
@@ -71,8 +69,8 @@ pub(super) struct SendContext<'a> {
     pub send_window: usize,
     /// An idle stream gets a heartbeat after this time.
     pub heartbeat_interval: Duration,
-    /// Whether replicas know `Remaining`.
-    pub reports_remaining: bool,
+    /// `None` while replicas may not know `Remaining`.
+    pub chunks_per_report: Option<u32>,
     pub now: Duration,
 }
 
@@ -327,8 +325,9 @@ impl ReplicaLink {
                 return Some(Payload::Frames(frames));
             }
         }
-        let is_report_due = self.unreported_chunks >= CHUNKS_PER_REPORT
-            && context.reports_remaining
+        let is_report_due = context
+            .chunks_per_report
+            .is_some_and(|chunks| self.unreported_chunks >= chunks)
             && self.slot_filter.is_none();
         match &mut self.sync_state {
             SyncState::SendingSnapshot(snapshot) if is_report_due => {

@@ -45,7 +45,7 @@ impl Stream {
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: SECOND,
-            reports_remaining: true,
+            chunks_per_report: None,
             now: self.now,
         };
         let (engine, mut out) = (&mut Engine::new(Settings::default()), Vec::new());

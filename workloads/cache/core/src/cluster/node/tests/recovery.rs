@@ -100,7 +100,7 @@ fn the_last_fallback_copy_is_replaced_only_after_another_replica_has_resynced() 
             snapshot_chunk_bytes: 1024,
             send_window: 16,
             heartbeat_interval: LEASE,
-            reports_remaining: true,
+            chunks_per_report: None,
             now,
         };
         for expected in [first, second] {
