@@ -12,6 +12,9 @@ use crate::group_set::{GroupSet, KEY_GROUPS};
 use crate::metadata::{Metadata, Segment};
 use crate::planted::planted;
 
+/// RocksDB copies a batch, and lets it exceed the size of a memtable.
+const MAX_BATCH_BYTES: usize = 1 << 20;
+
 /// Writes the records of `groups`. Returns an incomplete last record.
 pub fn apply(
     store: &dyn StateStore,
@@ -20,14 +23,20 @@ pub fn apply(
     batch_writes: usize,
 ) -> Result<Bytes, StateError> {
     loop {
-        let records = std::iter::from_fn(|| records::decode(&mut input));
-        let writes = records
-            .filter(|(key, _)| groups.contains(keys::group_of(key)))
-            .map(|record| match record {
-                (key, Some(value)) => BatchWrite::Put(key, value),
-                (key, None) => BatchWrite::Delete(key),
-            });
-        let writes: Vec<_> = writes.take(batch_writes).collect();
+        let mut writes = Vec::new();
+        let mut bytes = 0;
+        while writes.len() < batch_writes
+            && bytes < MAX_BATCH_BYTES
+            && let Some((key, value)) = records::decode(&mut input)
+        {
+            if groups.contains(keys::group_of(&key)) {
+                bytes += records::max_length(&key, value.as_deref());
+                writes.push(match value {
+                    Some(value) => BatchWrite::Put(key, value),
+                    None => BatchWrite::Delete(key),
+                });
+            }
+        }
         if writes.is_empty() {
             return Ok(input);
         }
