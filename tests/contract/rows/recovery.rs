@@ -65,7 +65,7 @@ enum Fault {
 /// The counters of a kind's transfers, as prefixes of lines in `/metrics`.
 struct Counters {
     bytes: &'static str,
-    /// Full copies that were begun, and how many a replacement needs. `None` if the kind copies in many small parts.
+    /// Full copies that were begun, and how many a replacement needs. `None` if several members copy.
     copies: Option<(&'static str, u64)>,
 }
 
@@ -88,7 +88,8 @@ fn counters(kind: &Kind) -> Counters {
         },
         "GeoStore" => Counters {
             bytes: "quorate_geo_store_anti_entropy_bytes_total",
-            copies: None,
+            // One for each partition.
+            copies: Some(("quorate_geo_store_anti_entropy_full_transfers_total", 64)),
         },
         "StreamProcessor" => Counters {
             bytes: "quorate_stream_processor_checkpoint_loaded_bytes_total",

@@ -268,7 +268,7 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
     let found = rolled_back(view)
         .or_else(|| unresponsive_members(view))
         .or_else(|| dependency.filter(|(reason, _)| *reason == Reason::DEPENDENCY_UNAVAILABLE))
-        .or_else(|| problem(view, RECOVERY_STALLED, Reason::RECOVERY_STALLED))
+        .or_else(|| stalled_recovery(view))
         .or_else(|| problem(view, DISK_SLOW, Reason::DISK_SLOW));
     if found.is_some() {
         return found;
@@ -284,6 +284,12 @@ fn degradation(member_set: &dyn MemberSet<'_>, step: &Step) -> Option<ReasonMess
             .or_else(|| spread::violation(view))
             .or_else(|| kind_problem(view, false)),
     }
+}
+
+/// A member's work stands still, and no peer does work that it could be waiting for.
+fn stalled_recovery(view: &View<'_>) -> Option<ReasonMessage> {
+    let any_advances = view.statuses().any(|status| status.is_recovering);
+    problem(view, RECOVERY_STALLED, Reason::RECOVERY_STALLED).filter(|_| !any_advances)
 }
 
 /// The spec still requests a revision that was rolled back. The user must change it or retry.

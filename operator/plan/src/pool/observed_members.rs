@@ -96,6 +96,15 @@ impl<'a> ObservedMembers<'a> {
         ObservedMembers { set, members }
     }
 
+    /// Whether a member's recovery work advances, or that of a peer for which it may be waiting. A follower, for example, makes
+    /// no progress while its leader writes a snapshot.
+    pub fn is_recovering(&self, member: &Member<'_>) -> bool {
+        member.status.is_some_and(|own| {
+            own.is_recovering
+                || (!own.recovery.is_empty() && self.statuses().any(|peer| peer.is_recovering))
+        })
+    }
+
     /// The member at an ordinal, empty if nothing was observed.
     pub fn member(&self, ordinal: i32) -> Member<'a> {
         self.members.get(&ordinal).copied().unwrap_or(Member {

@@ -282,7 +282,7 @@ pub(super) fn late_members_have_served(member_set: &dyn MemberSet<'_>) -> bool {
 pub(super) fn is_overdue(view: &View<'_>, member: &Member<'_>) -> bool {
     member.age(view.now).is_some_and(|age| age > START_TIMEOUT)
         && !member.is_in_startup()
-        && !member.status.is_some_and(|status| status.is_recovering)
+        && !view.is_recovering(member)
 }
 
 /// A binary of another version than the one specified.

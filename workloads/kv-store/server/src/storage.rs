@@ -156,14 +156,9 @@ impl Storage {
             },
             ..Options::new(&settings.common.cluster, core, settings.common.bind_address)
         };
-        let started = quorate_multi_raft::start(
-            options,
-            self.data.disks.clone(),
-            Arc::new(Machine),
-            listener,
-            &member.registry,
-        );
-        started
+        let disks = self.data.disks.clone();
+        member
+            .start_groups(options, disks, Arc::new(Machine), listener)
             .await
             .context("data-dir: the member cannot start; check the disk and its free space")
     }

@@ -351,6 +351,9 @@ fn a_stalled_recovery_degrades_the_resource() {
     let mut stalled = Scenario::formed(3);
     stalled.report_problem(2, RECOVERY_STALLED);
     assert_eq!(stalled.condition("Degraded").1, "RecoveryStalled");
+    // The leader still writes the snapshot.
+    stalled.status(0).is_recovering = true;
+    assert_eq!(stalled.condition("Degraded").0, "False");
 }
 
 /// The repair may be waiting for the quorum that the canary breaks.
