@@ -140,9 +140,11 @@ impl ReplicaManager {
                 (!partition.is_in_sync()).then(|| partition.log().map_or(0, Log::bytes));
             let received = data.action.batch_bytes();
             let is_applied = partition.apply_from_leader(from, data, now);
-            if let Some(size) = lagging_size.filter(|_| is_applied && received > 0) {
+            if let Some(size) = lagging_size.filter(|_| is_applied) {
                 self.counters.catch_up_bytes += received as u64;
-                self.counters.full_copies += u64::from(size == 0);
+                // Until this process reports, the leader may send from the position of the last one.
+                let has_begun = size == 0 && partition.log().is_ok_and(|log| log.bytes() > 0);
+                self.counters.full_copies += u64::from(has_begun);
             }
             if is_applied && fits {
                 self.dirty.insert(id);

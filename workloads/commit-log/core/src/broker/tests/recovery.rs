@@ -2,7 +2,9 @@
 //! memory, and of the truncation of a corrupt log.
 
 use super::*;
-use crate::cluster::{Message, ReplicaAction, ReplicaFetch, ReplicaPosition};
+use crate::cluster::{
+    Message, PartitionData, ReplicaAction, ReplicaFetch, ReplicaFetchResponse, ReplicaPosition,
+};
 use crate::internal_apis::SalvageRequest;
 
 const MINUTE: Millis = 60_000;
@@ -156,6 +158,41 @@ fn a_replica_outside_the_isr_fetches_only_once_all_logs_exist() {
         lab.broker.tick(lab.now);
     }
     assert_eq!(lab.recipients(is_fetch), [8]);
+}
+
+#[test]
+fn a_full_copy_counts_once_its_first_batch_is_appended() {
+    let mut lab = Harness::with_peers(&[&[7, 8]]);
+    lab.publish(|metadata| {
+        let state = &mut metadata.topics.get_mut("t").unwrap().partitions[0];
+        state.leader = 8;
+        state.isr = [8].into();
+    });
+    let topic = lab.broker.cluster_metadata().topics["t"].clone();
+    let copies = [5_i64, 0, 1].map(|offset| {
+        let mut batch = build_batch(&[NewRecord::default()], ProducerStamp::NONE);
+        let prefix = Batch::parse(&batch)
+            .unwrap()
+            .header
+            .at(offset, 1)
+            .encoded_prefix();
+        batch[..prefix.len()].copy_from_slice(&prefix);
+        let partitions = vec![PartitionData {
+            topic: topic.id,
+            epoch: topic.partitions[0].epoch,
+            action: ReplicaAction::Append(batch.into()),
+            ..Default::default()
+        }];
+        let response = ReplicaFetchResponse {
+            request: 0,
+            partitions,
+        };
+        lab.broker
+            .replicas
+            .handle_replica_fetch_response(8, response, lab.now);
+        lab.broker.recovery_counters().full_copies
+    });
+    assert_eq!(copies, [0, 1, 1]);
 }
 
 #[test]
