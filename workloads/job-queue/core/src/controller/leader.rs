@@ -18,6 +18,9 @@ use crate::state::State;
 use crate::storage::ReadError;
 
 const MAINTENANCE_INTERVAL: Duration = Duration::from_millis(500);
+/// After a step of archiving or retention, the next waits for this fraction of its duration. The
+/// calls that queued up behind it are then committed on their own, and not with another step.
+const HISTORY_PAUSE_DIVISOR: u32 = 4;
 pub(super) const MAX_WAITING_REPLIES: usize = 4096;
 
 pub(super) type Effects<R> = Vec<Effect<Output<R>>>;
@@ -28,6 +31,8 @@ struct Commit<R> {
     parts: VecDeque<Bytes>,
     replies: Replies<R>,
     is_in_flight: bool,
+    /// When it began, if it may include a step of archiving or retention.
+    history_step_at: Option<Duration>,
 }
 
 #[derive(Debug)]
@@ -42,6 +47,7 @@ pub(super) struct Leader<R> {
     commit: Option<Commit<R>>,
     pub group_commit: GroupCommit,
     maintain_at: Duration,
+    next_history_step_at: Duration,
     max_part_bytes: usize,
 }
 
@@ -56,6 +62,7 @@ impl<R> Leader<R> {
             commit: None,
             group_commit: GroupCommit::default(),
             maintain_at: now,
+            next_history_step_at: now,
             max_part_bytes,
         }
     }
@@ -149,7 +156,10 @@ impl<R> Leader<R> {
         if planted!(RepliesBeforeCommit) {
             reply(self.replies.drain(..), out);
         }
-        self.state.advance_history(is_disk_full);
+        let history_step_at = (self.next_history_step_at <= now).then_some(now);
+        if history_step_at.is_some() {
+            self.state.advance_history(is_disk_full);
+        }
         let batch = self.state.take_batch();
         if let Some(error) = self.state.take_read_error() {
             return Err(error);
@@ -160,6 +170,7 @@ impl<R> Leader<R> {
                 parts,
                 replies: std::mem::take(&mut self.replies),
                 is_in_flight: false,
+                history_step_at,
             });
             self.send(out);
         }
@@ -213,6 +224,10 @@ impl<R> Leader<R> {
         );
         match self.commit.take_if(|commit| commit.parts.is_empty()) {
             Some(commit) => {
+                if let Some(began) = commit.history_step_at {
+                    self.next_history_step_at =
+                        now + now.saturating_sub(began) / HISTORY_PAUSE_DIVISOR;
+                }
                 self.group_commit.on_committed(commit.replies.len(), now);
                 reply(commit.replies, out);
             }

@@ -465,3 +465,26 @@ fn a_leader_that_cannot_read_the_archive_resigns_instead_of_replying() {
     ));
     assert!(host.controller.state().is_none());
 }
+
+#[test]
+fn calls_are_committed_between_two_steps_of_archiving() {
+    let store = MapStore::default();
+    for id in 1..=2500 {
+        let job = json!({ "id": id, "revision": id, "tenant": "a", "state": "Cancelled", "finishedAt": 0 });
+        put(
+            &store,
+            &format!("row/job/{id:016x}"),
+            job.to_string().into(),
+        );
+    }
+    let mut host = Host::loading_from(&store);
+    host.step(Input::Level(4));
+    host.finish_load();
+    let in_memory = |host: &Host| host.controller.state().unwrap().0.rows().jobs.len();
+    assert_eq!(in_memory(&host), 1500);
+    host.tick(4000);
+    assert_eq!(host.call(0, api(Request::GetUsage)).len(), 1);
+    assert_eq!(in_memory(&host), 1500);
+    host.tick(5000);
+    assert_eq!(in_memory(&host), 500);
+}

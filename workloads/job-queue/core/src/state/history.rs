@@ -55,7 +55,7 @@ impl State {
         }));
     }
 
-    /// Takes the next step of retention and archiving, if one is due. Call it before each batch.
+    /// Takes the next step of retention and archiving, if one is due. Call it before a batch.
     pub fn advance_history(&mut self, is_disk_full: bool) {
         if self.is_history_due {
             // Archiving needs space for the indexes.

@@ -204,7 +204,6 @@ impl State {
         self.enforce_drains();
         self.run_crons();
         self.autoscale();
-        self.prune_history();
         self.is_history_due = true;
         self.maintain_files();
         // Removed nodes keep their place in the snapshot, which slows rounds down.

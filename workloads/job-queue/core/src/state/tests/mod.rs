@@ -145,6 +145,8 @@ impl Fixture {
     fn wait(&mut self, millis: Millis) {
         let state = &mut self.state;
         state.now += millis;
+        // Pruning first lets the same step collect the files of the deleted jobs.
+        state.prune_history();
         state.maintain();
         state.run_timers();
         state.schedule(0);
