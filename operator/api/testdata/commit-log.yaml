@@ -59,6 +59,9 @@
 - case: no room for the offsets of groups
   spec: { limits: { partitionsPerBroker: 8 } }
   error: limits.partitionsPerBroker must be 16 to 10000
+- case: too many series of committed offsets
+  spec: { limits: { maxOffsetSeries: 50001 } }
+  error: limits.maxOffsetSeries must be 0 to 50000
 - case: an objective for what is not counted
   spec: { slo: { classes: { consume: { withinMs: 20 } } } }
   error: slo.classes must be produce
