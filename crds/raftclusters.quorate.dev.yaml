@@ -809,7 +809,9 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: Resource requests (`cpu`, `memory`).
+                    description: >-
+                      Resource requests (`cpu`, `memory`). A member sizes its caches and buffers from
+                      the memory request.
                     maxProperties: 16
                     type: object
                 type: object
@@ -1576,6 +1578,10 @@ spec:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
                     properties:
+                      cause:
+                        description: What a rebuild has lost, if one began the reset.
+                        nullable: true
+                        type: string
                       heldBackups:
                         description: >-
                           The last backups of the earlier data, oldest first. Retention does not delete
@@ -1893,6 +1899,28 @@ spec:
                 - phase
                 - request
                 type: object
+              recovery:
+                description: >-
+                  What members are copying, replaying or restoring now. The amounts are updated
+                  every 30 s.
+                items:
+                  description: Recovery work of one member.
+                  properties:
+                    activity:
+                      description: What the member does, such as `receiving a snapshot`.
+                      type: string
+                    amountDone:
+                      description: How far it is, such as `312 of 2048 MiB`.
+                      type: string
+                    pod:
+                      description: The pod name.
+                      type: string
+                  required:
+                  - activity
+                  - amountDone
+                  - pod
+                  type: object
+                type: array
               replicas:
                 default: 0
                 description: How many pods there are.

@@ -443,7 +443,9 @@ spec:
                       rule: self >= 65536 && self <= 1073741824
                   stateCacheBytes:
                     default: 33554432
-                    description: The size of RocksDB's block cache, in bytes.
+                    description: >-
+                      The size of RocksDB's block cache, in bytes. Left at its default, it grows with
+                      the member's memory.
                     format: int64
                     type: integer
                     x-kubernetes-validations:
@@ -840,7 +842,9 @@ spec:
                     default:
                       cpu: 200m
                       memory: 256Mi
-                    description: Resource requests (`cpu`, `memory`).
+                    description: >-
+                      Resource requests (`cpu`, `memory`). A member sizes its caches and buffers from
+                      the memory request.
                     maxProperties: 16
                     type: object
                 type: object
@@ -1624,6 +1628,10 @@ spec:
                     description: The latest loss of data, until `quorate backup release` acknowledges it.
                     nullable: true
                     properties:
+                      cause:
+                        description: What a rebuild has lost, if one began the reset.
+                        nullable: true
+                        type: string
                       heldBackups:
                         description: >-
                           The last backups of the earlier data, oldest first. Retention does not delete
@@ -1934,6 +1942,55 @@ spec:
                 description: How many of them are Ready.
                 format: int32
                 type: integer
+              rebuild:
+                description: The latest rebuild after a quorum loss.
+                nullable: true
+                properties:
+                  incarnation:
+                    description: The survivor's member ID in the old cluster.
+                    nullable: true
+                    type: string
+                  message:
+                    description: What may be lost, or why the request was refused.
+                    type: string
+                  phase:
+                    description: How far it has come.
+                    enum:
+                    - Refused
+                    - Stopping
+                    - Starting
+                    - Completed
+                    type: string
+                  request:
+                    description: The value of the annotation `quorate.dev/rebuild-from`.
+                    type: string
+                required:
+                - message
+                - phase
+                - request
+                type: object
+              recovery:
+                description: >-
+                  What members are copying, replaying or restoring now. The amounts are updated
+                  every 30 s.
+                items:
+                  description: Recovery work of one member.
+                  properties:
+                    activity:
+                      description: What the member does, such as `receiving a snapshot`.
+                      type: string
+                    amountDone:
+                      description: How far it is, such as `312 of 2048 MiB`.
+                      type: string
+                    pod:
+                      description: The pod name.
+                      type: string
+                  required:
+                  - activity
+                  - amountDone
+                  - pod
+                  type: object
+                type: array
               replicas:
                 default: 0
                 description: How many pods there are.
