@@ -21,6 +21,7 @@
 mod audit;
 mod bounds;
 mod cleaner;
+mod discarded;
 mod epochs;
 mod fetch;
 mod index;
@@ -63,6 +64,7 @@ use segment::Segment;
 use tail::Tail;
 
 pub use cleaner::{CleanJob, Compaction, MAX_DECOMPRESSED_BYTES};
+pub use discarded::delete_discarded;
 pub use fetch::Fetched;
 pub use read::TimestampAndOffset;
 pub use reader::{LogReader, LogSnapshot};

@@ -6,8 +6,9 @@ use std::path::PathBuf;
 
 use quorate_store::{Disk, File, LogError, Position};
 
+use super::discarded::discard;
 use super::roll::Seals;
-use super::{Log, io_error, position, recover, segment, tail};
+use super::{Log, MAX_DELETED_BYTES, io_error, position, recover, segment, tail};
 use crate::{Millis, Offset};
 
 impl Log {
@@ -56,7 +57,7 @@ impl Log {
         segment_bytes: u64,
         now: Millis,
     ) -> Result<Self, LogError> {
-        let removed = disk.remove_dir_all(&dir);
+        let removed = discard(&disk, &dir, MAX_DELETED_BYTES, now);
         removed.map_err(|source| io_error(&dir, source))?;
         Self::create(&disk, &dir, first)?;
         let (log, _) = recover::open(disk, dir, segment_bytes, now)?;

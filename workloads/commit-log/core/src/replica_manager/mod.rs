@@ -129,6 +129,8 @@ pub struct ReplicaManager {
     free_space: free_space::FreeSpace,
     /// The partitions that the current retention check has not finished.
     to_retain: BTreeSet<PartitionId>,
+    /// Whether that check has yet to delete the files of emptied logs.
+    may_have_discarded: bool,
     pub(crate) memory: log_memory::LogMemory,
     /// When the coordinators' replays take their next step.
     replays_due: BTreeMap<PartitionId, Millis>,
@@ -188,6 +190,7 @@ impl ReplicaManager {
             delayed_delete_records: BTreeMap::new(),
             deadlines: BTreeSet::new(),
             to_retain: BTreeSet::new(),
+            may_have_discarded: false,
             memory: Default::default(),
             replays_due: BTreeMap::new(),
             salvages: BTreeMap::new(),
@@ -388,7 +391,8 @@ impl ReplicaManager {
         }
         self.apply_retention(now);
         self.limit_log_memory(now);
-        match self.has_pending_logs() || !self.to_retain.is_empty() || self.memory.is_trimming() {
+        let is_retaining = self.may_have_discarded || !self.to_retain.is_empty();
+        match self.has_pending_logs() || is_retaining || self.memory.is_trimming() {
             true => now,
             false => self.retention_check_at.min(self.resend_at),
         }

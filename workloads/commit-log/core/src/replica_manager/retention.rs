@@ -4,7 +4,7 @@ use super::ReplicaManager;
 use crate::Millis;
 use crate::cluster::PartitionId;
 use crate::error_log::Task;
-use crate::log::{Log, MAX_DELETED_BYTES, Retention};
+use crate::log::{Log, MAX_DELETED_BYTES, Retention, delete_discarded};
 
 /// A check reads the first batch header of the active segment, which may have to come from the disk.
 const MAX_CHECKS_PER_TICK: usize = 128;
@@ -16,6 +16,7 @@ const MAX_RESTORE_GRACE: Millis = 24 * MIN_RESTORE_GRACE;
 impl ReplicaManager {
     /// Makes all local partitions due for retention.
     pub(super) fn begin_retention_check(&mut self) {
+        self.may_have_discarded = true;
         for (name, topic) in &self.metadata.topics {
             if self.settings.topic.with_overrides(&topic.settings).is_err() {
                 let message =
@@ -31,6 +32,10 @@ impl ReplicaManager {
     /// Applies retention and `segment.ms` to some of the partitions that are due. Each change needs
     /// fsyncs on the event loop, which must keep sending heartbeats.
     pub(super) fn apply_retention(&mut self, now: Millis) {
+        if self.may_have_discarded && self.delete_discarded_logs() {
+            return;
+        }
+        self.may_have_discarded = false;
         let mut changed = 0;
         let mut freed = 0;
         for _ in 0..MAX_CHECKS_PER_TICK {
@@ -58,6 +63,15 @@ impl ReplicaManager {
                 self.to_retain.insert(id);
             }
         }
+    }
+
+    /// Runs one step. Returns whether more may remain.
+    fn delete_discarded_logs(&mut self) -> bool {
+        delete_discarded(&self.disk, MAX_DELETED_BYTES).unwrap_or_else(|error| {
+            let message = format!("cannot delete the files of an emptied log: {error}");
+            self.errors.record(Task::Retention, message);
+            false
+        })
     }
 
     fn retention_of(&self, id: PartitionId, now: Millis) -> Option<Retention> {
