@@ -43,6 +43,10 @@ const REGISTRIES: [&str; 16] = [
 const KIND_SPECIFIC: &[&str] = &[
     // The import from Redis also fills a GeoStore.
     "cli/src/cache",
+    // Only a RaftCluster's rebuild deletes volumes, which the request for consent must say.
+    "cli/src/rebuild.rs",
+    // One benchmark, with each kind's data and peer.
+    "xtask/bench/src/recovery",
     // A CommitLog's users, which WebApps and StreamProcessors ask for.
     "operator/plan/src/binding/generated_user.rs",
     "operator/plan/src/common/kafka_names.rs",
