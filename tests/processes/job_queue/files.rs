@@ -155,6 +155,11 @@ fn a_paused_scheduler_with_the_last_copy_is_not_removed(queue: &Queue) -> Result
     };
 
     signal(paused.pid, Signal::STOP)?;
+    // Its other threads keep answering until the one that takes the signal gets a CPU.
+    queue.up.wait("it has stopped", DEADLINE, || {
+        let status = fs::read_to_string(format!("/proc/{}/status", paused.pid))?;
+        Ok(status.contains("T (stopped)"))
+    })?;
     let with_copies = remove();
     copies[1..].iter().try_for_each(fs::remove_file)?;
     let without_copies = remove();
