@@ -20,6 +20,9 @@ use tokio_util::sync::CancellationToken;
 use crate::data::Report;
 use crate::declarations;
 
+/// Problem code: a salvage has recently truncated a partition.
+const RECORDS_LOST: &str = "RecordsLost";
+
 /// The status of a process, which may restore a backup before its broker starts.
 pub struct BrokerStatus {
     about: MemberInfo,
@@ -107,6 +110,9 @@ impl StatusSource for StatusReporter {
         status
             .problems
             .extend(first_of(RETENTION_FAILING, &report.failing_retention));
+        status
+            .problems
+            .extend(first_of(RECORDS_LOST, &report.losses));
         if let Some(message) = self.skipped_schemas.borrow().clone() {
             let code = SCHEMAS_SKIPPED.into();
             status.problems.push(MemberProblem { code, message });

@@ -23,6 +23,7 @@ mod incomplete_disk;
 mod isolation;
 mod peers;
 mod produce;
+mod quarantine;
 mod quotas;
 mod reassignments;
 mod recovery;

@@ -16,7 +16,7 @@ use super::{Effect, ReplicaManager};
 use crate::cluster::{BrokerRegistration, ClusterMetadata, PartitionId, PartitionState, Topic};
 use crate::error_log::Task;
 use crate::executor::Executor;
-use crate::log::{Log, is_full};
+use crate::log::{Log, QuarantinedLog, is_full};
 use crate::log_dirs::{TOPICS_DIR, log_dir, topic_dir};
 use crate::partition::Partition;
 use crate::planted::planted;
@@ -47,6 +47,8 @@ impl ReplicaManager {
         self.disk
             .create_dir_all(Path::new(TOPICS_DIR))
             .map_err(io)?;
+        let quarantined = QuarantinedLog::list(&self.disk).map_err(io)?;
+        self.quarantined = quarantined.into_iter().map(Into::into).collect();
         let mut ids = Vec::new();
         for name in self.disk.list(Path::new(TOPICS_DIR)).map_err(io)? {
             let Ok(topic) = u128::from_str_radix(&name, 16) else {
@@ -150,6 +152,7 @@ impl ReplicaManager {
         let own = self.settings.broker;
         self.has_missing_logs = false;
         self.is_deleting = false;
+        self.update_quarantine(is_member, now);
         if !is_member {
             self.partitions.values_mut().for_each(Partition::resign);
             return self.complete_all_delayed(now);
@@ -402,6 +405,12 @@ impl ReplicaManager {
         if !self.add_to_manifest(id) {
             return false;
         }
+        // The leader may have damage that it has not found yet.
+        if let Err(error) = self.quarantine(id, now) {
+            let message = format!("cannot move {} aside: {error}", log_dir(id).display());
+            self.errors.record(Task::Storage, message);
+            return false;
+        }
         self.awaiting_leader.remove(&id);
         let Some(partition) = self.partitions.get_mut(&id) else {
             return false;
@@ -435,7 +444,7 @@ impl ReplicaManager {
         })
     }
 
-    fn partition_state_of(&self, id: PartitionId) -> Option<&PartitionState> {
+    pub(super) fn partition_state_of(&self, id: PartitionId) -> Option<&PartitionState> {
         let (_, topic) = self.metadata.topic(id.topic)?;
         topic.partitions.get(id.index as usize)
     }

@@ -51,7 +51,7 @@ impl FreeSpace {
     }
 
     /// A file system that reports no free space figure is taken to have room.
-    fn available(&mut self) -> u64 {
+    pub fn available(&mut self) -> u64 {
         *self
             .measured
             .get_or_insert_with(|| self.disk.available().unwrap_or(u64::MAX))

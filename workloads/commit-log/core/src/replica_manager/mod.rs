@@ -15,6 +15,7 @@ mod free_space;
 mod list_offsets;
 mod log_memory;
 mod produce;
+mod quarantine;
 mod read_job;
 mod replay;
 mod replication;
@@ -110,6 +111,8 @@ pub struct ReplicaManager {
     repairing: BTreeSet<PartitionId>,
     /// Offline replicas that the controller has given up, and that are emptied once their partition has a leader.
     awaiting_leader: BTreeSet<PartitionId>,
+    /// The files of emptied replicas.
+    quarantined: Vec<quarantine::Quarantined>,
     delayed_produces: BTreeMap<RequestId, produce::DelayedProduce>,
     produce_outcomes: Vec<ProduceOutcome>,
     unknown_producers: unknown_producers::UnknownProducers,
@@ -179,6 +182,7 @@ impl ReplicaManager {
             moves_resume_at: None,
             repairing: BTreeSet::new(),
             awaiting_leader: BTreeSet::new(),
+            quarantined: Vec::new(),
             delayed_produces: BTreeMap::new(),
             produce_outcomes: Vec::new(),
             unknown_producers: Default::default(),
@@ -389,6 +393,7 @@ impl ReplicaManager {
             self.repairing.clear();
             self.retention_check_at = now + self.settings.retention_check_interval;
         }
+        self.shrink_quarantine(now);
         self.apply_retention(now);
         self.limit_log_memory(now);
         let is_retaining = self.may_have_discarded || !self.to_retain.is_empty();

@@ -47,6 +47,11 @@ impl SalvageJob {
         self.result = Log::salvage(disk, dir, self.epoch, &self.verified_bytes, self.now);
     }
 
+    /// The log's partition.
+    pub fn partition(&self) -> PartitionId {
+        self.id
+    }
+
     /// The log's directory.
     pub fn dir(&self) -> &Path {
         &self.dir

@@ -123,6 +123,8 @@ pub struct Report {
     pub offline: Vec<String>,
     /// One message per partition whose segments cannot be deleted.
     pub failing_retention: Vec<String>,
+    /// One message per recent salvage.
+    pub losses: Vec<String>,
     /// Partitions with no live replica. They count in the metric only: every restart of a sole replica's broker causes some.
     pub without_live_replica: usize,
     /// Whether new idempotent producers were recently refused for lack of memory.

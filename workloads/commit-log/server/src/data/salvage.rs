@@ -22,6 +22,7 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
             continue;
         };
         let dir = job.dir().display().to_string();
+        let id = job.partition();
         let done = spawn_blocking(move || {
             job.run();
             job
@@ -34,6 +35,13 @@ pub async fn run(shard: Rc<RefCell<Shard>>) -> io::Result<()> {
                 end_offset,
                 "a corrupt log was truncated at its damage; its later records are lost"
             );
+            let topic = shard.broker.cluster_metadata().topic(id.topic);
+            let loss = format!(
+                "partition {} of {} was truncated at its damage, and lost its records from offset {end_offset}",
+                id.index,
+                topic.map_or(dir.as_str(), |(name, _)| name.as_str())
+            );
+            shard.losses.push((now(), loss));
         }
         shard.deliver();
     }

@@ -27,6 +27,8 @@ use crate::log_threads::LogThreads;
 const MAX_READS: usize = 8;
 /// How long a refused producer keeps the problem in the status.
 const REFUSAL_REPORT_TIME: Millis = 60_000;
+/// How long a salvage keeps the problem in the status.
+const LOSS_REPORT_TIME: Millis = 24 * 3_600_000;
 
 /// Finished flush jobs with their results.
 pub type Flushed = Vec<(PartitionId, Flush, io::Result<()>)>;
@@ -109,6 +111,8 @@ pub struct Shard {
     progress: ProgressTracker,
     /// The number of refused producer batches in the last report, and when it last rose.
     refusals: Option<(u64, Millis)>,
+    /// When each recent salvage ended, and a description of its loss.
+    pub losses: Vec<(Millis, String)>,
     clients: BTreeMap<ClientId, Rc<Outbox>>,
 }
 
@@ -130,6 +134,7 @@ impl Shard {
             unassigned: 0,
             progress: ProgressTracker::default(),
             refusals: None,
+            losses: Vec::new(),
             clients: BTreeMap::new(),
         }
     }
@@ -271,6 +276,7 @@ impl Shard {
             );
         }
         let (unassigned, first_unassigned) = self.unassigned();
+        self.losses.retain(|(at, _)| now() < at + LOSS_REPORT_TIME);
         let refuses_producers = self.refuses_producers();
         let failing_retention = self
             .broker
@@ -314,6 +320,7 @@ impl Shard {
             first_unassigned,
             offline: errors.chain(leaderless).collect(),
             failing_retention: failing_retention.collect(),
+            losses: self.losses.iter().map(|(_, it)| it.clone()).collect(),
             without_live_replica: self.broker.partitions_without_live_replica(),
             refuses_producers,
             recovery: self.progress.update(&self.broker),

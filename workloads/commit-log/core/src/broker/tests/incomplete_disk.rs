@@ -18,7 +18,7 @@ impl Harness {
     }
 }
 
-fn copy(from: &MemFs, to: &MemFs, dir: &Path) {
+pub(super) fn copy(from: &MemFs, to: &MemFs, dir: &Path) {
     to.create_dir_all(dir).unwrap();
     for name in from.list(dir).unwrap() {
         let path = dir.join(name);

@@ -42,7 +42,7 @@ impl Harness {
     }
 
     /// Truncates the first partition at its damage, and returns the new end offset.
-    fn salvage(&mut self) -> Offset {
+    pub(super) fn salvage(&mut self) -> Offset {
         self.request_salvage().unwrap();
         assert!(
             self.broker.begin_salvage(self.now).is_none(),
