@@ -14,8 +14,11 @@ use crate::slot::Slots;
 /// The highest feature level of this build. Level 2 adds collections, demotions, `Publish`, `HotKeys` and `Level`.
 /// Level 3 adds large collections: hash tables, and the changes that avoid copying one whole.
 /// Level 4 adds streams, `ReadIndexRequest` and `ReadIndex`.
-/// Level 5 adds `RecordLoss`, the map's losses, `Resend`, `ResumeSnapshot` and `Remaining`.
+/// Level 5 adds `RecordLoss`, the map's losses, `Resend`, `ResumeSnapshot`, `Remaining` and `NeedsRepair`.
 pub const FEATURE_LEVEL: u32 = 5;
+
+/// The feature level from which nodes know [`ControllerResponse::NeedsRepair`].
+pub(super) const NEEDS_REPAIR_LEVEL: u32 = 5;
 
 /// The latest feature level that changed the replication frames. Snapshots and backups record it, so
 /// a release that can read their frames does not refuse them.
@@ -175,6 +178,8 @@ pub enum ControllerResponse {
     Failed(BTreeSet<ProcessId>),
     /// The cluster's feature level. Sent only from level 2 on, when every node knows this variant.
     Level(u32),
+    /// Tells a damaged node whether its shard has no intact copy to recover from. Sent only from level 5 on.
+    NeedsRepair(bool),
 }
 wire!(enum ControllerResponse {
     1 Map(map),
@@ -183,6 +188,7 @@ wire!(enum ControllerResponse {
     4 ReportPosition,
     5 Failed(failed),
     6 Level(level),
+    7 NeedsRepair(is_needed),
 });
 
 /// A position in a shard's replication stream, like Redis's replication ID and offset.
@@ -202,6 +208,25 @@ impl Position {
         epoch: 0,
         offset: u64::MAX,
     };
+
+    /// Set in the epoch that a damaged node reports if it knows where its copy ended.
+    const FINAL_FLAG: u64 = 1 << 63;
+
+    /// Like [`Self::DAMAGED`], for an in-sync node whose copy ended at this position.
+    pub(super) fn to_damage_report(self) -> Self {
+        Self {
+            epoch: self.epoch | Self::FINAL_FLAG,
+            ..self
+        }
+    }
+
+    /// The inverse of [`Self::to_damage_report`]; `None` for any other report.
+    pub(super) fn reported_end(self) -> Option<Self> {
+        (self.epoch & Self::FINAL_FLAG != 0).then_some(Self {
+            epoch: self.epoch & !Self::FINAL_FLAG,
+            ..self
+        })
+    }
 }
 
 /// A message of replication or slot migration.

@@ -67,7 +67,7 @@ pub mod control {
 /// The node, with its inputs and effects.
 pub mod member {
     pub use super::node::{
-        AdmitError, Barrier, Damage, Effect, EngineHandle, Health, Input, Node, Release, Route,
-        TransferStatistics, WaitError,
+        AdmitError, Barrier, Damage, Effect, EngineHandle, FinalPosition, Health, Input, Node,
+        Release, Route, TransferStatistics, WaitError,
     };
 }

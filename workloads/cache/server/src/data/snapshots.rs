@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result};
 use quorate_cache_core::aof::{AppendFsync, Checkpoint, DiskState, LogBuffer, Provenance};
-use quorate_cache_core::cluster::member::Input;
+use quorate_cache_core::cluster::member::{FinalPosition, Input};
 use quorate_server_base::health::Heartbeat;
 use quorate_server_base::required_task::required;
 use tokio::sync::{mpsc, oneshot};
@@ -178,12 +178,20 @@ impl SnapshotHandle {
     }
 
     /// Tells a node that its keys cannot be loaded.
-    pub fn report_damage(&self) -> Result<()> {
-        self.call(|server| {
+    pub fn report_damage(&self, previous_stop: Option<FinalPosition>) -> Result<()> {
+        self.call(move |server| {
             if let Some(driver) = &mut server.driver {
+                if let Some(record) = previous_stop {
+                    driver.step(Input::PreviousStop(record), &mut server.engine, now());
+                }
                 driver.step(Input::Damaged, &mut server.engine, now());
             }
         })
+    }
+
+    /// Where a node's in-sync copy ends.
+    pub fn final_position(&self) -> Result<Option<FinalPosition>> {
+        self.call(|server| server.driver.as_ref()?.node().final_position())
     }
 
     /// Returns the number of keys that the loading has evicted.

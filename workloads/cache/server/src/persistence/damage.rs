@@ -14,6 +14,10 @@ use super::Persistence;
 use super::folder::SnapshotFolder;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The status until the controller has found no intact copy. It advises no step that loses keys.
+const AWAITS_INTACT_COPY: &str = "its log or snapshot is damaged. It waits for the other members of its shard, \
+    and copies its keys from one that has an intact in-sync copy. If a member's machine is gone for good, delete \
+    that member's claim and pod";
 const REPLACED_IF_POSSIBLE: &str =
     "It copies its keys from another member if one has an intact in-sync copy. If none has";
 
@@ -80,14 +84,20 @@ impl Persistence {
         id: Option<&str>,
     ) -> Result<bool> {
         tracing::error!(problem = message, "cannot load the keys");
-        self.damage.send_replace(Some(message));
-        self.data.report_damage()?;
+        self.data.report_damage(self.read_final_position())?;
         let has_consent = loop {
             ensure!(!self.stop.is_cancelled(), "the member is stopping");
             let damage = self
                 .membership
                 .as_ref()
                 .and_then(|it| it.status.borrow().damage);
+            let needs_user = self.membership.is_none() || damage == Some(Damage::NeedsRepair);
+            let status = if needs_user {
+                message.as_str()
+            } else {
+                AWAITS_INTACT_COPY
+            };
+            self.damage.send_replace(Some(status.to_owned()));
             if damage == Some(Damage::Dispensable) {
                 tracing::warn!(
                     "deleting the damaged files, because the shard's primary has the keys"

@@ -3,6 +3,7 @@
 mod backup;
 mod damage;
 mod data_dir;
+mod final_position;
 mod folder;
 mod load;
 mod metrics;
@@ -47,6 +48,7 @@ const LOG_FAILED: &str = "LogFailed";
 pub struct Persistence {
     name: String,
     consent_file: PathBuf,
+    final_position_file: PathBuf,
     /// Set while the member cannot load its keys: the damage, and what the user can do.
     damage: watch::Sender<Option<String>>,
     /// Locked while a snapshot is written or read.
@@ -96,6 +98,7 @@ impl Persistence {
         let persistence = Self {
             name: settings.common.name.clone(),
             consent_file: damage::consent_file(data_dir),
+            final_position_file: folder.0.join(final_position::FILE),
             damage: watch::Sender::default(),
             log_options: LogFileOptions {
                 disk: Arc::new(RealFs::open(&folder.0)?),

@@ -59,7 +59,9 @@ impl Persistence {
             self.data.stop_writes()?;
             let closed = self.log.get().map(LogWriter::close);
             if self.membership.is_some() {
-                return closed.context("a node has a log")?;
+                closed.context("a node has a log")??;
+                self.store_final_position();
+                return Ok(());
             }
             // This snapshot replaces the log, so that a release without one finds all keys.
             let saved = self.save_with(&self.folder(), &CancellationToken::new(), None);

@@ -333,6 +333,7 @@ impl Controller {
             ControllerResponse::ActiveController(self.leader.clone()),
             out,
         );
+        self.advise_damaged_node(&from.name, now, out);
         if version < self.map.version {
             let map = self.map.clone();
             send_response(&from.name, ControllerResponse::Map(map), out);

@@ -10,6 +10,7 @@
 //!
 //! A node with a damaged volume is passed over if an intact in-sync copy exists, as a dead primary
 //! is in a failover. Otherwise the choice waits for the user, who may cut its log or delete its volume.
+//! A copy also counts as in sync if it has reached the final position of a damaged in-sync node.
 //!
 //! Persistence changes what the nodes report, not the rule. The controller's own setting would be
 //! no guide, because it differs between the nodes while it is rolled out.
@@ -17,8 +18,8 @@
 use std::cmp::Reverse;
 use std::time::Duration;
 
-use super::{ActiveEpoch, Controller};
-use crate::cluster::bus::Position;
+use super::{ActiveEpoch, Controller, Effect, send_response};
+use crate::cluster::bus::{ControllerResponse, NEEDS_REPAIR_LEVEL, Position};
 use crate::cluster::map::{Command, DataLoss, Name, Shard};
 use crate::planted::planted;
 
@@ -29,15 +30,31 @@ enum Report {
     NoAnswer,
     /// It has no keys, or only a part of a snapshot.
     Empty,
-    /// Its volume is damaged. A part of any copy may be left.
-    Damaged,
+    /// Its volume is damaged. A part of any copy may be left. An in-sync node that stopped
+    /// gracefully knows where its copy ended.
+    Damaged(Option<Position>),
     Copy(Position),
+}
+
+impl Report {
+    fn of_damage(position: Position) -> Option<Self> {
+        let end = position.reported_end();
+        (end.is_some() || position == Position::DAMAGED).then_some(Self::Damaged(end))
+    }
+
+    /// Whether this is a copy with the acknowledged writes of one that ended at `end`. A later
+    /// epoch is not enough, because a replica enters it before it has caught up.
+    fn has_reached(self, end: Position) -> bool {
+        matches!(self, Self::Copy(it) if it.epoch >= end.epoch && it.offset >= end.offset)
+    }
 }
 
 /// A node that may hold a copy.
 struct Holder<'a> {
     name: &'a Name,
     was_in_sync: bool,
+    /// Whether it has reached the final position of a damaged node that was in sync.
+    replaces_damaged_copy: bool,
     report: Report,
 }
 
@@ -45,14 +62,15 @@ impl Holder<'_> {
     fn position(&self) -> Option<Position> {
         match self.report {
             Report::Copy(position) => Some(position),
-            Report::NoAnswer | Report::Empty | Report::Damaged => None,
+            Report::NoAnswer | Report::Empty | Report::Damaged(_) => None,
         }
     }
 
     /// Keys at the default position come from a backup or a standalone member. They have none of
     /// the shard's writes, whichever node loaded them.
     fn has_in_sync_copy(&self) -> bool {
-        self.was_in_sync && self.position() > Some(Position::default())
+        self.replaces_damaged_copy
+            || self.was_in_sync && self.position() > Some(Position::default())
     }
 }
 
@@ -65,12 +83,7 @@ impl Controller {
         state: &Shard,
         now: Duration,
     ) -> Vec<Command> {
-        let holder = |name| Holder {
-            name,
-            was_in_sync: state.in_sync.contains_key(name),
-            report: self.report(name, shard, now),
-        };
-        let holders: Vec<_> = state.holders().into_iter().map(holder).collect();
+        let holders = self.holders(shard, state, now);
         let Some(chosen) = choose(&holders) else {
             return Vec::new();
         };
@@ -99,11 +112,47 @@ impl Controller {
         commands
     }
 
+    /// Tells a damaged node whether only the user can end its shard's wait.
+    pub(super) fn advise_damaged_node(&self, name: &Name, now: Duration, out: &mut Vec<Effect>) {
+        let position = self.heartbeats.get(name).and_then(|it| it.position);
+        if self.level < NEEDS_REPAIR_LEVEL || position.and_then(Report::of_damage).is_none() {
+            return;
+        }
+        let is_blocked = |(shard, state): (u32, &Shard)| {
+            if !self.map.needs_recovery(state) || !state.holders().contains(name) {
+                return false;
+            }
+            let holders = self.holders(shard, state, now);
+            holders.iter().all(|it| it.report != Report::NoAnswer) && choose(&holders).is_none()
+        };
+        let shards = &self.map.shards;
+        let is_needed = shards.is_empty() || (0..).zip(shards).any(is_blocked);
+        send_response(name, ControllerResponse::NeedsRepair(is_needed), out);
+    }
+
+    fn holders<'a>(&self, shard: u32, state: &'a Shard, now: Duration) -> Vec<Holder<'a>> {
+        let final_position = |name: &Name| match self.report(name, shard, now) {
+            Report::Damaged(end) => end,
+            Report::NoAnswer | Report::Empty | Report::Copy(_) => None,
+        };
+        let ends: Vec<_> = state.in_sync.keys().filter_map(final_position).collect();
+        let holder = |name: &'a Name| {
+            let report = self.report(name, shard, now);
+            Holder {
+                name,
+                was_in_sync: state.in_sync.contains_key(name),
+                replaces_damaged_copy: ends.iter().any(|end| report.has_reached(*end)),
+                report,
+            }
+        };
+        state.holders().into_iter().map(holder).collect()
+    }
+
     fn report(&self, name: &Name, shard: u32, now: Duration) -> Report {
         let id = self.map.process(name);
         let heartbeat = id.and_then(|id| self.recent_heartbeat(&id, now));
-        if heartbeat.is_some_and(|it| it.position == Some(Position::DAMAGED)) {
-            return Report::Damaged;
+        if let Some(damaged) = heartbeat.and_then(|it| Report::of_damage(it.position?)) {
+            return damaged;
         }
         // With an older map a node may still be loading, have the keys of another shard, or be
         // about to discard its own for the former primary.
@@ -123,7 +172,7 @@ fn choose<'a, 'n>(holders: &'a [Holder<'n>]) -> Option<&'a Holder<'n>> {
         }
         match it.report {
             Report::NoAnswer => it.was_in_sync || in_sync.is_none(),
-            Report::Damaged => in_sync.is_none(),
+            Report::Damaged(_) => in_sync.is_none(),
             Report::Empty | Report::Copy(_) => false,
         }
     };
@@ -140,7 +189,7 @@ fn choose<'a, 'n>(holders: &'a [Holder<'n>]) -> Option<&'a Holder<'n>> {
     // that are far older.
     let has_evicted = |it: &&Holder<'_>| it.position().is_some_and(|position| position.epoch == 0);
     in_sync
-        .filter(has_evicted)
+        .filter(|it| has_evicted(it) || it.replaces_damaged_copy)
         .or_else(|| most_complete(answered))
 }
 

@@ -18,6 +18,8 @@ const READ_INDEX_LEVEL: u32 = 4;
 pub enum Damage {
     /// They may have keys that no other node has.
     MayBeNeeded,
+    /// The shard has no intact copy to recover from, so it waits for the user.
+    NeedsRepair,
     /// The shard is served without them, so they may be deleted.
     Dispensable,
 }
@@ -40,8 +42,22 @@ impl Node {
         shard.primary.as_ref().filter(|it| it.name != *name)
     }
 
+    fn keeps_damaged_files(&self) -> bool {
+        matches!(self.damage, Some(Damage::MayBeNeeded | Damage::NeedsRepair))
+    }
+
+    pub(super) fn on_needs_repair(&mut self, is_needed: bool) {
+        if self.keeps_damaged_files() {
+            self.damage = Some(if is_needed {
+                Damage::NeedsRepair
+            } else {
+                Damage::MayBeNeeded
+            });
+        }
+    }
+
     pub(super) fn look_for_intact_copy(&self, now: Duration, out: &mut Vec<Effect>) {
-        if self.damage == Some(Damage::MayBeNeeded)
+        if self.keeps_damaged_files()
             && self.feature_level >= READ_INDEX_LEVEL
             && let Some(primary) = self.primary_of_volume()
         {

@@ -16,6 +16,8 @@ pub(super) struct ReplicationState {
     pub missing: Option<Slots>,
     /// The tail of the stream.
     pub backlog: Backlog,
+    /// The latest write before the current epoch, if the keys were kept since.
+    inherited: Option<Position>,
 }
 
 impl ReplicationState {
@@ -25,11 +27,34 @@ impl ReplicationState {
             is_complete: false,
             missing: None,
             backlog: Backlog::new(limit),
+            inherited: None,
         }
     }
 
     pub fn position(&self) -> Option<Position> {
         self.is_complete.then_some(self.stream_position())
+    }
+
+    /// Continues in another epoch with the keys that it has.
+    pub fn enter_epoch(&mut self, epoch: u64) {
+        self.inherited = self.last_write();
+        self.epoch = epoch;
+    }
+
+    /// Starts a resync, after which the stream continues at `offset`.
+    pub fn begin_resync(&mut self, epoch: u64, offset: u64) {
+        self.is_complete = false;
+        self.missing = None;
+        self.inherited = None;
+        self.epoch = epoch;
+        self.backlog.restart(offset);
+    }
+
+    /// The position, with the earliest epoch in which it is known to have had these keys. `None` if they match no stream.
+    pub fn last_write(&self) -> Option<Position> {
+        let position = self.position().filter(|it| it.epoch > 0)?;
+        let unchanged = self.inherited.filter(|it| it.offset == position.offset);
+        Some(unchanged.unwrap_or(position))
     }
 
     /// How far the stream was applied, also to a partial snapshot.
@@ -59,6 +84,24 @@ impl ReplicationState {
 mod tests {
     use super::*;
     use crate::Journal;
+
+    #[test]
+    fn an_epoch_without_writes_does_not_move_the_last_write() {
+        let last_write =
+            |state: &ReplicationState| state.last_write().map(|it| (it.epoch, it.offset));
+        let mut state = ReplicationState::new(100);
+        state.begin_resync(1, 10);
+        assert_eq!(last_write(&state), None);
+        state.is_complete = true;
+        state.enter_epoch(2);
+        state.enter_epoch(3);
+        assert_eq!(last_write(&state), Some((1, 10)));
+        state.backlog.write(b"a", &[]);
+        assert_eq!(last_write(&state), Some((3, 11)));
+        state.begin_resync(4, 10);
+        state.is_complete = true;
+        assert_eq!(last_write(&state), Some((4, 10)));
+    }
 
     #[test]
     fn a_rename_out_of_a_missing_slot_makes_its_target_slot_missing() {

@@ -6,6 +6,7 @@ mod controller_client;
 mod damage;
 mod durability;
 mod engine_handle;
+mod final_position;
 mod health;
 mod history;
 mod importing;
@@ -31,6 +32,7 @@ use std::time::Duration;
 
 pub use damage::Damage;
 pub use engine_handle::EngineHandle;
+pub use final_position::FinalPosition;
 pub use health::Health;
 pub use transfers::TransferStatistics;
 
@@ -46,7 +48,10 @@ use self::replica::Replica;
 use self::shutdown::Handover;
 use self::staleness::ReadIndexes;
 use self::transfers::Transfers;
-use super::bus::{ControllerRequest, ControllerResponse, Message, Position, ReplicationMessage};
+use super::bus::{
+    ControllerRequest, ControllerResponse, Message, NEEDS_REPAIR_LEVEL, Position,
+    ReplicationMessage,
+};
 use super::map::{ClusterMap, Endpoint, Name, ProcessId, Role, Shard};
 use super::settings::{Acknowledge, Settings};
 use crate::aof::{LogBuffer, Provenance};
@@ -74,6 +79,8 @@ pub enum Input {
     Loaded(Provenance),
     /// The volume of a persistent node cannot be loaded. `Loaded` follows once it is repaired or emptied.
     Damaged,
+    /// What an earlier process stored on the damaged volume when it stopped.
+    PreviousStop(FinalPosition),
 }
 
 /// An action for the node's driver.
@@ -196,6 +203,7 @@ pub struct Node {
     read_indexes: ReadIndexes,
     startup: Startup,
     damage: Option<Damage>,
+    previous_stop: Option<FinalPosition>,
     log: LogProgress,
     /// The deadline of a requested step-down. Writes are paused until then.
     step_down_until: Duration,
@@ -231,6 +239,7 @@ impl Node {
                 Startup::Done
             },
             damage: None,
+            previous_stop: None,
             log: LogProgress::default(),
             step_down_until: Duration::ZERO,
             is_shutting_down: false,
@@ -259,6 +268,7 @@ impl Node {
                 assert_eq!(self.startup, Startup::Loading, "loading finds the damage");
                 self.damage.get_or_insert(Damage::MayBeNeeded);
             }
+            Input::PreviousStop(record) => self.previous_stop = Some(record),
             Input::Disconnected(name) => match &mut self.primary {
                 Some(primary) => primary.on_disconnect(&name),
                 // A snapshot continues on the next connection.
@@ -415,6 +425,10 @@ impl Node {
             ControllerResponse::ActiveController(active) => {
                 if active.as_ref() == Some(&from.name) {
                     self.failures.controller_seen = Some(now);
+                    // The controller cannot say so yet, and the user must learn how to repair.
+                    if self.feature_level < NEEDS_REPAIR_LEVEL {
+                        self.on_needs_repair(true);
+                    }
                 }
                 self.controller
                     .on_active_controller(&from.name, active, now);
@@ -423,6 +437,7 @@ impl Node {
                 self.feature_level = self.feature_level.max(level);
                 data.engine.raise_feature_level(level);
             }
+            ControllerResponse::NeedsRepair(is_needed) => self.on_needs_repair(is_needed),
             ControllerResponse::Failed(failed) => self.failures.failed = failed,
             ControllerResponse::ReportPosition => {
                 // The old primary may learn of a promotion first. The two would then redirect clients to each other.
@@ -556,7 +571,7 @@ impl Node {
             sent: u64::try_from(now.as_micros()).unwrap_or(u64::MAX),
             version: self.reported_map_version(),
             position: match self.damage {
-                Some(_) => Some(Position::DAMAGED),
+                Some(_) => Some(self.damage_report()),
                 None => self.replication.position(),
             },
         };

@@ -67,20 +67,12 @@ impl Replica {
         self.receiver.next += 1;
         match payload {
             Payload::Heartbeat => {}
-            Payload::PartialResync { .. } => replication.epoch = self.epoch,
+            Payload::PartialResync { .. } => replication.enter_epoch(self.epoch),
             Payload::FullResync { offset } => {
                 data.clear();
-                replication.is_complete = false;
-                replication.missing = None;
-                replication.epoch = self.epoch;
-                replication.backlog.restart(offset);
+                replication.begin_resync(self.epoch, offset);
             }
-            Payload::SlotResync { offset } => {
-                replication.is_complete = false;
-                replication.missing = None;
-                replication.epoch = self.epoch;
-                replication.backlog.restart(offset);
-            }
+            Payload::SlotResync { offset } => replication.begin_resync(self.epoch, offset),
             Payload::Snapshot(frames) => data.apply(&frames)?,
             Payload::Remaining(slots) => replication.missing = Some(Slots::clone(&slots)),
             Payload::SnapshotEnd => {

@@ -31,6 +31,10 @@ impl Node {
         }
         if self.startup == Startup::Loading {
             self.map = map;
+            // Its report depends on the map, and an outdated one makes the shard look beyond recovery.
+            if self.damage.is_some() {
+                self.controller.renew_now();
+            }
             return;
         }
         // The writes so far belong to the old role.
@@ -151,8 +155,8 @@ impl Node {
             }
             // Two nodes in epoch 0 may have different keys at the same offset.
             let before = self.replication.position().filter(|it| it.epoch > 0);
+            self.replication.enter_epoch(epoch);
             self.replication.is_complete = true;
-            self.replication.epoch = epoch;
             let end = self.replication.backlog.end();
             self.primary = Some(Primary::new(&self.settings, before, end, now));
             self.replica.stop();

@@ -196,3 +196,68 @@ fn a_damaged_member_is_passed_over_only_for_an_intact_copy_that_was_in_sync() {
         assert_eq!(fixture.outcome(), expected);
     }
 }
+
+/// c and d left the in-sync set as all four shut down. a, b and c restart damaged, and a's copy ended at `end`.
+fn damaged_after_a_full_stop(end: Position) -> Fixture {
+    let mut fixture = Fixture::recording_losses(&["a", "b", "c", "d"], 1, true);
+    fixture.set_in_sync(&["a", "b"]);
+    for name in ["a", "b", "c", "d"] {
+        fixture.restart(name);
+    }
+    fixture.wait(LEASE * 2);
+    fixture.report_damage("a", end);
+    fixture.report_damage("b", Position::DAMAGED);
+    // What a node outside the in-sync set had proves nothing.
+    fixture.report_damage(
+        "c",
+        Position {
+            epoch: 1,
+            offset: 1,
+        }
+        .to_damage_report(),
+    );
+    fixture
+}
+
+impl Fixture {
+    /// Returns whether the controller answers that a repair is needed.
+    fn report_damage(&mut self, name: &str, position: Position) -> bool {
+        let from = self.map.process(&name.into()).unwrap();
+        let renew = ControllerRequest::Renew {
+            sent: 0,
+            version: 0,
+            position: Some(position),
+        };
+        self.responses.clear();
+        self.step(Input::Event(Event::Request(from, renew)));
+        self.responses
+            .contains(&(name.into(), ControllerResponse::NeedsRepair(true)))
+    }
+}
+
+#[test]
+fn a_copy_that_left_the_in_sync_set_serves_if_it_reached_a_damaged_members_end() {
+    let end = Position {
+        epoch: 1,
+        offset: 10,
+    }
+    .to_damage_report();
+    for (end, copy, serves) in [
+        (end, (1, 10), true),
+        (end, (1, 9), false),
+        (end, (2, 9), false),
+        (end, (0, 10), false),
+        (Position::DAMAGED, (1, 10), false),
+    ] {
+        let mut fixture = damaged_after_a_full_stop(end);
+        assert!(!fixture.report_damage("a", end), "d is still loading");
+        fixture.report("d", Some(copy));
+        let expected = if serves {
+            (2, Some("d"), None)
+        } else {
+            (1, Some("a"), None)
+        };
+        assert_eq!(fixture.outcome(), expected, "{copy:?}");
+        assert_eq!(fixture.report_damage("a", end), !serves, "{copy:?}");
+    }
+}

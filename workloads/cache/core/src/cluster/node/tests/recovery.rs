@@ -186,3 +186,34 @@ fn damaged_files_are_kept_until_a_primary_with_a_lease_answers() {
         fixture.lease();
     }
 }
+
+#[test]
+fn a_final_position_is_reported_only_while_its_process_is_in_sync() {
+    let mut fixture = Fixture::with_copy();
+    assert_eq!(fixture.nodes[1].node.final_position(), None);
+    let position = fixture.nodes[0].node.position().unwrap();
+    let stored = fixture.nodes[0].node.final_position().unwrap().encode();
+    for at in 0..stored.len() {
+        let mut damaged = stored.clone();
+        damaged[at] ^= 1;
+        assert!(FinalPosition::decode(&damaged).is_err(), "{at}");
+    }
+
+    let restarted = ProcessId {
+        incarnation: 3,
+        ..id("a")
+    };
+    let mut node = Node::new(
+        restarted,
+        Endpoint::default(),
+        Settings::default(),
+        fixture.now,
+    );
+    node.previous_stop = Some(FinalPosition::decode(&stored).unwrap());
+    for (registered, in_sync, expected) in [(3, 1, Some(position)), (1, 1, None), (3, 2, None)] {
+        fixture.map.nodes.get_mut("a").unwrap().incarnation = registered;
+        fixture.map.shards[0].in_sync.insert("a".into(), in_sync);
+        node.map = Arc::new(fixture.map.clone());
+        assert_eq!(node.damage_report().reported_end(), expected);
+    }
+}
