@@ -162,7 +162,7 @@ impl<'a> MemberSet<'a> for Group<'a> {
     }
 
     fn damage_advice(&self) -> Option<String> {
-        self.cut_advice()
+        self.cut_advice().or_else(|| self.damaged_majority_advice())
     }
 
     fn outage(&self) -> Option<Outage> {

@@ -173,6 +173,24 @@ impl Group<'_> {
         ))
     }
 
+    /// The advice for a group with so many damaged voters that it cannot replace them.
+    pub(super) fn damaged_majority_advice(&self) -> Option<String> {
+        let voters = || (0..self.voters()).map(|ordinal| self.view.member(ordinal));
+        let damaged = voters().filter(|it| it.state() == Some(MemberState::Damaged));
+        if self.leader_view.is_some() || self.voters() < 2 || damaged.count() * 2 < voters().count()
+        {
+            return None;
+        }
+        let mut text = "but no member can be replaced without a quorum, so keep every volume: restore a backup".to_owned();
+        if self.spec.rebuild_loss.is_ok()
+            && let Some(survivor) = voters().find(|it| is_running(it))
+        {
+            let command = self.rebuild_command(&self.view.pod_name(survivor.ordinal));
+            text = format!("{text}, or keep this cluster with {command}");
+        }
+        Some(text)
+    }
+
     pub(super) fn survivor(&self, request: &str) -> Option<Member<'_>> {
         Some(
             self.view

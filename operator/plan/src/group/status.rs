@@ -1,6 +1,6 @@
 //! The messages of the status conditions that the operator writes about a Raft group, such as a lost quorum.
 
-use quorate_wire::MemberState;
+use quorate_wire::{MemberState, Suffrage};
 
 use super::{Group, marks};
 use crate::pool::{Member, Outage, ProcessState, Reason, ReasonMessage, unresponsive_members};
@@ -61,14 +61,25 @@ fn terminating_leader(group: &Group<'_>) -> Option<String> {
     Some(group.view.pod_name(leader.ordinal))
 }
 
+/// Whether an empty member had another identity before. One that has not joined yet has lost nothing.
+fn has_lost_disk(group: &Group<'_>, member: &Member<'_>) -> bool {
+    // A replaced claim has no annotation, so only the peers remember its voter.
+    let pod = group.view.pod_name(member.ordinal);
+    let peers = group.view.members.values();
+    let configured = peers
+        .filter_map(|peer| peer.group(group.spec.number))
+        .flat_map(|status| &status.configuration.members)
+        .filter(|it| it.name == pod && it.suffrage != Suffrage::Learner);
+    let mut known_ids = configured
+        .map(|it| it.id.as_str())
+        .chain(marks::incarnation(member));
+    member.state() == Some(MemberState::Empty) && known_ids.any(|id| member.id() != Some(id))
+}
+
 /// The message for a group without a leader, with recovery steps if disks were lost.
 fn without_leader(group: &Group<'_>) -> String {
     let view = &group.view;
-    // One that has not joined yet has lost nothing.
-    let lost = view.members.values().filter(|member| {
-        member.state() == Some(MemberState::Empty)
-            && marks::incarnation(member).is_some_and(|id| member.id() != Some(id))
-    });
+    let lost = view.members.values().filter(|it| has_lost_disk(group, it));
     let names: Vec<_> = lost.map(|member| view.pod_name(member.ordinal)).collect();
     let left = view.members.values().filter(|member| {
         member.state() == Some(MemberState::Running) && member.group(group.spec.number).is_some()

@@ -200,6 +200,23 @@ fn a_group_that_lost_its_volumes_says_what_is_left_and_how_to_save_it() {
 }
 
 #[test]
+fn a_rebuild_is_advised_when_most_claims_are_replaced_or_most_members_are_damaged() {
+    let advice = "quorate rebuild raftcluster/demo --from demo-rcl-1";
+    let mut replaced = Scenario::formed(3);
+    let mut damaged = Scenario::formed(3);
+    replaced.lose_leader();
+    damaged.lose_leader();
+    for ordinal in [0, 2] {
+        replaced.empty(ordinal, &format!("new-{ordinal}"));
+        replaced.make_claim(ordinal);
+        damaged.damage(ordinal);
+    }
+    for text in [replaced.message("Degraded"), damaged.message("Degraded")] {
+        assert!(text.contains(advice), "{text}");
+    }
+}
+
+#[test]
 fn a_group_with_a_lost_volume_asks_for_its_silent_member_before_anything_is_deleted() {
     let mut lost = Scenario::formed(3);
     lost.lose_leader();
