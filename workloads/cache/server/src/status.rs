@@ -139,7 +139,9 @@ impl ClusterStatus {
         if self.is_voter {
             self.group.readiness()?;
         }
-        match self.node_status.borrow().is_ready {
+        // `role` borrows too. A nested borrow deadlocks with the data thread if that waits to publish.
+        let is_ready = self.node_status.borrow().is_ready;
+        match is_ready {
             true => Ok(()),
             false => Err(format!(
                 "it is not ready to serve its shard: {}",
