@@ -16,8 +16,8 @@ fn fixture() -> Fixture {
     Fixture::new(&desired.pools[0], &desired.env)
 }
 
-/// Asks for a rebuild from member `from`. Returns the number of members that are told to force a
-/// quorum, or the refusal.
+/// Requests a rebuild from member `from`. Returns the number of `ForceQuorum` requests that the
+/// operator sends, or the refusal.
 fn rebuild(
     fixture: &Fixture,
     (states, statuses): (&[State], &[Option<MemberStatus>]),

@@ -35,7 +35,8 @@ pub struct Settings {
     pub backlog: u64,
     /// The approximate size of one snapshot message.
     pub snapshot_chunk_bytes: usize,
-    /// A replica is told which slots remain after this many of them. It resumes from there after a failover. Not zero.
+    /// The number of snapshot chunks between two reports of the remaining slots. After a failover, a
+    /// replica resumes from the last report. Not zero.
     pub chunks_per_report: u32,
     /// The maximum number of unacknowledged messages per replica. Not zero.
     pub send_window: usize,
