@@ -39,6 +39,7 @@ impl Parameters {
             max_downtime: ms(600),
             max_partition: ms(800),
             max_pause: ms(600),
+            longest_timeout: ms(2000),
         };
         if self.one_crash {
             nemesis.faults = vec![

@@ -286,6 +286,7 @@ impl Kind for CommitLog {
                 max_downtime: ms(900),
                 max_partition: ms(800),
                 max_pause: ms(700),
+                longest_timeout: ms(2000),
             },
             group: Some(GroupConfig {
                 // The upgrade enables mixed groups. No simulated client sends a command of level 7.

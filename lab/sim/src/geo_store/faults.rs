@@ -34,6 +34,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
         max_downtime: parameters.max_outage,
         max_partition: parameters.max_outage,
         max_pause: parameters.max_outage,
+        longest_timeout: ms(2000),
         start: parameters.warm_up + ms(400),
     }
 }

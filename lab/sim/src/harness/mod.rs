@@ -17,6 +17,9 @@
 //! | inject faults | list the harness's and your own in [`Nemesis::faults`] |
 //! | vary limits, faults and run length by seed | [`draw_size`], [`FaultMix`], [`draw_run_length`] |
 //! | make everything slow | [`World::slow_down`] |
+//! | make bulk transfers slow, and bound them | [`World::limit_transfer_rate`], [`Kind::transfer_bytes`], [`World::count_transfer`] |
+//! | check promises after every event | [`Kind::check_promises`] |
+//! | have old replies replayed | [`Kind::is_reply`], [`Kind::state_for_replay`] |
 //! | attract faults to an operation | [`Kind::OPERATIONS`], [`World::in_progress`] |
 //! | bound background and repeated work | [`metered`], [`World::count_copy`] |
 //! | run a Raft group | [`Config::group`], [`World::group_request`], [`Kind::on_group_event`] |
@@ -36,6 +39,7 @@ mod injector;
 mod nemesis;
 mod network;
 mod process;
+mod replays;
 mod run;
 mod script;
 mod scripted_run;

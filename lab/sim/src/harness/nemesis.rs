@@ -38,6 +38,13 @@ impl<K: Kind> World<K> {
         }
     }
 
+    /// Limits the bulk transfers on each link. Like [`Self::slow_down`], it outlasts the faults, so
+    /// a recovery has to finish at this rate while the clients write.
+    pub fn limit_transfer_rate(&mut self, bytes_per_second: u64) {
+        self.counters.add("clusters with slow transfers");
+        self.network.transfer_rate = Some(bytes_per_second);
+    }
+
     /// Ends all faults: repairs the network and the disks, and resumes or restarts every process.
     pub fn heal(&mut self) {
         self.network.restore_links();
@@ -123,8 +130,7 @@ impl<K: Kind> World<K> {
     /// Fault: a node's messages to one peer, or to all, are held back for long. The opposite direction works.
     pub fn delay_one_way(&mut self, at: usize) {
         self.counters.add("links delayed in one direction");
-        let until =
-            (self.now() + self.pause_duration()).min(self.nemesis.start + self.nemesis.duration);
+        let until = (self.now() + self.pause_duration()).min(self.end_of_faults());
         let peer = self
             .aim
             .peer
@@ -146,6 +152,25 @@ impl<K: Kind> World<K> {
         self.counters.add("process pauses");
         let duration = self.pause_duration();
         self.pause_for(duration, at);
+    }
+
+    /// Fault: a process is paused for longer than every timeout. The end of the faults would cut the
+    /// pause short, so it is postponed, once in a run.
+    pub fn long_pause(&mut self, at: usize) {
+        let timeout = self.nemesis.longest_timeout;
+        let duration = self.rng.u64(timeout * 11 / 10..=timeout * 3 / 2);
+        let excess = (self.now() + duration).saturating_sub(self.end_of_faults());
+        if self.nodes[at].process.is_none() || (excess > 0 && self.are_faults_extended) {
+            return;
+        }
+        self.counters.add("pauses longer than every timeout");
+        self.nemesis.duration += excess;
+        self.are_faults_extended |= excess > 0;
+        self.pause_for(duration, at);
+    }
+
+    pub(super) fn end_of_faults(&self) -> Time {
+        self.nemesis.start + self.nemesis.duration
     }
 
     /// Fault: a disk is slow.

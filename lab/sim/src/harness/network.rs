@@ -49,6 +49,8 @@ pub(super) struct Link {
     pub(super) delayed_until: Time,
     /// Added to the delay of every message.
     pub(super) latency: Time,
+    /// When the bulk transfers that were sent so far have left.
+    pub(super) transfers_until: Time,
     /// The number of messages sent, including the lost ones.
     pub(super) messages: u64,
     /// Per channel: the latest arrival time.
@@ -62,6 +64,8 @@ pub struct Network {
     /// Whether the fault rates apply.
     pub has_message_faults: bool,
     pub(super) links: Vec<Vec<Link>>,
+    /// The bytes of bulk transfers that a link carries per second, if that is limited.
+    pub(super) transfer_rate: Option<u64>,
     /// Per channel.
     pub(super) rates: [FaultRates; 3],
 }
@@ -71,6 +75,7 @@ impl Network {
         Network {
             has_message_faults: true,
             links: vec![vec![Link::default(); nodes]; nodes],
+            transfer_rate: None,
             rates: [lossy, FaultRates::default(), raft],
         }
     }

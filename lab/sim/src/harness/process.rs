@@ -143,8 +143,10 @@ impl<K: Kind> World<K> {
                 self.trace.event(now, &[102, at as u64, from as u64], || {
                     format!("{} <- n-{from}: {}", node.name, K::describe(&message))
                 });
+                self.maybe_replay_later(at, from, &message);
                 K::receive(self, at, from, message);
             }
+            ProcessEvent::Replay { from, message } => self.replay(at, from, message),
             ProcessEvent::Member(event) => self.on_member_event(at, event),
             ProcessEvent::Kind(event) => K::handle(self, event),
         }

@@ -59,6 +59,8 @@ impl<K: Kind> World<K> {
             script: None,
             work: Work::new(),
             pending_audits: Vec::new(),
+            has_replays: rng.u8(..3) == 0,
+            are_faults_extended: false,
             rng,
         }
     }
@@ -102,6 +104,7 @@ impl<K: Kind> World<K> {
         let event = self.queue.next().expect("an event is always scheduled");
         self.dispatch(event);
         self.check_step_cost();
+        K::check_promises(self);
         self.run_audits();
     }
 
@@ -137,6 +140,9 @@ impl<K: Kind> World<K> {
             Event::Fault => self.next_fault(),
             Event::AimedFault(nodes) => self.aimed_fault(nodes),
             Event::RestoreLinks => self.network.restore_links(),
+            Event::EndOfFaults if self.now() < self.end_of_faults() => {
+                self.queue.at(self.end_of_faults(), Event::EndOfFaults);
+            }
             Event::EndOfFaults => {
                 // Processes that resume now must not trigger further faults.
                 self.phase = Phase::Healing;

@@ -39,6 +39,7 @@ impl<K: Kind> World<K> {
             return false;
         };
         self.dispatch(event);
+        K::check_promises(self);
         self.run_audits();
         true
     }

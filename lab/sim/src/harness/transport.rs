@@ -8,13 +8,15 @@ impl<K: Kind> World<K> {
     /// Sends a message, subject to [`super::Config::network`]. Returns false if it is lost or the receiver is down.
     pub fn send(&mut self, from: usize, to: usize, message: K::Message) -> bool {
         let event = |message| ProcessEvent::Message { from, message };
-        self.transmit(Channel::Lossy, from, to, message, event)
+        let bytes = K::transfer_bytes(&message);
+        self.transmit(Channel::Lossy, from, to, bytes, message, event)
     }
 
     /// Like [`Self::send`], but the message arrives once and in order unless the link is cut.
     pub fn send_reliable(&mut self, from: usize, to: usize, message: K::Message) -> bool {
         let event = |message| ProcessEvent::Message { from, message };
-        self.transmit(Channel::Reliable, from, to, message, event)
+        let bytes = K::transfer_bytes(&message);
+        self.transmit(Channel::Reliable, from, to, bytes, message, event)
     }
 
     /// Delivers a message after exactly `delay`, whatever the state of the network.
@@ -28,6 +30,7 @@ impl<K: Kind> World<K> {
         channel: Channel,
         from: usize,
         to: usize,
+        transfer_bytes: u64,
         message: M,
         event: impl Fn(M) -> ProcessEvent<K>,
     ) -> bool {
@@ -49,26 +52,41 @@ impl<K: Kind> World<K> {
         // again, so a random seed does that only as a fault. A plan's appends are never small.
         let is_shuffled = rates.delay > 0 || self.is_scripted();
         let is_ordered = !(is_shuffled && matches!(channel, Channel::Raft));
-        let arrival = self.arrival(channel, from, to, rates, is_ordered);
+        self.count_transfer_bytes(to, transfer_bytes);
+        let departure = self.departure(from, to, transfer_bytes);
+        let arrival = self.arrival(channel, from, to, departure, rates, is_ordered);
         if self.rng.u64(..1000) < rates.duplicate {
             self.counters.add("messages delivered twice");
-            let again = self.arrival(channel, from, to, rates, false) + self.rng.u64(..ms(20));
+            let again =
+                self.arrival(channel, from, to, departure, rates, false) + self.rng.u64(..ms(20));
             self.schedule(again, to, None, event(message.clone()));
         }
         self.schedule(arrival, to, None, event(message));
         self.nodes[to].process.is_some()
     }
 
-    /// Draws the arrival time of a message that is sent now.
+    /// When a message that is sent now has left. Only bulk transfers wait for the link's rate, but
+    /// a later message of an ordered channel arrives behind them.
+    fn departure(&mut self, from: usize, to: usize, transfer_bytes: u64) -> Time {
+        let (now, link) = (self.queue.now(), &mut self.network.links[from][to]);
+        let start = now.max(link.delayed_until);
+        let Some(rate) = self.network.transfer_rate.filter(|_| transfer_bytes > 0) else {
+            return start;
+        };
+        link.transfers_until = link.transfers_until.max(start) + transfer_bytes * ms(1000) / rate;
+        link.transfers_until
+    }
+
+    /// Draws the arrival time of a message.
     fn arrival(
         &mut self,
         channel: Channel,
         from: usize,
         to: usize,
+        departure: Time,
         rates: FaultRates,
         is_ordered: bool,
     ) -> Time {
-        let departure = self.now().max(self.network.links[from][to].delayed_until);
         let mut arrival = departure + 200 + self.rng.u64(..2000);
         let (link, channel) = (&mut self.network.links[from][to], channel as usize);
         arrival += link.latency;

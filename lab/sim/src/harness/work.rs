@@ -59,6 +59,10 @@ pub fn metered<T>(step: impl FnOnce() -> T) -> T {
 pub(super) struct Work {
     /// By node, process generation, type of item and item.
     pub(super) copies: BTreeMap<(usize, u64, &'static str, u64), u64>,
+    /// Bulk transfers that have begun, with the same key.
+    pub(super) transfers: BTreeMap<(usize, u64, &'static str, u64), u64>,
+    /// The bytes of bulk transfers, by receiving node.
+    pub(super) transfer_bytes: BTreeMap<usize, u64>,
     pub(super) has_caught_up: bool,
 }
 
@@ -68,6 +72,8 @@ impl Work {
         LARGEST_STEP.set(0);
         Self {
             copies: BTreeMap::new(),
+            transfers: BTreeMap::new(),
+            transfer_bytes: BTreeMap::new(),
             has_caught_up: false,
         }
     }

@@ -68,6 +68,30 @@ pub(crate) trait Kind: Sized {
     /// The bytes that one `metered` step may allocate.
     fn max_step_bytes(&self) -> usize;
 
+    /// Checks that everything that was granted, returned or sealed still holds. It is called after
+    /// every event, so it must be cheap.
+    fn check_promises(_world: &mut World<Self>) {}
+
+    /// Whether a message answers a request. The harness replays some of these much later.
+    fn is_reply(_message: &Self::Message) -> bool {
+        false
+    }
+
+    /// The state of a running process that a replay of `reply` must not change.
+    fn state_for_replay(_world: &mut World<Self>, _at: usize, _reply: &Self::Message) -> String {
+        String::new()
+    }
+
+    /// The size of a message that is part of a bulk transfer, such as a full copy. Otherwise 0.
+    fn transfer_bytes(_message: &Self::Message) -> u64 {
+        0
+    }
+
+    /// The bytes of bulk transfers that a node may be sent while the cluster recovers.
+    fn max_recovery_bytes(_world: &World<Self>, _at: usize) -> u64 {
+        u64::MAX
+    }
+
     /// Runs a process at the time given to [`World::wake_at`].
     fn wake(_world: &mut World<Self>, _at: usize) {}
 
@@ -182,6 +206,11 @@ pub(super) enum ProcessEvent<K: Kind> {
         from: usize,
         message: K::Message,
     },
+    /// A reply that the node has already received.
+    Replay {
+        from: usize,
+        message: K::Message,
+    },
     Member(MemberEvent),
     Call(CallHandler<K>, Call),
     Kind(K::Event),
@@ -213,6 +242,10 @@ pub(crate) struct World<K: Kind> {
     /// The nodes to audit after the current event.
     pub(super) pending_audits: Vec<usize>,
     pub(super) recovery_timeout: Time,
+    /// Whether this seed replays old replies.
+    pub(super) has_replays: bool,
+    /// Whether a long pause has postponed the end of the faults.
+    pub(super) are_faults_extended: bool,
 }
 
 impl<K: Kind> World<K> {
@@ -324,6 +357,8 @@ pub(crate) struct Nemesis<K: Kind> {
     pub max_partition: Time,
     /// The longest that a process is paused, or that a disk is slow or stalled.
     pub max_pause: Time,
+    /// The kind's longest timeout, which [`World::long_pause`] and replays outlast.
+    pub longest_timeout: Time,
 }
 
 impl<K: Kind> Default for Nemesis<K> {
@@ -336,6 +371,7 @@ impl<K: Kind> Default for Nemesis<K> {
             max_downtime: ms(1000),
             max_partition: ms(1500),
             max_pause: ms(900),
+            longest_timeout: ms(2000),
         }
     }
 }

@@ -205,6 +205,7 @@ impl Kind for JobQueue {
             max_downtime: ms(3000),
             max_partition: ms(5000),
             max_pause: ms(4000),
+            longest_timeout: ms(2000),
             ..Nemesis::default()
         };
         let config = Config {

@@ -73,6 +73,7 @@ impl Parameters {
             max_downtime: ms(500),
             max_partition: ms(800),
             max_pause: ms(700),
+            longest_timeout: ms(2000),
         };
         let group = config.group.as_mut().expect("it has a metadata group");
         group.crashes_in_tasks = crashes && rng.u8(..4) == 0;

@@ -37,6 +37,7 @@ impl Parameters {
             max_downtime: ms(300),
             max_partition: ms(500),
             max_pause: ms(500),
+            longest_timeout: ms(2000),
         };
         let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
         Config {

@@ -84,6 +84,7 @@ impl Kind for Mvcc {
             max_downtime: ms(500),
             max_partition: ms(700),
             max_pause: ms(2000),
+            longest_timeout: ms(2000),
         };
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {

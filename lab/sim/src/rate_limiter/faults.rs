@@ -59,6 +59,7 @@ pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
         max_downtime: ms(5000),
         max_partition: ms(6000),
         max_pause: ms(3000),
+        longest_timeout: ms(2000),
     }
 }
 

@@ -92,6 +92,7 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
         max_downtime: MAX_FAULT,
         max_partition: MAX_FAULT,
         max_pause: MAX_FAULT,
+        longest_timeout: ms(2000),
     }
 }
 

@@ -296,7 +296,7 @@ impl<K: Kind> World<K> {
                 bytes,
             })
         };
-        let arrives = self.transmit(Channel::Raft, at, target, encode_message(message), event)
+        let arrives = self.transmit(Channel::Raft, at, target, 0, encode_message(message), event)
             && self.nodes[target].disk.raft.identity == Some(to);
         if !arrives && self.rng.u8(..8) == 0 {
             self.member_event_after(ms(5), at, MemberEvent::Unreachable(to));
