@@ -49,8 +49,8 @@ pub(super) struct Link {
     pub(super) delayed_until: Time,
     /// Added to the delay of every message.
     pub(super) latency: Time,
-    /// When the bulk transfers that were sent so far have left.
-    pub(super) transfers_until: Time,
+    /// Per channel: when the bulk transfers that were sent so far have left.
+    pub(super) transfers_until: [Time; 3],
     /// The number of messages sent, including the lost ones.
     pub(super) messages: u64,
     /// Per channel: the latest arrival time.

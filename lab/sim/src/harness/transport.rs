@@ -53,7 +53,7 @@ impl<K: Kind> World<K> {
         let is_shuffled = rates.delay > 0 || self.is_scripted();
         let is_ordered = !(is_shuffled && matches!(channel, Channel::Raft));
         self.count_transfer_bytes(to, transfer_bytes);
-        let departure = self.departure(from, to, transfer_bytes);
+        let departure = self.departure(channel, from, to, transfer_bytes);
         let arrival = self.arrival(channel, from, to, departure, rates, is_ordered);
         if self.rng.u64(..1000) < rates.duplicate {
             self.counters.add("messages delivered twice");
@@ -67,14 +67,15 @@ impl<K: Kind> World<K> {
 
     /// When a message that is sent now has left. Only bulk transfers wait for the link's rate, but
     /// a later message of an ordered channel arrives behind them.
-    fn departure(&mut self, from: usize, to: usize, transfer_bytes: u64) -> Time {
+    fn departure(&mut self, channel: Channel, from: usize, to: usize, transfer_bytes: u64) -> Time {
         let (now, link) = (self.queue.now(), &mut self.network.links[from][to]);
         let start = now.max(link.delayed_until);
         let Some(rate) = self.network.transfer_rate.filter(|_| transfer_bytes > 0) else {
             return start;
         };
-        link.transfers_until = link.transfers_until.max(start) + transfer_bytes * ms(1000) / rate;
-        link.transfers_until
+        let until = &mut link.transfers_until[channel as usize];
+        *until = start.max(*until) + transfer_bytes * ms(1000) / rate;
+        *until
     }
 
     /// Draws the arrival time of a message.
