@@ -1,8 +1,7 @@
-//! Checks each change of the metadata, and the members' local copies after each task.
+//! Checks each change of the metadata, and whether the job is healthy.
 
 use prost::Message;
-use quorate_store::Read;
-use quorate_stream_processor_core::{KEY_GROUPS, Metadata, state_keys};
+use quorate_stream_processor_core::{KEY_GROUPS, Metadata};
 use quorate_wire::stream_processor::JobPhase;
 
 use super::checkpoint::{CheckpointState, is_in_use};
@@ -129,7 +128,7 @@ impl World {
                 .as_ref()
                 .is_some_and(|it| it.incarnation == owner.incarnation)
             {
-                let markers = self.markers(at);
+                let markers = self.markers(&*self.process(at).store);
                 assert!(
                     owner
                         .groups
@@ -216,59 +215,6 @@ impl World {
         ] {
             self.counters.add_if(counter, happened);
         }
-    }
-
-    /// The checkpoint that a member's copy of each key group claims to have reached.
-    fn markers(&self, at: usize) -> [Option<u64>; KEY_GROUPS] {
-        std::array::from_fn(|group| {
-            state_keys::read_marker(
-                &self.kind.volumes.state[at],
-                self.kind.metadata.cluster_id,
-                group,
-            )
-            .expect("the store is in memory")
-        })
-    }
-
-    /// Each copy that claims to be at the last checkpoint must have exactly its state.
-    pub(super) fn audit_copies(&mut self, at: usize) {
-        let metadata = &self.kind.metadata;
-        let epoch = Some(metadata.checkpoint.epoch);
-        let markers = self.markers(at);
-        assert!(
-            markers.iter().all(|it| *it <= epoch),
-            "n-{at} has applied an incomplete checkpoint"
-        );
-        let is_current = |key: &[u8]| markers[usize::from(key[0])] == epoch;
-        let mut expected = self
-            .kind
-            .state
-            .0
-            .iter()
-            .filter(|(key, _)| is_current(&key[..]));
-        let visit = &mut |key: &[u8], value: &[u8]| {
-            if is_current(key) && is_in_use(key, metadata) {
-                let entry = expected.next().map(|(key, value)| (&key[..], &value[..]));
-                assert_eq!(
-                    Some((key, value)),
-                    entry,
-                    "the state of n-{at} differs from the checkpoint"
-                );
-            }
-            true
-        };
-        self.kind.volumes.state[at]
-            .scan(&[0], &[KEY_GROUPS as u8], visit)
-            .expect("the store is in memory");
-        assert_eq!(
-            expected.next(),
-            None,
-            "n-{at} lacks state of the checkpoint"
-        );
-        self.counters.add_if(
-            "copies compared with the checkpoint",
-            markers.contains(&epoch),
-        );
     }
 
     /// Describes why the job is not healthy, balanced and replicated.

@@ -29,6 +29,8 @@ impl Kind for StreamProcessor {
         "compactions",
         "deltas merged",
         "copies compared with the checkpoint",
+        "writes held back compared with the checkpoint",
+        "crashes that lose writes held back",
         "paused owners replaced",
         "members removed",
         "planned restarts",
@@ -216,7 +218,11 @@ impl Kind for StreamProcessor {
         16 << 20
     }
 
-    fn on_exit(world: &mut World, at: usize, _: Process) {
+    fn on_exit(world: &mut World, at: usize, process: Process) {
+        let held_back = world.held_back_groups(at, &process);
+        world
+            .counters
+            .add_if("crashes that lose writes held back", !held_back.is_empty());
         world.kind.volumes.state[at].crash(&mut world.rng);
     }
 
@@ -270,13 +276,7 @@ impl MetadataKind for StreamProcessor {
     fn on_output(world: &mut World, at: usize, output: Output) {
         match output {
             Output::Send(to, message) => world.send_named(at, &to, message),
-            Output::Status(status) => {
-                world.nodes[at]
-                    .process
-                    .as_mut()
-                    .expect("the process runs")
-                    .status = status
-            }
+            Output::Status(status) => world.process_mut(at).status = status,
             Output::Restarting(reason) => {
                 world.note_missed_heartbeats(at);
                 world

@@ -17,7 +17,8 @@
 //! | `faults` | faults of volumes and brokers |
 //! | `checkpoint` | reads checkpoint files for the checks |
 //! | `oracle` | compares the checkpoints and the committed output with the input |
-//! | `audit` | checks the metadata, the files and the local copies |
+//! | `audit` | checks the metadata and the files |
+//! | `local_copies` | compares the members' local state with the checkpoint |
 //! | `restarts` | checks the cause of each new attempt |
 
 mod audit;
@@ -28,6 +29,7 @@ mod commit_log;
 mod faults;
 mod input;
 mod kind;
+mod local_copies;
 mod operator;
 mod oracle;
 mod parameters;

@@ -1,5 +1,6 @@
 //! What the operator does: sends the job, adds and removes members, and restarts them.
 
+use quorate_store::StateStore;
 use quorate_stream_processor_core::{Input, Request, coordinator};
 use quorate_wire::stream_processor::{JobPhase, JobStatus};
 
@@ -86,6 +87,8 @@ impl World {
         if is_cut_off && self.kind.parameters.has_failures {
             self.note_failure(0);
         }
+        let store = &self.process(at).store;
+        store.flush().expect("the store is in memory");
         self.kill(at);
         if self.nodes[at].is_wanted {
             self.counters.add("planned restarts");

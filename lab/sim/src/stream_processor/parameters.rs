@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use fastrand::Rng;
-use quorate_stream_processor_core::{Config, FEATURE_LEVEL};
+use quorate_stream_processor_core::{Config, FEATURE_LEVEL, WriteBackLimits};
 
 use super::queries::Query;
 use super::script::{Script, Start};
@@ -62,6 +62,7 @@ pub struct Parameters {
     batch_rows: usize,
     batch_writes: usize,
     min_chain_length: usize,
+    pub write_back: WriteBackLimits,
 }
 
 impl Parameters {
@@ -133,6 +134,7 @@ impl Parameters {
             } else {
                 draw_size(rng, 16)
             },
+            write_back: draw_write_back_limits(rng),
             script,
         }
     }
@@ -172,5 +174,15 @@ impl Parameters {
             initial_level: self.final_level() - u32::from(self.upgrade_at_ms.is_some()),
             ..Config::new(name.into(), JOB_NAME.into(), incarnation)
         }
+    }
+}
+
+/// The snapshots of a run have between a few bytes and a few kilobytes.
+fn draw_write_back_limits(rng: &mut Rng) -> WriteBackLimits {
+    let min_bytes = draw_size(rng, 4096);
+    WriteBackLimits {
+        min_bytes,
+        max_bytes: min_bytes + 256 * draw_size(rng, 256),
+        max_checkpoints: 1 + draw_size(rng, 32),
     }
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_store::StateStore;
 use quorate_stream_processor_core::{
-    Coordinator, Effect, Input, Notice, Now, Task, Worker, coordinator,
+    Coordinator, Effect, Input, Notice, Now, Task, Worker, WriteBackStore, coordinator,
 };
 
 use super::audit::barrier_operation;
@@ -23,17 +23,30 @@ impl World {
             .kind
             .parameters
             .member_config(&self.nodes[at].name, self.rng.u64(..));
+        let store = Arc::new(WriteBackStore::new(
+            self.kind.volumes.state[at].clone(),
+            self.kind.parameters.write_back,
+        ));
         Process {
             incarnation: config.incarnation,
             coordinator: (at < self.kind.parameters.voters)
                 .then(|| Driver::new(Coordinator::new(config.clone()))),
-            worker: Worker::new(config, Arc::new(self.kind.volumes.state[at].clone())),
+            worker: Worker::new(config, store.clone()),
+            store,
             status: None,
             savepoint: None,
             is_draining: false,
             reports: Default::default(),
             upgraded_producers: Default::default(),
         }
+    }
+
+    pub(super) fn process(&self, at: usize) -> &Process {
+        self.nodes[at].process.as_ref().expect("the process runs")
+    }
+
+    pub(super) fn process_mut(&mut self, at: usize) -> &mut Process {
+        self.nodes[at].process.as_mut().expect("the process runs")
     }
 
     fn worker_at(&mut self, at: usize) -> (&mut Worker, Now) {
@@ -43,14 +56,7 @@ impl World {
             monotonic: self.clock(at),
             unix_ms,
         };
-        (
-            &mut self.nodes[at]
-                .process
-                .as_mut()
-                .expect("the process runs")
-                .worker,
-            now,
-        )
+        (&mut self.process_mut(at).worker, now)
     }
 
     pub(super) fn step_worker(&mut self, at: usize, input: Input) {
@@ -150,10 +156,11 @@ impl World {
         if may_fail {
             access.calls_before_error.set(failing_call);
         }
-        let state = &self.kind.volumes.state[at];
-        let result = task.run(state, &access);
+        let result = task.run(&*self.process(at).store, &access);
         let has_failed = may_fail && access.calls_before_error.get() < 0;
         if self.rng.u8(..8) == 0 {
+            // RocksDB flushes a memtable on its own, which writes nothing back.
+            let state = &self.kind.volumes.state[at];
             state.flush().expect("the store is in memory");
         }
         if has_failed {

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use quorate_kafka_client::Call;
 use quorate_multi_raft_core::metadata::Driver;
+use quorate_store::MapStore;
 use quorate_stream_processor_core::embedded::Cluster;
 use quorate_stream_processor_core::savepoint::Savepoint;
-use quorate_stream_processor_core::{Coordinator, Input, Metadata, Task, Worker};
+use quorate_stream_processor_core::{Coordinator, Input, Metadata, Task, Worker, WriteBackStore};
 use quorate_wire::stream_processor::{Job, JobStatus};
 
 use super::brokers::Brokers;
@@ -95,6 +96,8 @@ pub(super) struct CheckpointRequest {
 
 pub(crate) struct Process {
     pub(super) worker: Worker,
+    /// The local state. What it holds back is lost with the process.
+    pub(super) store: Arc<WriteBackStore<MapStore>>,
     pub(super) incarnation: u64,
     pub(super) coordinator: Option<Driver<Coordinator>>,
     /// The status of the active coordinator.

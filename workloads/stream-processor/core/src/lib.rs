@@ -38,6 +38,6 @@ pub use metadata::{FEATURE_LEVEL, Machine, Metadata};
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};
 pub use state::keys as state_keys;
-pub use state::write_back::WriteBackStore;
+pub use state::write_back::{WriteBackLimits, WriteBackStore};
 pub use task::{Task, TaskResult};
 pub use worker::Worker;

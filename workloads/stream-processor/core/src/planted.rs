@@ -42,4 +42,8 @@ quorate_planted::bugs! {
     UnboundedTransaction,
     /// Files are deleted while a savepoint is exported.
     SavepointNotPinned,
+    /// A marker reaches the local store before the snapshots that it covers.
+    MarkerNotDelayed,
+    /// Writes that are held back outlive the deletion of their key group.
+    DiscardSkipsWriteBack,
 }

@@ -14,7 +14,7 @@ use quorate_rocks::RocksOptions;
 use quorate_server_base::fd_limit::FdLimit;
 use quorate_server_base::http_listeners::ADMIN_MAX_FDS;
 use quorate_store::StateError;
-use quorate_stream_processor_core::{Config, Input, WriteBackStore};
+use quorate_stream_processor_core::{Config, Input, WriteBackLimits, WriteBackStore};
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
@@ -84,7 +84,7 @@ pub async fn run(settings: MemberSettings) -> Result<()> {
     };
     let state = state::open(&settings.data_dir, &rocks).context("data-dir")?;
     volume.add_store(state.space());
-    let state = Arc::new(WriteBackStore::new(state));
+    let state = Arc::new(WriteBackStore::new(state, WriteBackLimits::default()));
     let own_files = Directory::open(
         Arc::clone(group.disk()),
         "checkpoints",

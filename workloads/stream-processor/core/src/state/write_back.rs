@@ -14,17 +14,34 @@ use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError, StateStore};
 
 use super::keys;
+use crate::planted::planted;
 
-/// Smaller snapshots are written with their checkpoint.
-const MIN_BYTES: usize = 256 << 10;
-const MAX_BYTES: usize = 16 << 20;
-/// Bounds the additional deltas that are applied after a crash.
-const MAX_CHECKPOINTS: usize = 16;
+/// What a [`WriteBackStore`] may hold back.
+#[derive(Clone, Copy, Debug)]
+pub struct WriteBackLimits {
+    /// Smaller snapshots are written with their checkpoint.
+    pub min_bytes: usize,
+    /// Bounds the memory.
+    pub max_bytes: usize,
+    /// Bounds the additional deltas that are applied after a crash.
+    pub max_checkpoints: usize,
+}
+
+impl Default for WriteBackLimits {
+    fn default() -> Self {
+        Self {
+            min_bytes: 256 << 10,
+            max_bytes: 16 << 20,
+            max_checkpoints: 16,
+        }
+    }
+}
 
 /// A local store that delays the writes of the connectors' snapshots and of the markers. Unlike in
 /// other stores, a crash can lose those and keep later writes of the nodes' state.
 pub struct WriteBackStore<S> {
     store: S,
+    limits: WriteBackLimits,
     /// Held while `pending` changes or is written. Point reads do not take it, so a write stall
     /// does not block the worker's thread.
     writer: Mutex<()>,
@@ -40,9 +57,10 @@ struct Pending {
 
 impl<S: StateStore> WriteBackStore<S> {
     /// Wraps a store that nothing else writes to.
-    pub fn new(store: S) -> Self {
+    pub fn new(store: S, limits: WriteBackLimits) -> Self {
         Self {
             store,
+            limits,
             writer: Mutex::default(),
             pending: Mutex::default(),
         }
@@ -86,12 +104,18 @@ impl<S: StateStore> StateStore for WriteBackStore<S> {
             BatchWrite::DeleteRange(..) => true,
         });
         if discards {
+            if planted!(DiscardSkipsWriteBack) {
+                return self.store.write(batch);
+            }
             // A marker must not outlive the state that it describes.
             return self.written_back()?.write(batch);
         }
         let mut delayed = Vec::new();
         batch.writes.retain(|write| {
             delayed.push(match write {
+                BatchWrite::Put(key, _) if planted!(MarkerNotDelayed) && keys::is_marker(key) => {
+                    return true;
+                }
                 // Without the copy, the value would keep its whole delta in memory.
                 BatchWrite::Put(key, value) if !keys::is_of_node(key) => {
                     (key.to_vec(), Some(Bytes::copy_from_slice(value)))
@@ -109,7 +133,9 @@ impl<S: StateStore> StateStore for WriteBackStore<S> {
         pending.checkpoints += usize::from(delayed.iter().any(|(key, _)| keys::is_marker(key)));
         pending.entries.extend(delayed);
         let bytes: usize = pending.entries.values().flatten().map(Bytes::len).sum();
-        if pending.checkpoints >= MAX_CHECKPOINTS || !(MIN_BYTES..MAX_BYTES).contains(&bytes) {
+        if pending.checkpoints >= self.limits.max_checkpoints
+            || !(self.limits.min_bytes..self.limits.max_bytes).contains(&bytes)
+        {
             drop((pending, writer));
             self.written_back()?;
         }
@@ -177,7 +203,8 @@ mod tests {
     fn apply(store: &dyn StateStore, epoch: u64) {
         let mut rng = fastrand::Rng::with_seed(epoch);
         let mut delta = Vec::new();
-        for (slot, length) in [(keys::CONNECTOR_SLOT, MIN_BYTES), (1, 1)] {
+        let page_bytes = WriteBackLimits::default().min_bytes;
+        for (slot, length) in [(keys::CONNECTOR_SLOT, page_bytes), (1, 1)] {
             let key = [&keys::prefix(0, slot)[..], &[rng.u8(..4)]].concat();
             let value = (rng.u8(..4) > 0).then(|| vec![epoch as u8; length]);
             records::encode(&key, value.as_deref(), &mut delta);
@@ -193,26 +220,27 @@ mod tests {
     #[test]
     fn the_deltas_after_the_marker_repair_a_crash() {
         let model = MapStore::default();
+        let limits = WriteBackLimits::default();
         let mut max_lag = 0;
         for last in 1..40 {
             apply(&model, last);
-            let store = WriteBackStore::new(MapStore::default());
+            let store = WriteBackStore::new(MapStore::default(), limits);
             (1..=last).for_each(|epoch| apply(&store, epoch));
             for (key, value) in contents(&model) {
                 assert!(store.get(&key).unwrap().unwrap() == value);
             }
-            let restarted = WriteBackStore::new(store.store);
+            let restarted = WriteBackStore::new(store.store, limits);
             let reached = marker(&restarted);
             max_lag = max_lag.max(last - reached);
             (reached + 1..=last).for_each(|epoch| apply(&restarted, epoch));
             assert!(contents(&restarted.view().unwrap()) == contents(&model));
         }
-        assert_eq!(max_lag as usize, MAX_CHECKPOINTS - 1);
+        assert_eq!(max_lag as usize, limits.max_checkpoints - 1);
     }
 
     #[test]
     fn a_flush_and_a_discard_are_not_delayed() {
-        let store = WriteBackStore::new(MapStore::default());
+        let store = WriteBackStore::new(MapStore::default(), WriteBackLimits::default());
         (1..=5).for_each(|epoch| apply(&store, epoch));
         assert!(marker(&store.store) < 5);
         store.flush().unwrap();
