@@ -1,16 +1,17 @@
 //! Builds the mutated workspace, and runs its tests and simulations with one mutant active.
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader};
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
-use std::process::{Command, ExitStatus, Stdio};
+use std::process::{Command, Stdio};
 use std::time::Instant;
 
 use anyhow::{Context, Result, ensure};
 use rustix::process::Signal;
 use serde_json::Value;
 
-use super::targets::{TARGETS, Target};
+use super::targets::Target;
 use super::weave;
 use crate::say::say;
 use crate::tool;
@@ -46,16 +47,16 @@ pub struct Checks(Vec<Check>);
 
 impl Checks {
     /// Builds the checks, and verifies that each passes without a mutant.
-    pub fn prepare(tree: &Path, seeds: u64) -> Result<Self> {
+    pub fn prepare(tree: &Path, targets: &[&Target], seeds: u64) -> Result<Self> {
         let (mut checks, mut simulator) = (Vec::new(), None);
-        for artifact in build(tree)? {
+        for artifact in build(tree, targets)? {
             let Some(program) = artifact["executable"].as_str().map(PathBuf::from) else {
                 continue;
             };
             let manifest = Path::new(artifact["manifest_path"].as_str().unwrap_or_default());
             if artifact["profile"]["test"] == false {
                 simulator = Some(program);
-            } else if let Some(target) = TARGETS
+            } else if let Some(target) = targets
                 .iter()
                 .find(|target| manifest.ends_with(format!("{}/Cargo.toml", target.package)))
             {
@@ -70,7 +71,7 @@ impl Checks {
             }
         }
         let simulator = simulator.context("cargo built no simulator")?;
-        for &name in BTreeSet::from_iter(TARGETS.iter().flat_map(|target| target.simulations)) {
+        for &name in BTreeSet::from_iter(targets.iter().flat_map(|target| target.simulations)) {
             checks.push(Check {
                 name,
                 detection: Detection::Simulation,
@@ -87,7 +88,7 @@ impl Checks {
         for check in &mut checks {
             let started = Instant::now();
             ensure!(
-                check.run(usize::MAX)?.success(),
+                check.run(usize::MAX)?.is_none(),
                 "{} {} fails without a mutant",
                 check.program.display(),
                 check.arguments.join(" ")
@@ -102,13 +103,10 @@ impl Checks {
     /// Runs the checks of a mutant until one fails.
     pub fn detect(&self, target: &Target, number: usize) -> Result<Option<Detection>> {
         for check in &self.0 {
-            if check.name == target.package || target.simulations.contains(&check.name) {
-                let status = check.run(number)?;
-                if status.signal() == Some(Signal::KILL.as_raw()) {
-                    return Ok(Some(Detection::Timeout));
-                } else if !status.success() {
-                    return Ok(Some(check.detection));
-                }
+            if (check.name == target.package || target.simulations.contains(&check.name))
+                && let Some(detection) = check.run(number)?
+            {
+                return Ok(Some(detection));
             }
         }
         Ok(None)
@@ -116,8 +114,8 @@ impl Checks {
 }
 
 impl Check {
-    fn run(&self, number: usize) -> Result<ExitStatus> {
-        Command::new("prlimit")
+    fn run(&self, number: usize) -> Result<Option<Detection>> {
+        let mut child = Command::new("prlimit")
             .args([
                 format!("--data={MAX_MEMORY_BYTES}"),
                 format!("--cpu={}", self.cpu_seconds),
@@ -134,16 +132,28 @@ impl Check {
             // The soak's case counts would make each mutant take minutes.
             .env_remove("PROPTEST_CASES")
             .env_remove("QUORATE_SOAK")
-            .stdout(Stdio::null())
+            .stdout(Stdio::piped())
             .stderr(Stdio::null())
-            .status()
-            .context("cannot run prlimit")
+            .spawn()
+            .context("cannot run prlimit")?;
+        // A test binary would go on after its first failure.
+        let output = BufReader::new(child.stdout.take().context("no output")?);
+        let mut lines = output.split(b'\n').map_while(Result::ok);
+        let has_failed = lines.any(|line| line.ends_with(b"... FAILED"));
+        if has_failed {
+            child.kill()?;
+        }
+        let status = child.wait()?;
+        if !has_failed && status.signal() == Some(Signal::KILL.as_raw()) {
+            return Ok(Some(Detection::Timeout));
+        }
+        Ok((has_failed || !status.success()).then_some(self.detection))
     }
 }
 
 /// Returns cargo's messages. The copy needs its own target folder, because its crates have the same names and hashes as ours.
-fn build(tree: &Path) -> Result<Vec<Value>> {
-    let packages = TARGETS
+fn build(tree: &Path, targets: &[&Target]) -> Result<Vec<Value>> {
+    let packages = targets
         .iter()
         .map(|target| format!("--package={}", target.crate_name()));
     let output = tool::cargo(tree)

@@ -37,14 +37,21 @@ pub fn mutants(root: &Path) -> Result<Vec<Mutant>> {
     Ok(mutants)
 }
 
+/// The crates that have a mutant of the sample.
+pub fn targets(sample: &[Mutant]) -> Vec<&'static Target> {
+    let is_sampled = |target: &&Target| sample.iter().any(|it| it.target.package == target.package);
+    TARGETS.iter().filter(is_sampled).collect()
+}
+
 /// Copies the workspace to `tree`, with the sample compiled in. A mutant's number is its position in the sample.
 pub fn write(root: &Path, tree: &Path, sample: &[Mutant]) -> Result<()> {
     if tree.is_dir() {
         remove_stale(root, tree)?;
     }
+    let targets = targets(sample);
     for file in files(root)? {
         let mut content = std::fs::read(root.join(&file))?;
-        if Target::of(&file).is_some() {
+        if sample.iter().any(|mutant| mutant.file == file) {
             let own = sample
                 .iter()
                 .enumerate()
@@ -52,7 +59,7 @@ pub fn write(root: &Path, tree: &Path, sample: &[Mutant]) -> Result<()> {
             let sites = own.map(|(number, mutant)| (number, &mutant.site));
             content = weave::weave(str::from_utf8(&content)?, sites.collect()).into_bytes();
         }
-        if TARGETS
+        if targets
             .iter()
             .any(|target| file.strip_prefix(target.package) == Some("/src/lib.rs"))
         {
