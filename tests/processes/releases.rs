@@ -54,15 +54,55 @@ fn verify(fixture: &Fixture) -> Result<usize> {
     let mut backups = 0;
     for part in fixture.parts()? {
         let name = part.folder().display().to_string();
-        let folder = tempfile::tempdir()?;
-        let state = folder.path().join("state");
-        part.restore(&state)?;
-        let mut up = Up::start(&quorate(), &state, &[])?;
-        part.verify(&up).context(name.clone())?;
-        up.stop(Signal::TERM, DEADLINE)?;
-        backups += part.verify_backups(&quorate(), &state).context(name)?;
+        backups += match std::env::var_os("QUORATE_EMULATED_BINARIES") {
+            Some(emulated) => verify_emulated(&part, Path::new(&emulated)),
+            None => verify_part(&part, &quorate()),
+        }
+        .context(name)?;
     }
     Ok(backups)
+}
+
+fn verify_part(part: &Fixture, quorate: &Path) -> Result<usize> {
+    let folder = tempfile::tempdir()?;
+    let state = folder.path().join("state");
+    part.restore(&state)?;
+    let mut up = Up::start(quorate, &state, &[])?;
+    part.verify(&up)?;
+    up.stop(Signal::TERM, DEADLINE)?;
+    part.verify_backups(quorate, &state)
+}
+
+/// Verifies a part once for each of its kinds, with that kind's members from the folder `emulated`.
+/// Two cores cannot emulate the members of all kinds at once.
+fn verify_emulated(part: &Fixture, emulated: &Path) -> Result<usize> {
+    let kinds = quorate_plan::stateful_kinds();
+    let binaries = kinds
+        .iter()
+        .map(|kind| format!("quorate-{}", kind.kind_names().app));
+    let binaries = Vec::from_iter(binaries);
+    let mut backups = None;
+    for (kind, emulated_binary) in kinds.iter().zip(&binaries) {
+        let name = &kind.names().kind;
+        if !part.has_kind(name)? {
+            continue;
+        }
+        let folder = tempfile::tempdir()?;
+        // `quorate` looks for the members beside its real path, so it cannot be a symbolic link.
+        let copy = folder.path().join("quorate");
+        std::fs::copy(quorate(), &copy)?;
+        for binary in &binaries {
+            let source = if binary == emulated_binary {
+                emulated.join(binary)
+            } else {
+                quorate().with_file_name(binary)
+            };
+            std::os::unix::fs::symlink(source, folder.path().join(binary))?;
+        }
+        backups = Some(verify_part(part, &copy).with_context(|| format!("emulated {name}"))?);
+        println!("{}: opened by the emulated {name}", part.folder().display());
+    }
+    backups.context("the part has no kind")
 }
 
 /// The next release's fixture is recorded in the same way.

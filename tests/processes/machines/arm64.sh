@@ -1,5 +1,5 @@
 # Usage: arm64.sh FOLDER [COMMAND...]: cross-compiles the workspace for arm64 in a folder. Then it runs the command, which can
-# execute arm64 programs and finds the binaries at QUORATE_TEST_BINARIES.
+# execute arm64 programs and finds the binaries at ARM64_BINARIES.
 set -euo pipefail
 folder=$1 target=aarch64-unknown-linux-gnu
 shift
@@ -31,7 +31,7 @@ export EMULATOR="$folder/qemu/bin/qemu-execve-aarch64"
   --prefix "$folder/qemu" qemu-execve-aarch64=10.2.2
 
 # In a user namespace the emulator is registered only for this command (Linux 6.7 or later).
-export QUORATE_TEST_BINARIES="$folder/$target/debug"
+export ARM64_BINARIES="$folder/$target/debug"
 exec unshare --user --map-root-user --mount bash -ec '
   mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
   sed "s|:/usr/[^:]*:|:$EMULATOR:|" /usr/lib/binfmt.d/qemu-aarch64.conf >/proc/sys/fs/binfmt_misc/register

@@ -47,10 +47,15 @@ fn the_test_cluster_and_the_limits_of_jobs_work_on_cgroup_v2() -> Result<()> {
 fn stored_data_and_quick_starts_work_on_arm64() -> Result<()> {
     let _lock = lock_machine();
     let folder = cached("arm64-1", "true")?;
+    let (folder, tests) = (folder.display(), std::env::current_exe()?);
+    let tests = format!(
+        "env --chdir=cli {} --nocapture --test-threads=1",
+        tests.display()
+    );
     let script = format!(
-        "bash {SOURCES}/arm64.sh {} env --chdir=cli {} --test-threads=1 every_quick_start the_data_of_every_release",
-        folder.display(),
-        std::env::current_exe()?.display()
+        "bash {SOURCES}/arm64.sh {folder} bash -ec '
+        QUORATE_TEST_BINARIES=$ARM64_BINARIES {tests} every_quick_start
+        QUORATE_EMULATED_BINARIES=$ARM64_BINARIES {tests} the_data_of_every_release'"
     );
     print!("{}", run(Path::new(".."), &script, &[])?);
     Ok(())

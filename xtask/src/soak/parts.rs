@@ -209,7 +209,7 @@ pub const PARTS: &[Part] = &[
         step("tarball", 90, Processes("--ignored the_tarball_serves_every_kind")),
         step("cargo", 60, Processes("--ignored cargo_install_serves_every_kind")),
         step("cgroup-v2", 20, Processes("--ignored the_limits_of_jobs_work_on_cgroup_v2")),
-        step("arm64", 30, Processes("--ignored quick_starts_work_on_arm64")),
+        step("arm64", 80, Processes("--ignored quick_starts_work_on_arm64")),
         step("plain-debian", 60, Processes("--ignored can_build_and_test_on_a_new_debian")),
     ] },
 ];
