@@ -23,9 +23,11 @@
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 mod apply;
+mod batch_queue;
 mod catch_up_status;
 mod codec;
 mod command;
+mod commit_notices;
 mod compaction;
 mod config;
 pub mod conformance;
@@ -71,9 +73,11 @@ mod tombstone;
 mod types;
 mod work;
 
+pub use batch_queue::BatchQueue;
 pub use catch_up_status::CatchUpStats;
 pub use codec::{decode_message, encode_message};
 pub use command::request_in;
+pub use commit_notices::{Addressed, CommitNotices};
 pub use config::Config;
 pub use group::FIRST_LEVEL;
 pub use groups::Groups;

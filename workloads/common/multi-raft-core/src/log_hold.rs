@@ -10,6 +10,8 @@ use std::time::Duration;
 
 use quorate_raft::{Index, MemberId, MemberProgress, Now};
 
+use crate::planted::planted;
+
 /// Why a leader gave up a follower's catch-up. The follower then needs a new snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AbortReason {
@@ -90,7 +92,7 @@ impl LogHolds {
                 return false;
             }
             let is_silent = follower.needs_snapshot && now >= hold.last_active + timeouts.silence;
-            let reason = if hold.index < start {
+            let reason = if hold.index < start && !planted!(LogNotHeldWhileSnapshotIsWritten) {
                 AbortReason::Disk
             } else if is_silent || now >= hold.last_progress + timeouts.stall {
                 AbortReason::Stalled

@@ -23,4 +23,15 @@ quorate_planted::bugs! {
     TransfersToDegradedPeer,
     /// A pending command is reported as refused when a snapshot covers its entry.
     CoveredIsRefused,
+    /// The log is held for a follower only once its snapshot file is written. Under steady writes the
+    /// file is outdated by then, so a new member receives snapshots for ever.
+    LogNotHeldWhileSnapshotIsWritten,
+    /// Proposals wait until their batch is full, however long that takes.
+    BatchHasNoDeadline,
+    /// Request IDs start at 0 in every process, so an old reply can match a new request.
+    RequestIdsRestart,
+    /// A cut of the log does not tell the state machine that entries may be lost.
+    CutLogNotAnnounced,
+    /// A cut of the log also drops the intact entries that the state lacks.
+    CutLogDropsIntactEntries,
 }

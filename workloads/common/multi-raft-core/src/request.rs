@@ -81,6 +81,19 @@ pub enum Request {
     },
 }
 
+impl Request {
+    /// Whether it is a client's request for a log entry. Only these wait in the [`crate::BatchQueue`].
+    pub fn is_proposal(&self) -> bool {
+        matches!(
+            self,
+            Request::Write(_)
+                | Request::VersionedWrite { .. }
+                | Request::OpenSession { .. }
+                | Request::CloseSession { .. }
+        )
+    }
+}
+
 /// A command, with an optional client session that deduplicates retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {

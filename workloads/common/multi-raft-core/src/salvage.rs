@@ -11,6 +11,7 @@ use quorate_store::{
 use crate::apply::apply;
 use crate::command::Command;
 use crate::meta::{Meta, damaged};
+use crate::planted::planted;
 use crate::record::Record;
 use crate::recovery::groups_of;
 use crate::replay::Replay;
@@ -88,6 +89,9 @@ fn intact_records(
         let applied = applied(disk, store, group)?;
         let voted_term = log.vote.term;
         let mut entries = log.entries_after(applied);
+        if planted!(CutLogDropsIntactEntries) {
+            entries.clear();
+        }
         let last = entries.last();
         let (index, term) = last.map_or((applied.index, applied.term), |it| (it.index, it.term));
         // A destroyed replica has no state, and its log does not start at index 0.
@@ -98,7 +102,11 @@ fn intact_records(
         entries.push(Entry {
             index: index + 1,
             term,
-            payload: Payload::Command(Command::rebuilt()),
+            payload: if planted!(CutLogNotAnnounced) {
+                Payload::Empty
+            } else {
+                Payload::Command(Command::rebuilt())
+            },
         });
         let vote = Vote {
             term,

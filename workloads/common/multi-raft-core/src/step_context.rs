@@ -13,6 +13,7 @@ use crate::io::Effect;
 use crate::liveness::Liveness;
 use crate::machine::StateMachine;
 use crate::message::{PeerBody, PeerMessage};
+use crate::planted::planted;
 use crate::record::Record;
 use crate::request::{Refused, Reply};
 use crate::types::GroupId;
@@ -64,7 +65,11 @@ pub(crate) struct Load {
 
 impl Shared {
     pub(crate) fn new(config: Config, id: MemberId) -> Self {
-        let last_request_id = fastrand::Rng::with_seed(config.seed ^ id.0).u64(..) >> 1;
+        let last_request_id = if planted!(RequestIdsRestart) {
+            0
+        } else {
+            fastrand::Rng::with_seed(config.seed ^ id.0).u64(..) >> 1
+        };
         Self {
             config,
             machine: None,

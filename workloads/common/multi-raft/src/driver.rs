@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use quorate_multi_raft_core::{
-    Degradation, Effect, GroupId, Groups, Input, PeerMessage, Reply, Request, Task, TaskResult,
+    Addressed, CommitNotices, Degradation, Effect, GroupId, Groups, Input, PeerMessage, Reply,
+    Request, Task, TaskResult,
 };
 use quorate_raft::{CorrelationId, MemberAddress, MemberId, Now, WriteId};
 
 use crate::budget::RequestBudget;
-use crate::commit_notices::{Addressed, CommitNotices};
 use crate::degradation::{describe, label};
 use crate::events::{Admission, Callback, Event, ReplicaWatcher};
 use crate::fatal::Fatal;

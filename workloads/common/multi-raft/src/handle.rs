@@ -13,7 +13,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{Instrument, Span};
 
-use crate::batch_queue::BatchQueue;
+use crate::batch_channel::BatchChannel;
 use crate::budget::{Permit, RequestBudget};
 use crate::events::{Callback, Event, Events};
 use crate::fatal::Fatal;
@@ -81,7 +81,7 @@ impl Call {
 #[derive(Clone)]
 pub struct Handle {
     pub(crate) calls: mpsc::UnboundedSender<Call>,
-    pub(crate) batched: Arc<BatchQueue<Call>>,
+    pub(crate) batched: Arc<BatchChannel<Call>>,
     pub(crate) events: Events,
     pub(crate) budget: Arc<RequestBudget>,
     pub(crate) max_command_bytes: usize,
@@ -292,19 +292,8 @@ pub(crate) const PROPOSAL: &str = "proposal";
 /// The kind of a request, for metrics.
 fn kind(request: &Request) -> &'static str {
     match request {
-        Request::Write(_)
-        | Request::VersionedWrite { .. }
-        | Request::OpenSession { .. }
-        | Request::CloseSession { .. } => PROPOSAL,
+        _ if request.is_proposal() => PROPOSAL,
         Request::Read | Request::StaleRead => "read",
-        Request::Bootstrap { .. }
-        | Request::Change { .. }
-        | Request::Transfer { .. }
-        | Request::RaiseLevel { .. }
-        | Request::Snapshot
-        | Request::Destroy { .. }
-        | Request::ForceQuorum { .. }
-        | Request::CutLog { .. }
-        | Request::Quarantine { .. } => "admin",
+        _ => "admin",
     }
 }

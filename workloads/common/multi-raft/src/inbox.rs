@@ -7,7 +7,7 @@ use std::time::Instant;
 use tokio::sync::mpsc;
 use tokio::time::Sleep;
 
-use crate::batch_queue::BatchQueue;
+use crate::batch_channel::BatchChannel;
 use crate::events::Event;
 use crate::handle::Call;
 use crate::transport::listener::Delivery;
@@ -22,7 +22,7 @@ pub(crate) struct Inbox {
     pub(crate) deliveries: mpsc::Receiver<Delivery>,
     pub(crate) calls: mpsc::UnboundedReceiver<Call>,
     /// The proposals that may wait for a batch. Reads need no fsync, and overtake them.
-    pub(crate) batched: Arc<BatchQueue<Call>>,
+    pub(crate) batched: Arc<BatchChannel<Call>>,
 }
 
 /// The inputs of one event loop round.

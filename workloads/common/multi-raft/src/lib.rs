@@ -13,10 +13,9 @@
 
 mod access;
 pub mod admin;
-mod batch_queue;
+mod batch_channel;
 mod budget;
 mod catch_up_metrics;
-mod commit_notices;
 pub mod data;
 mod degradation;
 mod driver;

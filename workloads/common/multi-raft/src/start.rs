@@ -14,7 +14,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use crate::batch_queue::BatchQueue;
+use crate::batch_channel::BatchChannel;
 use crate::budget::RequestBudget;
 use crate::driver::Driver;
 use crate::event_loop::EventLoop;
@@ -111,7 +111,7 @@ pub async fn start(
     let events = Events(events);
     let (delivery_sender, deliveries) = mpsc::channel(options.transport.incoming_frames);
     let (calls, inbox_calls) = mpsc::unbounded_channel();
-    let batched = Arc::new(BatchQueue::new(options.batch_delay));
+    let batched = Arc::new(BatchChannel::new(options.batch_delay));
     let budget = RequestBudget::new(
         options.core.max_pending_requests,
         options.core.max_pending_bytes,

@@ -4,6 +4,7 @@ use quorate_raft::{Index, Input as CoreInput, MemberId};
 
 use super::{Group, send_config};
 use crate::message::PeerBody;
+use crate::planted::planted;
 use crate::snapshot_receive::Action as Receive;
 use crate::snapshot_send::Action as Send;
 use crate::step_context::StepContext;
@@ -153,6 +154,9 @@ impl Group {
             at_least = at_least.max(self.configuration_index);
         }
         self.holds.hold_for_snapshot(to, at_least, ctx.now);
+        if planted!(LogNotHeldWhileSnapshotIsWritten) {
+            self.holds.release(to);
+        }
         let actions = self.sender.need(to, at_least, ctx.now, send_config(ctx));
         self.send_snapshots(actions, ctx);
     }

@@ -10,8 +10,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use quorate_multi_raft_core::{GroupId, PeerBody, PeerMessage};
 use quorate_raft::{Body, Index, MemberAddress, MemberId, Message, Now, Term};
+
+use crate::message::{PeerBody, PeerMessage};
+use crate::types::GroupId;
 
 /// How long a notice may wait. It delays watches and stale reads on the follower.
 const MAX_DELAY: Duration = Duration::from_millis(2);
@@ -20,11 +22,11 @@ const MIN_STREAK: u64 = 16;
 const MAX_GAP: Duration = Duration::from_millis(10);
 
 /// A message with its receiver.
-pub(crate) type Addressed = (MemberId, MemberAddress, PeerMessage);
+pub type Addressed = (MemberId, MemberAddress, PeerMessage);
 
 /// The delayed commit notices of all groups.
 #[derive(Default)]
-pub(crate) struct CommitNotices {
+pub struct CommitNotices {
     followers: BTreeMap<MemberId, Follower>,
 }
 
@@ -48,7 +50,7 @@ struct AppendHeader {
 
 impl CommitNotices {
     /// Takes every outgoing message, and adds those that must be sent now to `ready`.
-    pub(crate) fn push(&mut self, addressed: Addressed, now: Now, ready: &mut Vec<Addressed>) {
+    pub fn push(&mut self, addressed: Addressed, now: Now, ready: &mut Vec<Addressed>) {
         let (to, _, message) = &addressed;
         let follower = self.followers.entry(*to).or_default();
         if follower.observe(message, now) {
@@ -61,12 +63,12 @@ impl CommitNotices {
     }
 
     /// When [`Self::expire`] is due.
-    pub(crate) fn deadline(&self) -> Option<Now> {
+    pub fn deadline(&self) -> Option<Now> {
         self.followers.values().filter_map(|it| it.deadline).min()
     }
 
     /// Adds the notices that have waited long enough to `ready`, and forgets idle followers.
-    pub(crate) fn expire(&mut self, now: Now, ready: &mut Vec<Addressed>) {
+    pub fn expire(&mut self, now: Now, ready: &mut Vec<Addressed>) {
         self.followers.retain(|_, follower| {
             let is_active = now < follower.streak_ends;
             if !is_active || follower.deadline.is_some_and(|deadline| deadline <= now) {
