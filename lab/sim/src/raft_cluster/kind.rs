@@ -17,8 +17,13 @@ use crate::harness::{
     Config, DataShape, ELECTION, FaultMix, FaultRates, GroupConfig, GroupEvent, Guarantee, Kind,
     Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length, draw_size,
 };
-use crate::queue::ms;
+use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
+
+/// The longest timeout. It exceeds every TTL and the retention time.
+const REQUEST_TIMEOUT: Time = ms(3000);
+/// As in the server.
+const BATCH_DELAY: Time = ms(4);
 
 impl Kind for Mvcc {
     const NAME: &str = "mvcc";
@@ -33,6 +38,13 @@ impl Kind for Mvcc {
         "watches resumed after a restart",
         "watches served from the stored history",
         "watches cancelled by compaction",
+        "pauses longer than every timeout",
+        "lost volumes of Raft voters",
+        "clusters with slow transfers",
+        "slowly written snapshots",
+        "transfers during recovery",
+        "Raft replies replayed",
+        "rounds in which proposals waited for a batch",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TICK];
     /// The `raft` simulation lists those of RaftCluster's page.
@@ -73,6 +85,8 @@ impl Kind for Mvcc {
                 (3, rng.bool(), World::partition),
                 (1, mix.enables(rng), World::delay_one_way),
                 (1, mix.enables(rng), World::pause),
+                (1, mix.enables(rng) && rng.u8(..3) == 0, World::long_pause),
+                (2, mix.enables(rng), World::lose_volume),
                 (2, has_long_stalls || mix.enables(rng), World::stall_disk),
                 (1, mix.enables(rng), World::stall_group_leader),
                 (1, mix.enables(rng), World::transfer_leadership),
@@ -84,7 +98,7 @@ impl Kind for Mvcc {
             max_downtime: ms(500),
             max_partition: ms(700),
             max_pause: ms(2000),
-            longest_timeout: ms(2000),
+            longest_timeout: REQUEST_TIMEOUT,
         };
         let nodes = if rng.u8(..3) == 0 { 1 } else { 3 };
         let group = GroupConfig {
@@ -93,6 +107,15 @@ impl Kind for Mvcc {
             machine: kind.machine.clone(),
             network: FaultRates::draw(rng, 20, 20, 20),
             crashes_in_tasks: rng.bool(),
+            max_snapshot_write: if rng.u8(..4) == 0 {
+                ms(rng.u64(50..600))
+            } else {
+                0
+            },
+            counts_snapshots: true,
+            replays_replies: true,
+            batch_delay: BATCH_DELAY,
+            delays_commit_notices: true,
             ..GroupConfig::new(nodes, KeyValue)
         };
         let config = Config {
@@ -110,6 +133,10 @@ impl Kind for Mvcc {
         if world.rng.u8(..10) == 0 {
             let delay = ms(world.rng.u64(5..=25));
             world.slow_down(delay);
+        }
+        if world.rng.u8(..4) == 0 {
+            let rate = world.rng.u64(4000..30_000);
+            world.limit_transfer_rate(rate);
         }
         world.after(ms(20), Event::Client);
         for (number, range_end) in ["", "H", "\0"].map(Bytes::from).into_iter().enumerate() {
@@ -176,6 +203,10 @@ impl Kind for Mvcc {
         None
     }
 
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_snapshot_bytes()
+    }
+
     fn audit(world: &mut World, at: usize) {
         world.audit_revisions(at);
     }
@@ -186,7 +217,8 @@ impl Kind for Mvcc {
 
     /// As in production, a tick can wait for longer than a short TTL.
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
-        config.request_timeout = Duration::from_secs(3);
+        config.request_timeout = Duration::from_micros(REQUEST_TIMEOUT);
+        config.catch_up_timeout = Duration::from_micros(REQUEST_TIMEOUT);
         draw_raft_limits(config);
         config.compact_after_entries = 1 + config.seed % 8;
         config.keep_entries = 2;

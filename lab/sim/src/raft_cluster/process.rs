@@ -32,6 +32,13 @@ impl World {
         self.kind.full_disk = self.kind.full_disk.xor(Some(at));
     }
 
+    /// Fault: a member loses its volume. The other members have everything, so nothing may be lost.
+    pub(super) fn lose_volume(&mut self, at: usize) {
+        if self.lose_member_volume(at) {
+            self.kind.full_disk.take_if(|full| *full == at);
+        }
+    }
+
     pub(super) fn maintain(&mut self, at: usize) {
         let Some(raft) = self.raft(at) else { return };
         let facts = MemberFacts {

@@ -26,12 +26,17 @@ impl<K: Kind> World<K> {
             .event(now, &[110, at as u64, correlation_id], || {
                 format!("{name} receives request {correlation_id} for g{group}: {request:?}")
             });
+        let is_batched = request.is_proposal() && self.group().config.batch_delay > 0;
         let input = Input::Request {
             correlation_id,
             group,
             request,
         };
-        self.push_input(at, input);
+        if is_batched {
+            self.push_proposal(at, input);
+        } else {
+            self.push_input(at, input);
+        }
     }
 
     /// The Raft core of a node's member, if it runs and has joined.
@@ -71,6 +76,9 @@ impl<K: Kind> World<K> {
         let Some(leader) = self.group_leader().and_then(|at| self.raft(at)) else {
             return Some("the Raft group has no leader".into());
         };
+        if let Some(at) = self.unreplaced_member(leader) {
+            return Some(format!("n-{at} lost its volume and is not a voter again"));
+        }
         let lags =
             |raft: &Raft| leader.configuration().contains(raft.id()) && raft.applied() < index;
         let at = (0..self.nodes.len()).find(|at| self.raft(*at).is_some_and(lags))?;

@@ -27,6 +27,16 @@ pub struct GroupConfig {
     pub crashes_in_tasks: bool,
     /// Whether installing a snapshot may take longer than an election.
     pub slow_installs: bool,
+    /// Writing a snapshot file takes up to this much longer than other disk tasks, in the whole run.
+    pub max_snapshot_write: Time,
+    /// Whether snapshots are bulk transfers, which the transfer rate slows and the work bounds count.
+    pub counts_snapshots: bool,
+    /// Whether the seeds with replays also replay the replies between members.
+    pub replays_replies: bool,
+    /// The server's `Options::batch_delay`. With 0, proposals skip the batch queue.
+    pub batch_delay: Time,
+    /// Whether commit notices wait for the next append under load, as in every server.
+    pub delays_commit_notices: bool,
 }
 
 impl GroupConfig {
@@ -47,6 +57,11 @@ impl GroupConfig {
             is_managed: true,
             crashes_in_tasks: false,
             slow_installs: false,
+            max_snapshot_write: 0,
+            counts_snapshots: false,
+            replays_replies: false,
+            batch_delay: 0,
+            delays_commit_notices: false,
         }
     }
 }

@@ -2,7 +2,8 @@
 
 use bytes::Bytes;
 use quorate_multi_raft_core::{
-    Effect, GroupId, Input, PeerMessage, Record, ReplicaChange, Reply, Task, TaskResult,
+    Effect, GroupId, Input, PeerMessage, Record, ReplicaChange, Reply, Task, TaskKind, TaskQueue,
+    TaskResult,
 };
 use quorate_raft::{CorrelationId, MemberId};
 use quorate_store::TornTail;
@@ -56,13 +57,24 @@ pub enum GroupEvent<'a> {
 pub(in crate::harness) enum MemberEvent {
     /// The round that was scheduled for this time.
     Round(Time),
-    Message {
-        sender: usize,
-        from: MemberId,
-        to: MemberId,
-        bytes: Bytes,
-    },
+    Message(Envelope),
+    /// A reply that the node has already received.
+    Replay(Envelope),
     Unreachable(MemberId),
     SyncDue,
     TaskDue(GroupId, Box<Task>),
+    /// A long task has advanced.
+    Progress(GroupId, TaskKind, u64),
+    /// A task that has read the state earlier ends.
+    TaskEnded(GroupId, TaskQueue, Box<TaskResult>),
+}
+
+/// An encoded message between members.
+#[derive(Clone)]
+pub(in crate::harness) struct Envelope {
+    /// The sender's node.
+    pub sender: usize,
+    pub from: MemberId,
+    pub to: MemberId,
+    pub bytes: Bytes,
 }

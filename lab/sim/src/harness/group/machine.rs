@@ -68,4 +68,8 @@ impl StateMachine for RecordingMachine {
     fn finish_restore(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
         self.inner.finish_restore(txn, index)
     }
+
+    fn finish_rebuild(&self, txn: &mut Txn<'_, '_>, index: u64) -> Result<(), StateError> {
+        self.inner.finish_rebuild(txn, index)
+    }
 }

@@ -1,20 +1,20 @@
 //! A simulated Raft member: recovery from the disk, event loop rounds and peer messages. It stands in for the event loop of the
 //! production runtime, `quorate-multi-raft`.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_multi_raft_core::{
-    Config, Effect, Input, PeerBody, PeerMessage, Reply, decode_message, encode_message,
-    open_identity, recover,
+    BatchQueue, CommitNotices, Config, Effect, Input, PeerBody, PeerMessage, Reply, decode_message,
+    encode_message, open_identity, recover,
 };
 use quorate_raft::{Body, Index, MemberAddress, MemberId, Payload, Role, WriteId};
 use quorate_store::{Disk, MapStore};
 
 use super::admin::FIRST_ADMIN_REQUEST;
-use super::event::{GroupEvent, MemberEvent};
+use super::event::{Envelope, GroupEvent, MemberEvent};
 use super::state::{IoQueues, Member};
 use crate::harness::aim::{ELECTION, MEMBERSHIP_CHANGE, SNAPSHOT_TRANSFER};
 use crate::harness::network::Channel;
@@ -47,6 +47,7 @@ impl<K: Kind> World<K> {
             ..Config::new(self.member_address(at), self.rng.u64(..))
         };
         self.kind.configure_member(at, &mut config);
+        self.fit_chunks_to_transfer_rate(&mut config);
         let (clock, node) = (self.clock(at), &mut self.nodes[at]);
         let data = &mut node.disk.raft;
         let disk: Disk = Arc::new(data.fs.clone());
@@ -70,6 +71,10 @@ impl<K: Kind> World<K> {
             log: recovered.log,
             io: IoQueues::default(),
             inbox: store_size.into_iter().collect(),
+            replayed: Vec::new(),
+            batch_queue: BatchQueue::new(Duration::from_micros(group.config.batch_delay)),
+            proposals: BTreeSet::new(),
+            notices: CommitNotices::default(),
             round_at: None,
             stalled_until: 0,
             held: Vec::new(),
@@ -104,9 +109,13 @@ impl<K: Kind> World<K> {
     pub fn push_input(&mut self, at: usize, input: Input) {
         if let Some(member) = &mut self.nodes[at].member {
             member.inbox.push(input);
-            let delay = self.rng.u64(..300);
-            self.schedule_round(at, self.now() + delay);
+            self.wake_member(at);
         }
+    }
+
+    pub(super) fn wake_member(&mut self, at: usize) {
+        let delay = self.rng.u64(..300);
+        self.schedule_round(at, self.now() + delay);
     }
 
     fn schedule_round(&mut self, at: usize, time: Time) {
@@ -127,16 +136,23 @@ impl<K: Kind> World<K> {
         match event {
             MemberEvent::Round(time) => self.run_member_round(at, time),
             // The transport refuses messages for another identity.
-            MemberEvent::Message { to, .. } if self.nodes[at].disk.raft.identity != Some(to) => {}
-            MemberEvent::Message {
-                sender,
-                from,
-                bytes,
-                ..
-            } => self.receive_from_peer(at, sender, from, bytes),
+            MemberEvent::Message(envelope) | MemberEvent::Replay(envelope)
+                if self.nodes[at].disk.raft.identity != Some(envelope.to) => {}
+            MemberEvent::Message(envelope) => {
+                let message = self.decode_from_peer(at, &envelope);
+                self.maybe_replay_peer_reply(at, &envelope, &message);
+                self.push_peer_message(at, &envelope, message);
+            }
+            MemberEvent::Replay(envelope) => self.replay_peer_reply(at, &envelope),
             MemberEvent::Unreachable(id) => self.push_input(at, Input::Unreachable(id)),
             MemberEvent::SyncDue => self.sync_wal(at),
             MemberEvent::TaskDue(group, task) => self.run_task(at, group, task),
+            MemberEvent::Progress(group, task, bytes) => {
+                self.push_input(at, Input::Progress { group, task, bytes })
+            }
+            MemberEvent::TaskEnded(group, queue, result) => {
+                self.end_task(at, group, queue, *result)
+            }
         }
     }
 
@@ -151,13 +167,19 @@ impl<K: Kind> World<K> {
             let until = member.stalled_until;
             return self.schedule_round(at, until);
         }
-        let inputs = std::mem::take(&mut member.inbox);
+        let mut inputs = std::mem::take(&mut member.inbox);
+        let replayed = std::mem::take(&mut member.replayed);
+        self.take_due_batch(at, &mut inputs);
         K::on_group_event(self, at, GroupEvent::RoundStarted(&inputs));
         let clock = self.clock(at);
         let has_data_groups = self.group().config.metadata_voters.is_some();
         let mut effects = Vec::new();
-        for input in inputs {
-            self.step_member(at, input, clock, &mut effects);
+        for (position, input) in inputs.into_iter().enumerate() {
+            if replayed.contains(&position) {
+                self.step_replayed(at, input, clock, &mut effects);
+            } else {
+                self.step_member(at, input, clock, &mut effects);
+            }
         }
         let member = self.nodes[at].member.as_ref();
         let deadline = member.and_then(|member| member.groups.deadline());
@@ -181,10 +203,17 @@ impl<K: Kind> World<K> {
                 self.execute_group_effect(at, effect);
             }
         }
+        self.send_due_notices(at);
         self.end_member_round(at, changed);
     }
 
-    fn step_member(&mut self, at: usize, input: Input, clock: Duration, effects: &mut Vec<Effect>) {
+    pub(super) fn step_member(
+        &mut self,
+        at: usize,
+        input: Input,
+        clock: Duration,
+        effects: &mut Vec<Effect>,
+    ) {
         K::on_group_event(self, at, GroupEvent::Stepping(&input));
         if let Some(member) = &mut self.nodes[at].member {
             metered(|| member.groups.step(input, clock, effects));
@@ -206,7 +235,12 @@ impl<K: Kind> World<K> {
         if publishes {
             member.published = (applied, now);
         }
-        if let Some(deadline) = member.groups.deadline() {
+        let deadlines = [
+            member.groups.deadline(),
+            member.batch_queue.schedule(member.proposals.len()),
+            member.notices.deadline(),
+        ];
+        if let Some(deadline) = deadlines.into_iter().flatten().min() {
             self.schedule_round(at, self.time_of_deadline(at, deadline));
         }
         let led_term = self.group().led_term;
@@ -240,12 +274,13 @@ impl<K: Kind> World<K> {
                 after,
             } => match after.filter(|after| member.durable < *after) {
                 Some(after) => member.held.push((after, to, member_address, message)),
-                None => self.send_to_peer(at, to, &member_address, &message),
+                None => self.send_or_delay(at, (to, member_address, message)),
             },
             Effect::Reply {
                 correlation_id: id,
                 reply,
             } => {
+                member.proposals.remove(&id);
                 self.trace.event(now, &[112, at as u64, id], || {
                     format!("{} answers request {id}: {reply:?}", node.name)
                 });
@@ -268,11 +303,11 @@ impl<K: Kind> World<K> {
         member.durable = durable;
         let released = member.held.extract_if(.., |held| held.0 <= durable);
         for (_, to, member_address, message) in released.collect::<Vec<_>>() {
-            self.send_to_peer(at, to, &member_address, &message);
+            self.send_or_delay(at, (to, member_address, message));
         }
     }
 
-    fn send_to_peer(
+    pub(super) fn send_to_peer(
         &mut self,
         at: usize,
         to: MemberId,
@@ -289,14 +324,16 @@ impl<K: Kind> World<K> {
         };
         self.report_raft_progress(at, target, message);
         let event = |bytes| {
-            ProcessEvent::Member(MemberEvent::Message {
+            ProcessEvent::Member(MemberEvent::Message(Envelope {
                 sender: at,
                 from,
                 to,
                 bytes,
-            })
+            }))
         };
-        let arrives = self.transmit(Channel::Raft, at, target, 0, encode_message(message), event)
+        let chunk_bytes = self.count_snapshot(target, to, message);
+        let bytes = encode_message(message);
+        let arrives = self.transmit(Channel::Raft, at, target, chunk_bytes, bytes, event)
             && self.nodes[target].disk.raft.identity == Some(to);
         if !arrives && self.rng.u8(..8) == 0 {
             self.member_event_after(ms(5), at, MemberEvent::Unreachable(to));
@@ -330,9 +367,16 @@ impl<K: Kind> World<K> {
         }
     }
 
-    fn receive_from_peer(&mut self, at: usize, sender: usize, from: MemberId, bytes: Bytes) {
-        let fields = [113, at as u64, from.0, fingerprint(&bytes)];
-        let message = decode_message(bytes)
+    /// Decodes and traces a message that has arrived.
+    pub(super) fn decode_from_peer(&mut self, at: usize, envelope: &Envelope) -> PeerMessage {
+        let sender = envelope.sender;
+        let fields = [
+            113,
+            at as u64,
+            envelope.from.0,
+            fingerprint(&envelope.bytes),
+        ];
+        let message = decode_message(envelope.bytes.clone())
             .unwrap_or_else(|error| panic!("a message cannot be decoded: {error}"));
         self.trace.event(self.queue.now(), &fields, || {
             format!(
@@ -340,9 +384,18 @@ impl<K: Kind> World<K> {
                 message.group, message.body
             )
         });
+        message
+    }
+
+    pub(super) fn push_peer_message(
+        &mut self,
+        at: usize,
+        envelope: &Envelope,
+        message: PeerMessage,
+    ) {
         let input = Input::Peer {
-            from,
-            member_address: self.member_address(sender),
+            from: envelope.from,
+            member_address: self.member_address(envelope.sender),
             message,
         };
         self.push_input(at, input);

@@ -6,19 +6,27 @@
 //! | `config`, `state`, `event` | the group's parameters, state and events |
 //! | `access` | requests and queries |
 //! | `member` | a member's start, its rounds and its messages |
+//! | `batching` | its batch queue and its delayed commit notices |
+//! | `snapshots` | the duration and the bounds of snapshot transfers |
+//! | `old_replies` | replays of the replies of its peers |
 //! | `storage` | its WAL writer and its disk tasks |
 //! | `admin` | forms the group and replaces lost members, as the operator does |
+//! | `volume_loss` | the fault that loses a member's volume |
 //! | `controller` | connects a kind's controller to its member |
 //! | `machine` | records the commands that are applied |
 //! | `replay` | compares the members' states with a replay of the log |
 
 mod access;
 mod admin;
+mod batching;
 pub(super) mod config;
 pub(super) mod controller;
 pub(super) mod event;
 pub(super) mod machine;
 mod member;
+mod old_replies;
 mod replay;
+mod snapshots;
 pub(super) mod state;
 mod storage;
+mod volume_loss;

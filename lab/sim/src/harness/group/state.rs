@@ -1,10 +1,12 @@
 //! The state of a simulated Raft group and of its members.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-use quorate_multi_raft_core::{GroupId, Groups, Input, LogWriter, PeerMessage, Record, Task};
-use quorate_raft::{Entry, Index, MemberAddress, MemberId, Term, WriteId};
+use quorate_multi_raft_core::{
+    BatchQueue, CommitNotices, GroupId, Groups, Input, LogWriter, PeerMessage, Record, Task,
+};
+use quorate_raft::{CorrelationId, Entry, Index, MemberAddress, MemberId, Term, WriteId};
 
 use super::config::GroupConfig;
 use super::machine::RecordingMachine;
@@ -20,6 +22,9 @@ pub(in crate::harness) struct Group {
     pub(super) led_term: Term,
     pub(super) admin: Admin,
     pub(super) replay: Replay,
+    pub(super) snapshots: Snapshots,
+    /// The voters' nodes that have lost their volume.
+    pub(super) replaced: BTreeSet<usize>,
     /// The index that every member must reach after the faults.
     pub(super) catch_up_index: Option<Index>,
 }
@@ -32,6 +37,8 @@ impl Group {
             led_term: 0,
             admin: Admin::default(),
             replay: Replay::default(),
+            snapshots: Snapshots::default(),
+            replaced: BTreeSet::new(),
             catch_up_index: None,
             config,
         }
@@ -42,6 +49,14 @@ impl Group {
 pub(super) struct Admin {
     pub(super) requests: u64,
     pub(super) is_scheduled: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Snapshots {
+    /// By group, the size of its largest snapshot file so far.
+    pub(super) largest: BTreeMap<GroupId, u64>,
+    /// The receiver, the group, the index and the checksum of each file that was offered.
+    pub(super) offered: BTreeSet<(MemberId, GroupId, Index, u32)>,
 }
 
 #[derive(Default)]
@@ -72,6 +87,12 @@ pub struct Member {
     pub io: IoQueues,
     /// The inputs of the next round.
     pub(super) inbox: Vec<Input>,
+    /// The positions of the replayed replies in `inbox`.
+    pub(super) replayed: Vec<usize>,
+    pub(super) batch_queue: BatchQueue<Input>,
+    /// The unanswered proposals that have left the batch queue.
+    pub(super) proposals: BTreeSet<CorrelationId>,
+    pub(super) notices: CommitNotices,
     pub(super) round_at: Option<Time>,
     /// No round runs before this time.
     pub(super) stalled_until: Time,

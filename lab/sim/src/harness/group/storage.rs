@@ -125,6 +125,9 @@ impl<K: Kind> World<K> {
             _ => 1500,
         };
         let delay = self.rng.u64(50..max);
+        if let Task::Install { snapshot } = &task {
+            self.schedule_progress(at, group, task.kind(), snapshot.size, delay);
+        }
         self.member_event_after(delay, at, MemberEvent::TaskDue(group, Box::new(task)));
     }
 
@@ -185,13 +188,25 @@ impl<K: Kind> World<K> {
             TaskResult::SnapshotTaken(_) => self.audit_soon(at),
             _ => {}
         }
-        K::on_group_event(self, at, GroupEvent::TaskDone(&result));
-        self.push_input(at, Input::Done { group, result });
-        self.end_task(at, group, queue);
+        if let TaskResult::SnapshotTaken(file) = &result
+            && let Some(delay) = self.begin_snapshot_write(at, group, file.size)
+        {
+            let event = MemberEvent::TaskEnded(group, queue, Box::new(result));
+            return self.member_event_after(delay, at, event);
+        }
+        self.end_task(at, group, queue, result);
     }
 
-    /// Starts the next task of the queue, if one is waiting.
-    fn end_task(&mut self, at: usize, group: GroupId, queue: TaskQueue) {
+    /// Reports a task's result, and starts the next task of its queue, if one is waiting.
+    pub(super) fn end_task(
+        &mut self,
+        at: usize,
+        group: GroupId,
+        queue: TaskQueue,
+        result: TaskResult,
+    ) {
+        K::on_group_event(self, at, GroupEvent::TaskDone(&result));
+        self.push_input(at, Input::Done { group, result });
         let Some(member) = &mut self.nodes[at].member else {
             return;
         };
