@@ -8,7 +8,7 @@ use quorate_geo_store_core::causal::{Dot, Partition, VersionVector};
 use quorate_geo_store_core::replica::{Entry, EntryId, Layout};
 use quorate_store::{Batch, BatchWrite, Read};
 
-use super::machine::Disk;
+use super::machine::{Disk, NO_IO_ERRORS};
 
 /// The updates of one entry of a row.
 #[derive(Debug, Default)]
@@ -88,10 +88,7 @@ impl Entries {
 
     /// A row has no entry that a covered update has replaced, and lacks none that is current.
     pub fn check_row(&self, at: usize, disk: &Disk, layout: Layout, key: &Bytes) {
-        let value = disk
-            .store
-            .get(key)
-            .expect("a simulated disk has no I/O errors");
+        let value = disk.rows.get(key).expect(NO_IO_ERRORS);
         let (partition, stored) = layout
             .inspect_row(key, value.as_ref())
             .expect("the row decodes");

@@ -15,7 +15,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
     Nemesis {
         faults: vec![
             (2, parameters.crashes, World::crash),
-            (2, parameters.crashes, World::crash_in_commit),
+            (3, parameters.crashes, World::crash_in_commit),
             (1, parameters.crashes && parameters.pauses, World::outage),
             (2, parameters.partitions, World::partition),
             (2, parameters.partitions, World::cut_off_region),
@@ -41,7 +41,11 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
 
 impl World {
     fn crash_in_commit(&mut self, at: usize) {
-        let points = [CrashPoint::BeforeFsync, CrashPoint::AfterFsync];
+        let points = [
+            CrashPoint::BeforeFsync,
+            CrashPoint::AfterFsync,
+            CrashPoint::AfterWriteBack,
+        ];
         self.kind.machines[at].crash_point = self.rng.choice(points);
     }
 

@@ -50,6 +50,14 @@ impl Kind for GeoStore {
         "links cut in one direction only",
         "crashes before an fsync",
         "crashes after an fsync",
+        "crashes after a write-back",
+        "batches that survived a crash without an fsync",
+        "exits that lost unsynced writes",
+        "redo log records written",
+        "redo log records retired by a write",
+        "redo log records retired by a tick",
+        "redo logs that wrapped around",
+        "redo logs replayed",
         "outages",
         "process pauses",
         "clocks stepped back",
@@ -198,6 +206,7 @@ impl Kind for GeoStore {
     }
 
     fn on_exit(world: &mut World, at: usize, process: Process) {
+        world.lose_unsynced_writes(at);
         world.count_totals(at, &process);
         world.abandon_requests(at);
     }
@@ -231,6 +240,7 @@ impl Kind for GeoStore {
     }
 
     fn audit(world: &mut World, at: usize) {
+        world.audit_redo_log(at);
         world.audit_replica(at);
     }
 

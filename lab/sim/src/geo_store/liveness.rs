@@ -5,7 +5,7 @@ use quorate_check::geo_store::Checker;
 use quorate_geo_store_core::api::Command;
 use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::replica::Replica;
-use quorate_store::MapStore;
+use quorate_geo_store_core::write_back::WriteBackStore;
 
 use super::expiry::has_first;
 use super::keys::UNTYPED_KEYS;
@@ -133,7 +133,7 @@ impl World {
         Some(format!("n-{at} has {count} {what}"))
     }
 
-    pub(super) fn replica(&mut self, at: usize) -> &mut Replica<MapStore> {
+    pub(super) fn replica(&mut self, at: usize) -> &mut Replica<WriteBackStore> {
         self.nodes[at]
             .process
             .as_mut()

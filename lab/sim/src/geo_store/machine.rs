@@ -5,9 +5,14 @@ use quorate_geo_store_core::causal::{Partition, VersionVector};
 use quorate_geo_store_core::node::PartitionSet;
 use quorate_store::{Batch, BatchWrite, MapStore, Read, StateStore};
 
+pub const NO_IO_ERRORS: &str = "a simulated disk has no I/O errors";
+
 /// A member's volume.
 pub struct Disk {
+    /// What the member has written, including its redo log.
     pub store: MapStore,
+    /// The rows that a store without a redo log would have. Only the checks read them.
+    pub rows: MapStore,
     /// The version vector of each partition, as of the last fsync.
     pub versions: Vec<VersionVector>,
     /// Whether its member has seen the migration to hash tags complete.
@@ -21,6 +26,7 @@ impl Disk {
     pub fn new(partitions: usize) -> Self {
         Disk {
             store: MapStore::default(),
+            rows: MapStore::default(),
             versions: vec![VersionVector::default(); partitions],
             is_migrated: false,
             moved: PartitionSet::default(),
@@ -31,39 +37,54 @@ impl Disk {
         !(self.moved & PartitionSet::from_iter([source as Partition])).is_empty()
     }
 
-    /// Writes and fsyncs a batch.
-    pub fn commit(&self, batch: Batch) {
-        let written = self.store.write(batch).and_then(|()| self.store.flush());
-        written.expect("a simulated disk has no I/O errors");
-    }
-
     /// An independent copy.
     pub fn backup(&self) -> Self {
-        let mut batch = Batch::default();
-        let mut copy = |key: &[u8], value: &[u8]| {
-            let [key, value] = [key, value].map(Bytes::copy_from_slice);
-            batch.writes.push(BatchWrite::Put(key, value));
-            true
-        };
-        let scanned = self.store.scan(&[], &[0xff; 8], &mut copy);
-        scanned.expect("a simulated disk has no I/O errors");
-        let backup = Disk {
-            store: MapStore::default(),
+        Disk {
+            store: copy_of(&self.store),
+            rows: copy_of(&self.rows),
             versions: self.versions.clone(),
             is_migrated: self.is_migrated,
             moved: self.moved,
-        };
-        backup.commit(batch);
-        backup
+        }
     }
+}
+
+/// Writes and fsyncs a batch.
+pub fn commit(store: &MapStore, batch: Batch) {
+    let written = store.write(batch).and_then(|()| store.flush());
+    written.expect(NO_IO_ERRORS);
+}
+
+/// All keys and values of a store.
+pub fn contents(store: &dyn Read) -> Vec<(Bytes, Bytes)> {
+    let mut pairs = Vec::new();
+    let mut copy = |key: &[u8], value: &[u8]| {
+        pairs.push((Bytes::copy_from_slice(key), Bytes::copy_from_slice(value)));
+        true
+    };
+    store.scan(&[], &[0xff; 8], &mut copy).expect(NO_IO_ERRORS);
+    pairs
+}
+
+fn copy_of(store: &MapStore) -> MapStore {
+    let pairs = contents(store).into_iter();
+    let writes = pairs
+        .map(|(key, value)| BatchWrite::Put(key, value))
+        .collect();
+    let copy = MapStore::default();
+    commit(&copy, Batch { writes });
+    copy
 }
 
 /// The point in a commit at which a process crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CrashPoint {
+    /// The batch is written, and may or may not survive.
     BeforeFsync,
     /// Only some of the effects are carried out.
     AfterFsync,
+    /// A tick has written back rows of an idle redo log, which it does not fsync.
+    AfterWriteBack,
 }
 
 /// The environment of one member.
@@ -77,7 +98,7 @@ pub struct Machine {
     pub clock_offset_ms: i64,
     /// The revision of the spec in its topology file.
     pub revision: usize,
-    /// Where the process crashes when it next has something to write.
+    /// Where the process crashes next.
     pub crash_point: Option<CrashPoint>,
 }
 

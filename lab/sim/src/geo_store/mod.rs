@@ -5,6 +5,7 @@
 //! | `parameters` | the faults and sizes of a seed |
 //! | `state`, `kind` | the state of a run; the connection to the harness |
 //! | `process`, `machine` | a node's driver; its disk and wall clock |
+//! | `redo_log` | the write-back cache and its log against a plain store |
 //! | `client`, `keys` | sessions and requests; the data types that they use |
 //! | `faults`, `operator` | faults of regions, disks and clocks; changes of the topology |
 //! | `oracle`, `exemptions` | safety checks; the documented exceptions |
@@ -31,6 +32,7 @@ mod parameters;
 mod plan;
 mod process;
 mod redis;
+mod redo_log;
 mod repair;
 mod retries;
 mod stability;

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use quorate_check::geo_store::{Outcome as HistoryOutcome, Tag, Tags, Update};
 use quorate_geo_store_core::api::{Command, Item, Outcome, WriteLevel};
-use quorate_geo_store_core::causal::Dependencies;
+use quorate_geo_store_core::causal::{Dependencies, Partition, VersionVector};
 use quorate_geo_store_core::node::TICK_INTERVAL;
 use quorate_geo_store_core::replica::Replica;
-use quorate_store::MapStore;
+use quorate_store::{MapStore, Read};
 
 use super::keys;
 use super::state::{Pending, Ring, World};
@@ -64,13 +64,8 @@ impl World {
             "audit: the index checkpoints of n-{at}"
         );
         for partition in 0..self.kind.parameters.layout.partitions() {
-            let [live, stored] = [&*live, &stored].map(|it| {
-                (
-                    it.version(partition),
-                    it.tree(partition).leaves(),
-                    it.tree(partition).root(),
-                )
-            });
+            let live = summarize(live, partition);
+            let stored = summarize(&stored, partition);
             assert_eq!(live, stored, "audit: partition {partition} of n-{at}");
         }
     }
@@ -183,7 +178,7 @@ impl World {
 
     fn open_disk(&self, at: usize) -> Replica<MapStore> {
         let config = self.kind.parameters.node_config(at, 0).replica;
-        let replica = Replica::open(self.kind.machines[at].disk.store.clone(), config);
+        let replica = Replica::open(self.kind.machines[at].disk.rows.clone(), config);
         replica.unwrap_or_else(|error| panic!("the disk of n-{at}: {error}"))
     }
 
@@ -222,8 +217,14 @@ impl World {
     }
 }
 
+/// A partition's version vector, Merkle leaves and Merkle root.
+fn summarize(replica: &Replica<impl Read>, partition: Partition) -> (&VersionVector, &[u64], u64) {
+    let tree = replica.tree(partition);
+    (replica.version(partition), tree.leaves(), tree.root())
+}
+
 /// Reads a whole key from one replica.
-pub fn read(replica: &mut Replica<MapStore>, key: bytes::Bytes, now_ms: u64) -> Option<Item> {
+pub fn read(replica: &mut Replica<impl Read>, key: bytes::Bytes, now_ms: u64) -> Option<Item> {
     let command = Command::Key {
         key,
         steps: vec![keys::get()],

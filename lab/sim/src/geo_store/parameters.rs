@@ -6,6 +6,7 @@ use fastrand::Rng;
 use quorate_geo_store_core::causal::Actor;
 use quorate_geo_store_core::node::{Config, MemberId};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
+use quorate_geo_store_core::write_back::Limits;
 
 use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
@@ -32,6 +33,7 @@ pub struct Parameters {
     pub chunk_rows: usize,
     pub change_log_bytes: usize,
     pub maintenance_rows: usize,
+    pub write_back: Limits,
     /// The delay of every link, in a seed where nothing fails.
     pub slowness: Time,
     pub has_redis: bool,
@@ -108,6 +110,7 @@ impl Parameters {
             chunk_rows: draw_size(&mut Rng::with_seed(!rng.get_seed()), 1024),
             change_log_bytes: 1 << Rng::with_seed(rng.get_seed() ^ 1).u32(6..20),
             maintenance_rows: 16 << 10,
+            write_back: draw_write_back(&mut Rng::with_seed(rng.get_seed() ^ 2)),
             has_redis: rng.u8(..4) == 0,
             favours_expiry: false,
             warm_up: 0,
@@ -173,6 +176,12 @@ impl Parameters {
             // To find an update lost, a request must wait for a round trip of reports.
             drawn.session_timeout += Duration::from_millis(600);
         }
+        // Only a store with hash tags uses its redo log.
+        drawn.migrates_at = match rng.u8(..3) {
+            0 => None,
+            1 => Some(0),
+            _ => Some(drawn.warm_up + rng.u64(..drawn.fault_duration)),
+        };
         Parameters {
             partitions: mix.enables(rng) || drawn.favours_expiry,
             one_way: mix.enables(rng),
@@ -183,8 +192,6 @@ impl Parameters {
             lost_disks: mix.enables(rng) && rng.bool(),
             old_disks: mix.enables(rng) && rng.bool(),
             removals: mix.enables(rng) && rng.bool(),
-            migrates_at: (rng.u8(..3) == 0)
-                .then(|| drawn.warm_up + rng.u64(..drawn.fault_duration)),
             ..drawn
         }
     }
@@ -240,5 +247,17 @@ impl Parameters {
             batch_bytes: self.batch_bytes,
             maintenance_rows: self.maintenance_rows,
         }
+    }
+}
+
+/// Draws limits that a few writes reach.
+fn draw_write_back(rng: &mut Rng) -> Limits {
+    Limits {
+        cache_bytes: 512 * draw_size(rng, 128),
+        positions: 2 * draw_size(rng, 32) as u16,
+        log_bytes: 128 * draw_size(rng, 256),
+        record_bytes: 16 * draw_size(rng, 256),
+        min_batch_writes: draw_size(rng, 4),
+        idle_ticks: draw_size(rng, 16) as u32 - 1,
     }
 }

@@ -3,10 +3,10 @@
 use bytes::Bytes;
 use quorate_geo_store_core::causal::VersionVector;
 use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
-use quorate_store::Batch;
+use quorate_store::{Batch, StateStore as _};
 
 use super::kind::{HANDOFF, MIGRATION, RECOVERY};
-use super::machine::CrashPoint;
+use super::machine::{self, CrashPoint, NO_IO_ERRORS};
 use super::state::{Event, Process, World};
 use crate::harness::metered;
 use crate::queue::ms;
@@ -66,28 +66,30 @@ impl World {
     }
 
     pub(super) fn new_process(&mut self, at: usize) -> Process {
+        let store = self.open_store(at);
         let (machine, now) = (&self.kind.machines[at], self.now_on(at));
         let actor = self.rng.u64(..);
         let config = self.kind.parameters.node_config(at, actor);
         let topology = self.kind.topology(at, machine.revision);
-        let opened =
-            Node::open(machine.disk.store.clone(), config, &topology, now).and_then(|mut node| {
-                if self
-                    .kind
-                    .repair
-                    .as_ref()
-                    .is_some_and(|it| it.at == at && !it.is_done)
-                {
-                    node.require_repair();
-                }
-                node.step(Input::DiskFull(machine.is_disk_full), now)?;
-                Ok(node)
-            });
+        let opened = Node::open(store.clone(), config, &topology, now).and_then(|mut node| {
+            if self
+                .kind
+                .repair
+                .as_ref()
+                .is_some_and(|it| it.at == at && !it.is_done)
+            {
+                node.require_repair();
+            }
+            node.step(Input::DiskFull(machine.is_disk_full), now)?;
+            Ok(node)
+        });
         let process = Process {
             actor,
             node: opened.unwrap_or_else(|error| panic!("recovery: n-{at} does not start: {error}")),
+            store,
             revision: machine.revision,
             is_commit_scheduled: false,
+            has_ticked: false,
             repair_bytes: 0,
             recovered_alone: Default::default(),
         };
@@ -127,6 +129,7 @@ impl World {
             panic!("n-{at} stops: {error}");
         }
         let was_scheduled = std::mem::replace(&mut process.is_commit_scheduled, true);
+        process.has_ticked |= is_tick;
         if is_tick {
             self.check_round(at);
         }
@@ -151,17 +154,17 @@ impl World {
         let mut ready = ready.unwrap_or_else(|error| panic!("n-{at} stops: {error}"));
         let has_writes = !ready.batch.writes.is_empty();
         let machine = &mut self.kind.machines[at];
-        let crash_point = machine.crash_point.take_if(|_| has_writes);
-        if crash_point == Some(CrashPoint::BeforeFsync) {
-            self.counters.add("crashes before an fsync");
-            return self.crash(at);
-        }
+        let is_due = |point: &mut CrashPoint| has_writes && *point != CrashPoint::AfterWriteBack;
+        let crash_point = machine.crash_point.take_if(is_due);
+        let has_ticked = std::mem::take(&mut process.has_ticked);
         if has_writes {
-            self.kind.max_stored_bytes = self
-                .kind
-                .max_stored_bytes
-                .max(process.node.replica().stats().stored_bytes);
-            self.store_batch(at, ready.batch);
+            let store = process.store.clone();
+            self.write_batch(at, ready.batch.clone());
+            if crash_point == Some(CrashPoint::BeforeFsync) {
+                return self.crash_before_fsync(at, ready.batch);
+            }
+            store.flush().expect(NO_IO_ERRORS);
+            self.record_batch(at, ready.batch);
         }
         if crash_point.is_some() {
             ready
@@ -184,11 +187,24 @@ impl World {
         if crash_point.is_some() {
             self.counters.add("crashes after an fsync");
             self.crash(at);
+        } else if has_ticked {
+            self.shorten_log(at);
         }
     }
 
-    /// Fsyncs a batch, and checks the rows that it changes or that its version vectors now cover.
-    fn store_batch(&mut self, at: usize, batch: Batch) {
+    fn crash_before_fsync(&mut self, at: usize, batch: Batch) {
+        self.counters.add("crashes before an fsync");
+        // The batch is the last unsynced one, so it survives only if all do.
+        if !self.lose_unsynced_writes(at) {
+            self.counters
+                .add("batches that survived a crash without an fsync");
+            self.record_batch(at, batch);
+        }
+        self.power_loss(at);
+    }
+
+    /// Notes a durable batch, and checks the rows that it changes or that its version vectors now cover.
+    fn record_batch(&mut self, at: usize, batch: Batch) {
         let kind = &mut self.kind;
         let layout = kind.parameters.layout;
         let replica = self.nodes[at]
@@ -197,6 +213,7 @@ impl World {
             .expect("it runs")
             .node
             .replica();
+        kind.max_stored_bytes = kind.max_stored_bytes.max(replica.stats().stored_bytes);
         let mut rows = kind.entries.record(&batch, layout, |partition, dot| {
             !kind.updates[usize::from(partition)].all.covers(dot)
         });
@@ -208,7 +225,7 @@ impl World {
         }
         // A move takes a key with a hash tag out of its version vector, and renames its updates.
         rows.retain(|row| !kind.migration.has_started || !row.contains(&b'{'));
-        kind.machines[at].disk.commit(batch);
+        machine::commit(&kind.machines[at].disk.rows, batch);
         kind.record_moves(at, replica.moved());
         self.record_versions(at);
         for row in &rows {

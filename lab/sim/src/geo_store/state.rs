@@ -9,7 +9,7 @@ use quorate_check::geo_store::{Operation, Tags};
 use quorate_geo_store_core::api::Request;
 use quorate_geo_store_core::causal::{Actor, Dependencies, Dot, VersionVector};
 use quorate_geo_store_core::node::{Input, Node, RequestId};
-use quorate_store::MapStore;
+use quorate_geo_store_core::write_back::WriteBackStore;
 
 use super::entries::Entries;
 use super::expiry::ExpiringSets;
@@ -177,11 +177,14 @@ impl Updates {
 
 /// A member's process.
 pub struct Process {
-    pub node: Node<MapStore>,
+    pub node: Node<WriteBackStore>,
+    pub store: WriteBackStore,
     pub actor: Actor,
     /// The revision of the topology that it has loaded.
     pub revision: usize,
     pub is_commit_scheduled: bool,
+    /// Whether the inputs since the last commit include a tick.
+    pub has_ticked: bool,
     /// The bytes that it had pulled by anti-entropy when the faults ended.
     pub repair_bytes: u64,
     /// The partitions that it recovered while it could reach no replica with the stable updates, and still lacks them.

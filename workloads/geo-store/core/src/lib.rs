@@ -13,6 +13,7 @@
 //! | [`redis`] | Redis commands, transactions and scripts |
 //! | [`ring`] | the consistent-hash ring, and the hash of a key |
 //! | [`node`] | replication: routing, quorums, deltas, anti-entropy and causal stability |
+//! | [`write_back`] | the write-back cache and its redo log, above a state store |
 #![cfg_attr(test, allow(clippy::unwrap_used))]
 
 pub mod api;
@@ -27,6 +28,7 @@ pub mod redis;
 pub mod replica;
 pub mod ring;
 pub mod token;
+pub mod write_back;
 
 #[cfg(feature = "planted-bugs")]
 pub use planted::{Bug, plant};

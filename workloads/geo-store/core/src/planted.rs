@@ -29,4 +29,14 @@ quorate_planted::bugs! {
     ReassertsExpiry,
     /// A write that needs several regions is acknowledged by its own.
     SkipsOtherRegions,
+    /// A record of the redo log is retired, and its rows are not written back.
+    SkipsWriteBack,
+    /// An idle redo log is truncated in one batch, and its rows are written back in the next.
+    TruncatesBeforeWriteBack,
+    /// A write that bypasses the redo log leaves the row's earlier records in force.
+    SkipsCancellation,
+    /// Writes are deferred in a store that a release without the redo log would open.
+    DefersBeforeUpgrade,
+    /// A batch with deferred writes is not fsynced.
+    SkipsFsyncOfLog,
 }

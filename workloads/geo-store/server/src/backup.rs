@@ -7,6 +7,7 @@ use anyhow::{Context, Result, ensure};
 use quorate_geo_store_core::causal::Partition;
 use quorate_geo_store_core::node::backup::{export, import, import_migrated, import_moved};
 use quorate_geo_store_core::replica::{Replica, ReplicaConfig};
+use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_member_runtime::backup::{Backup, Backups, Sink, Snapshot};
 use quorate_store::{Read, StateError, StateStore as _};
 
@@ -15,7 +16,6 @@ use crate::driver::Clock;
 use crate::runtime::node_config;
 use crate::settings::MemberSettings;
 use crate::shared::Shared;
-use crate::write_back::WriteBackStore;
 
 /// The folder of the store until a restore is complete.
 const RESTORING: &str = "restoring";

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use anyhow::{Context, bail, ensure};
 use quorate_geo_store_core::node::TICK_INTERVAL;
+use quorate_geo_store_core::write_back::{Limits, POSITIONS, WriteBackStore};
 use quorate_rocks::{BlockCache, CachedStore, RocksOptions, RocksStore, StoreSpace};
 use quorate_store::{Disk, RealFs, atomic_file};
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,6 @@ use serde::{Deserialize, Serialize};
 use crate::memory::MemorySizes;
 use crate::sampled_store::SampledStore;
 use crate::settings::MemberSettings;
-use crate::write_back::{Limits, WriteBackStore};
 
 /// The version of the directory's layout. The store has its own version for its rows.
 const FORMAT_VERSION: u32 = 1;
@@ -87,6 +87,7 @@ pub fn open_at(
     };
     let limits = Limits {
         cache_bytes: usize::try_from(sizes.write_back_bytes())?,
+        positions: POSITIONS,
         log_bytes: 32 << 20,
         record_bytes: 256 << 10,
         min_batch_writes: 16,

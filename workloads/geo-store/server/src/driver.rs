@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use quorate_geo_store_core::api::{Command, Request};
 use quorate_geo_store_core::node::{Effect, Input, Node, Now, TICK_INTERVAL};
+use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_rocks::{BlockCache, CachedStore};
 use quorate_server_base::fault_hooks::unix_time;
 use quorate_server_base::health::Heartbeat;
@@ -26,7 +27,6 @@ use crate::pending::Pending;
 use crate::shared::{Shared, Snapshot};
 use crate::spans::Spans;
 use crate::transport::Transport;
-use crate::write_back::WriteBackStore;
 
 /// The most inputs that a round takes from one queue.
 const MAX_SHARE_INPUTS: usize = 4096;
@@ -109,7 +109,7 @@ impl Driver {
             self.step_submissions()?;
             self.commit()?;
             if is_tick {
-                self.store.tick(!self.snapshot.is_disk_full)?;
+                self.node.shorten_log()?;
                 self.resize_caches()?;
                 self.publish();
             }
@@ -205,13 +205,7 @@ impl Driver {
         let ready = self.node.ready(self.clock.now())?;
         let (applied, mut synced) = (self.spans.now(), None);
         if !ready.batch.writes.is_empty() {
-            // From the first move on, the store has a format that releases without the log refuse.
-            let is_upgraded = !self.node.replica().moved().is_empty();
-            if is_upgraded && !self.snapshot.is_disk_full {
-                self.store.write_deferred(ready.batch)?;
-            } else {
-                self.store.write(ready.batch)?;
-            }
+            self.node.write(ready.batch)?;
             self.store.flush()?;
             synced = self.spans.now();
         }

@@ -37,7 +37,6 @@ mod tests;
 mod topology_file;
 mod transport;
 mod watches;
-mod write_back;
 
 use std::process::ExitCode;
 

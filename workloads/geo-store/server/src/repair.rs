@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use quorate_geo_store_core::node::{Config, Node};
+use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_rocks::RocksStore;
 use quorate_store::{Disk, FileSystem as _, RealFs, StateError, atomic_file};
 use quorate_wire::geo_store::Topology;
@@ -18,7 +19,6 @@ use crate::data_dir::{self, DataDir, REPLACE_VOLUME, STATE};
 use crate::driver::Clock;
 use crate::settings::MemberSettings;
 use crate::shared::{Integrity, Shared};
-use crate::write_back::WriteBackStore;
 
 /// The file that holds the cause while a repair is in progress, so that a restart continues it.
 const REPAIRING: &str = "repairing";

@@ -9,6 +9,7 @@ use prometheus::IntGauge;
 use quorate_geo_store_core::node::{Config, Input};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::token::Tokens;
+use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_member_runtime::peer::PeerConfig;
 use quorate_member_runtime::volume::{FreeSpace, Volume};
 use quorate_server_base::health::Heartbeat;
@@ -30,7 +31,6 @@ use crate::pending::Pending;
 use crate::settings::MemberSettings;
 use crate::shared::{Shared, Snapshot};
 use crate::transport::Transport;
-use crate::write_back::WriteBackStore;
 use crate::{data_dir, repair, topology_file};
 
 /// Client timestamps further ahead of the member's clock are refused.

@@ -4,9 +4,8 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 use quorate_geo_store_core::node::{Forwarding, Node, RequestId, attach_trace, extract_trace};
+use quorate_geo_store_core::write_back::WriteBackStore;
 use quorate_server_base::trace::{self, OpenSpans, Span, SpanKind, TraceContext};
-
-use crate::write_back::WriteBackStore;
 
 /// The spans of unanswered requests.
 #[derive(Default)]

@@ -83,7 +83,7 @@ async fn deferred_writes_survive_a_restart() {
     for _ in 0..3 {
         add_in_large_batch(&member).await;
     }
-    assert!(member.runtime.store.has_dirty_rows());
+    assert_ne!(member.runtime.store.log_status().unwrap().dirty_bytes, 0);
     let member = member.restart().await;
     assert_eq!(add(&member, 1).await, Ok(4));
 }
@@ -96,7 +96,7 @@ async fn no_write_is_deferred_while_a_rollback_is_possible() {
     for _ in 0..3 {
         add_in_large_batch(&member).await;
     }
-    assert!(!member.runtime.store.has_dirty_rows());
+    assert_eq!(member.runtime.store.log_status().unwrap().dirty_bytes, 0);
     assert_eq!(add(&member, 1).await, Ok(4));
 }
 

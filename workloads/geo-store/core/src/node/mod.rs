@@ -12,6 +12,7 @@
 //! | `membership`, `first_copy` | topology changes, filling an empty replica, recovery and handoff |
 //! | `stability` | the causal stability frontier, and pruning |
 //! | `indexing` | the backfill of collection indexes after an upgrade |
+//! | `storage` | when a batch may use the redo log |
 //! | `status` | divergence and other measurements |
 //!
 //! # Invariants
@@ -47,6 +48,7 @@ mod routing;
 mod stability;
 mod state;
 mod status;
+mod storage;
 #[cfg(test)]
 mod tests;
 

@@ -159,6 +159,11 @@ impl<S: Read> Replica<S> {
         })
     }
 
+    /// The store, which lacks the writes since the last batch.
+    pub(crate) fn store(&self) -> &S {
+        self.table.buffer.store()
+    }
+
     /// Whether the store had never been written when it was opened.
     #[must_use]
     pub fn is_new(&self) -> bool {

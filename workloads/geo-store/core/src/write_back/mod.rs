@@ -22,8 +22,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use bytes::Bytes;
 use quorate_store::{Batch, Read, StateError, StateStore};
 
-pub use redo_log::Limits;
+use crate::planted::planted;
 use redo_log::RedoLog;
+pub use redo_log::{Limits, LogStatus, POSITIONS};
 use row_cache::RowCache;
 
 type Visit<'a> = &'a mut dyn FnMut(&[u8], &[u8]) -> bool;
@@ -62,7 +63,7 @@ impl WriteBackStore {
 
     /// Like [`StateStore::write`], but may defer overwrites. Releases up to 0.4.0 ignore the log,
     /// so this batch or an earlier one must set a format that they refuse.
-    pub fn write_deferred(&self, batch: Batch) -> Result<(), StateError> {
+    pub(crate) fn write_deferred(&self, batch: Batch) -> Result<(), StateError> {
         self.commit(|state| {
             // The format is a row too. If it were deferred, they would still open the store.
             let may_defer = std::mem::replace(&mut state.is_format_stored, true);
@@ -71,7 +72,19 @@ impl WriteBackStore {
     }
 
     /// Shortens a log that is no longer in use. Without space, it only drops obsolete records.
-    pub fn tick(&self, has_space: bool) -> Result<(), StateError> {
+    pub(crate) fn tick(&self, has_space: bool) -> Result<(), StateError> {
+        if planted!(TruncatesBeforeWriteBack) {
+            let state = &mut *self.state()?;
+            let writes = state
+                .log
+                .tick(&mut state.cache, has_space)
+                .writes
+                .into_iter();
+            let (records, rows) = writes
+                .partition(|it| matches!(it, quorate_store::BatchWrite::Put(key, _) if key.starts_with(record::FIRST_KEY)));
+            self.store.write(Batch { writes: records })?;
+            return self.store.write(Batch { writes: rows });
+        }
         self.commit(|state| state.log.tick(&mut state.cache, has_space))
     }
 
@@ -80,9 +93,10 @@ impl WriteBackStore {
         Ok(self.state()?.cache.bytes())
     }
 
-    #[cfg(test)]
-    pub fn has_dirty_rows(&self) -> bool {
-        self.state().unwrap().cache.dirty_bytes() > 0
+    /// The extent of the redo log, for checkers.
+    pub fn log_status(&self) -> Result<LogStatus, StateError> {
+        let state = self.state()?;
+        Ok(state.log.status(&state.cache))
     }
 
     fn commit(&self, step: impl FnOnce(&mut State) -> Batch) -> Result<(), StateError> {
@@ -108,6 +122,12 @@ impl StateStore for WriteBackStore {
     }
 
     fn flush(&self) -> Result<(), StateError> {
+        if planted!(SkipsFsyncOfLog) {
+            return match self.log_status()?.dirty_bytes {
+                0 => self.store.flush(),
+                _ => Ok(()),
+            };
+        }
         self.store.flush()
     }
 

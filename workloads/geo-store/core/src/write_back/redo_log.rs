@@ -1,6 +1,7 @@
 //! The redo log: decides which writes are deferred, and when dirty rows are written back.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use bytes::Bytes;
 use quorate_store::{Batch, BatchWrite, Read, StateError};
@@ -8,14 +9,19 @@ use quorate_store::{Batch, BatchWrite, Read, StateError};
 use super::record;
 use super::row_cache::{self, RowCache};
 use super::slab::{RowState, Slot};
+use crate::planted::planted;
 
 /// The log is a ring of this many keys, which is a part of the stored format. Deleting retired
 /// records instead would leave runs of tombstones, which trigger compactions.
-pub const POSITIONS: usize = 8192;
+pub const POSITIONS: u16 = 8192;
 
+/// The sizes of a write-back cache and its redo log.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub cache_bytes: usize,
+    /// The size of the ring, which must never change for a store. Only tests use another than
+    /// [`POSITIONS`].
+    pub positions: u16,
     /// Bounds the log's disk space, the time of a replay and the memory of a view.
     pub log_bytes: usize,
     /// A batch defers no more than this, because RocksDB reads a record as one block.
@@ -24,6 +30,17 @@ pub struct Limits {
     pub min_batch_writes: usize,
     /// The log is emptied after this many ticks without a deferred write.
     pub idle_ticks: u32,
+}
+
+/// The extent of a redo log.
+#[derive(Clone, Debug)]
+pub struct LogStatus {
+    /// The numbers of the records that are not retired.
+    pub records: Range<u64>,
+    /// The size of those records.
+    pub bytes: usize,
+    /// The memory of the rows that are not written back.
+    pub dirty_bytes: usize,
 }
 
 /// A record that is not retired.
@@ -65,7 +82,7 @@ impl RedoLog {
             idle_ticks: 0,
         };
         while log.records.len() < numbers.len() {
-            let stored = store.get(&record::key(position(log.next_number())))?;
+            let stored = store.get(&record::key(log.position(log.next_number())))?;
             log.replay_record(cache, &stored.ok_or_else(record::malformed)?)?;
         }
         Ok(log)
@@ -76,7 +93,7 @@ impl RedoLog {
         if number != self.next_number() {
             return Err(record::malformed());
         }
-        let dirty = RowState::Dirty(position(number));
+        let dirty = RowState::Dirty(self.position(number));
         let mut slots = Vec::new();
         while !entries.is_empty() {
             let (key, value) = record::take_entry(&mut entries).ok_or_else(record::malformed)?;
@@ -95,11 +112,20 @@ impl RedoLog {
         self.limits
     }
 
+    pub fn status(&self, cache: &RowCache) -> LogStatus {
+        LogStatus {
+            records: self.first_number..self.next_number(),
+            bytes: self.bytes,
+            dirty_bytes: cache.dirty_bytes(),
+        }
+    }
+
     /// Applies a batch to the cache, and returns the batch for the store.
     pub fn append(&mut self, cache: &mut RowCache, mut batch: Batch, may_defer: bool) -> Batch {
         let defers = may_defer && batch.writes.len() >= self.limits.min_batch_writes;
         let mut open = OpenRecord {
             number: self.next_number(),
+            position: self.position(self.next_number()),
             max_bytes: if defers { self.limits.record_bytes } else { 0 },
             encoded: Vec::new(),
             slots: Vec::new(),
@@ -116,11 +142,11 @@ impl RedoLog {
         }
         if !open.encoded.is_empty() {
             self.push(open.encoded.len(), open.slots);
-            let key = record::key(position(open.number));
+            let key = record::key(open.position);
             batch.writes.push(BatchWrite::Put(key, open.encoded.into()));
         }
         // The next record needs a free position, and other writes need room in the cache.
-        while self.records.len() >= POSITIONS
+        while self.records.len() >= self.limits.positions.into()
             || self.bytes > self.limits.log_bytes
             || cache.dirty_bytes() > self.limits.cache_bytes / 8 * 7
         {
@@ -142,7 +168,7 @@ impl RedoLog {
     }
 
     fn is_oldest_obsolete(&self, cache: &RowCache) -> bool {
-        let dirty = RowState::Dirty(position(self.first_number));
+        let dirty = RowState::Dirty(self.position(self.first_number));
         let mut slots = self.records[0].slots.iter();
         slots.all(|slot| cache.state(*slot) != dirty)
     }
@@ -150,12 +176,15 @@ impl RedoLog {
     /// Drops the oldest record, and writes back the rows that no later one has.
     fn retire_oldest(&mut self, cache: &mut RowCache, batch: &mut Batch) {
         let oldest = self.records.pop_front().expect("dirty rows are in the log");
-        let position = position(self.first_number);
+        let position = self.position(self.first_number);
         for slot in oldest.slots {
             if cache.state(slot) == RowState::Dirty(position) {
                 let (key, value) = cache.row(slot);
                 let [key, value] = [key, value].map(Bytes::copy_from_slice);
                 batch.writes.push(BatchWrite::Put(key, value));
+                if planted!(SkipsWriteBack) {
+                    batch.writes.pop();
+                }
                 cache.mark_clean(slot);
             }
         }
@@ -176,15 +205,16 @@ impl RedoLog {
     fn next_number(&self) -> u64 {
         self.first_number + self.records.len() as u64
     }
-}
 
-fn position(number: u64) -> u16 {
-    (number % POSITIONS as u64) as u16
+    fn position(&self, number: u64) -> u16 {
+        (number % u64::from(self.limits.positions)) as u16
+    }
 }
 
 /// The record of the current batch.
 struct OpenRecord {
     number: u64,
+    position: u16,
     /// The size from which it takes only cancellations.
     max_bytes: usize,
     encoded: Vec<u8>,
@@ -237,7 +267,7 @@ impl OpenRecord {
         if let Some(slot) = found {
             if self.encoded.len() < self.max_bytes {
                 record::push(&mut self.encoded, self.number, (key, Some(value)));
-                let dirty = RowState::Dirty(position(self.number));
+                let dirty = RowState::Dirty(self.position);
                 self.slots.push(cache.put(found, key, value, dirty));
                 return true;
             }
@@ -249,6 +279,9 @@ impl OpenRecord {
 
     /// Keeps a replay from undoing a write that goes straight to the store.
     fn cancel(&mut self, cache: &RowCache, slot: Slot) {
+        if planted!(SkipsCancellation) {
+            return;
+        }
         if cache.state(slot).is_dirty() {
             let (key, _) = cache.row(slot);
             record::push(&mut self.encoded, self.number, (key, None));

@@ -4,11 +4,11 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_store::{Batch, BatchWrite, MapStore, Read, StateError, StateStore};
 
-use super::redo_log::POSITIONS;
-use super::{Limits, WriteBackStore, record};
+use super::{Limits, POSITIONS, WriteBackStore, record};
 
 const LIMITS: Limits = Limits {
     cache_bytes: 1 << 20,
+    positions: POSITIONS,
     log_bytes: 1 << 20,
     record_bytes: 1 << 10,
     min_batch_writes: 1,
@@ -77,6 +77,7 @@ fn reads_views_and_every_crash_point_match_a_plain_store() {
         for _ in 0..5 {
             let limits = Limits {
                 cache_bytes: 1 << rng.u32(7..14),
+                positions: POSITIONS,
                 log_bytes: 1 << rng.u32(4..12),
                 record_bytes: 1 << rng.u32(3..9),
                 min_batch_writes: rng.usize(..3),
