@@ -18,9 +18,14 @@ impl World {
     pub(super) fn schedule_client(&mut self, client: usize) {
         // A request that follows its predecessor at once overtakes replication.
         let state = &self.kind.clients[client];
+        let has_slow_transfer =
+            self.kind.parameters.transfer_rate.is_some() && self.is_catching_up();
         let max = if state.reads_back.is_some() || self.rng.u8(..3) == 0 {
             100
-        } else if self.phase == Phase::Healing && state.successes >= MIN_SUCCESSES {
+        } else if self.phase == Phase::Healing
+            && state.successes >= MIN_SUCCESSES
+            && !has_slow_transfer
+        {
             // Recovery mostly waits for timers, and a light load keeps that time cheap.
             ms(1000)
         } else {
@@ -45,7 +50,15 @@ impl World {
         }
         let region = self.kind.clients[client].region;
         let at = self.rng.usize(self.kind.parameters.nodes_of(region));
-        if self.nodes[at].process.is_none() {
+        // All clients would otherwise soon wait for the same member, and miss its long pause.
+        let is_avoided = self.kind.parameters.long_pauses
+            && self.nodes[at].is_paused()
+            && self
+                .kind
+                .pending
+                .values()
+                .any(|it| self.nodes[it.at].is_paused());
+        if self.nodes[at].process.is_none() || is_avoided {
             return self.schedule_client(client);
         }
         self.counters.add_if("increments retried", retry.is_some());

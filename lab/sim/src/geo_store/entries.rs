@@ -25,6 +25,8 @@ pub struct Entries {
     rows: BTreeMap<Bytes, BTreeMap<EntryId, EntryHistory>>,
     /// The rows that each update has changed.
     changed_by: BTreeMap<(Partition, Dot), BTreeSet<Bytes>>,
+    /// The largest size that each row has had, with its key.
+    max_bytes: BTreeMap<Bytes, u64>,
 }
 
 impl Entries {
@@ -46,6 +48,8 @@ impl Entries {
                 continue;
             };
             changed.insert(key.clone());
+            let max_bytes = self.max_bytes.entry(key.clone()).or_default();
+            *max_bytes = (*max_bytes).max((key.len() + value.map_or(0, Bytes::len)) as u64);
             let row = self.rows.entry(key.clone()).or_default();
             for entry in entries {
                 for dot in entry.dots().filter(|dot| is_new(partition, *dot)) {
@@ -84,6 +88,28 @@ impl Entries {
                 .range((partition, first)..=(partition, last))
         });
         updates.flat_map(|(_, rows)| rows).cloned().collect()
+    }
+
+    /// The size of the rows that each update between two version vectors has written.
+    pub fn bytes_between(
+        &self,
+        partition: Partition,
+        old: &VersionVector,
+        new: &VersionVector,
+    ) -> u64 {
+        let rows = self.gained(partition, old, new);
+        rows.iter().map(|row| self.page_bytes(row)).sum()
+    }
+
+    /// The size of all rows that have ever been written.
+    pub fn total_bytes(&self) -> u64 {
+        self.max_bytes.keys().map(|row| self.page_bytes(row)).sum()
+    }
+
+    /// The most that a row adds to a page, which repeats the dependencies in its key's head row.
+    fn page_bytes(&self, row: &Bytes) -> u64 {
+        let head = (1..row.len()).find_map(|length| self.max_bytes.get(&row[..length]));
+        self.max_bytes[row] + head.copied().unwrap_or(0)
     }
 
     /// A row has no entry that a covered update has replaced, and lacks none that is current.

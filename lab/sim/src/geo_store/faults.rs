@@ -5,7 +5,7 @@ use quorate_geo_store_core::node::Input;
 use super::machine::{CrashPoint, Disk};
 use super::parameters::Parameters;
 use super::state::{Event, GeoStore, World};
-use crate::harness::Nemesis;
+use crate::harness::{Nemesis, Phase};
 use crate::queue::ms;
 
 const HOUR_MS: i64 = 3_600_000;
@@ -16,12 +16,14 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
         faults: vec![
             (2, parameters.crashes, World::crash),
             (3, parameters.crashes, World::crash_in_commit),
+            (1, parameters.crashes, World::drain),
             (1, parameters.crashes && parameters.pauses, World::outage),
             (2, parameters.partitions, World::partition),
             (2, parameters.partitions, World::cut_off_region),
             (2, parameters.one_way, World::cut_one_way),
             (2, parameters.one_way, World::delay_one_way),
             (2, parameters.pauses, World::pause),
+            (8, parameters.long_pauses, World::pause_under_light_load),
             (2, parameters.skew, World::step_clock),
             (1, parameters.full_disks, World::fill_disk),
             (1, parameters.lost_disks, World::lose_disk),
@@ -34,7 +36,7 @@ pub fn nemesis(parameters: &Parameters) -> Nemesis<GeoStore> {
         max_downtime: parameters.max_outage,
         max_partition: parameters.max_outage,
         max_pause: parameters.max_outage,
-        longest_timeout: ms(2000),
+        longest_timeout: parameters.longest_timeout(),
         start: parameters.warm_up + ms(400),
     }
 }
@@ -47,6 +49,33 @@ impl World {
             CrashPoint::AfterWriteBack,
         ];
         self.kind.machines[at].crash_point = self.rng.choice(points);
+    }
+
+    /// A planned restart: the member yields to other replicas for a while, and then exits.
+    fn drain(&mut self, at: usize) {
+        let input = Input::Drain;
+        self.after_on(0, at, Event::Input { at, input });
+        let delay = self.rng.u64(ms(200)..ms(600));
+        self.after_on(delay, at, Event::Exit { at });
+    }
+
+    pub(super) fn exit(&mut self, at: usize) {
+        self.counters.add("planned restarts");
+        self.kill(at);
+        if self.phase == Phase::Faults {
+            self.restart_later(at);
+        } else {
+            self.start_after(0, at);
+        }
+    }
+
+    /// A pause beyond every timeout. Requests and faults become rare, which keeps the run cheap.
+    fn pause_under_light_load(&mut self, at: usize) {
+        if self.nodes[at].process.is_some() {
+            self.long_pause(at);
+            self.nemesis.interval = ms(4000);
+            self.kind.parameters.think_time = ms(600);
+        }
     }
 
     pub(super) fn cut_off_region(&mut self, at: usize) {

@@ -1,12 +1,11 @@
 //! The GeoStore as a [`Kind`] of the harness.
 
-use bytes::Bytes;
 use fastrand::Rng;
-use quorate_geo_store_core::node::{Input, describe_message};
+use quorate_geo_store_core::node::{MessageKind, describe_message};
 
 use super::faults;
 use super::parameters::Parameters;
-use super::state::{Event, GeoStore, Process, World};
+use super::state::{Event, GeoStore, Message, Process, World};
 use crate::harness::{Config, DataShape, Guarantee, Kind, Phase};
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
@@ -23,6 +22,8 @@ impl Kind for GeoStore {
         "quarantined stores repaired",
         "reads refused during a repair",
         "crashes during a repair",
+        "backup records restored with hash tags",
+        "backup records restored without hash tags",
         "requests refused before the first copy",
         "writes acknowledged",
         "reads",
@@ -60,6 +61,18 @@ impl Kind for GeoStore {
         "redo logs replayed",
         "outages",
         "process pauses",
+        "pauses longer than every timeout",
+        "planned restarts",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "pages of missed rows",
+        "interrupted exchanges continued",
+        "first copies",
+        "full transfers after a pruned delete",
+        "full transfers that verify a replica",
+        "full transfers during the migration",
+        "promised additions checked",
+        "states compared around a replay",
         "clocks stepped back",
         "full disks",
         "disks lost",
@@ -137,7 +150,7 @@ impl Kind for GeoStore {
         ),
     ];
     type Process = Process;
-    type Message = Bytes;
+    type Message = Message;
     type Event = Event;
 
     fn new(shape: DataShape, rng: &mut Rng) -> (Self, Config<Self>) {
@@ -166,6 +179,9 @@ impl Kind for GeoStore {
         if world.kind.parameters.slowness > 0 {
             world.slow_down(world.kind.parameters.slowness);
         }
+        if let Some(rate) = world.kind.parameters.transfer_rate {
+            world.limit_transfer_rate(rate);
+        }
         world.reconcile();
         for client in 0..world.kind.clients.len() {
             world.after(world.kind.parameters.warm_up, Event::Client { client });
@@ -180,9 +196,9 @@ impl Kind for GeoStore {
         world.tick(at);
     }
 
-    fn receive(world: &mut World, at: usize, from: usize, message: Bytes) {
+    fn receive(world: &mut World, at: usize, from: usize, message: Message) {
         world.report_progress(at, from);
-        world.step(at, Input::Message(message));
+        world.deliver(at, from, message);
     }
 
     fn handle(world: &mut World, event: Event) {
@@ -190,6 +206,7 @@ impl Kind for GeoStore {
             Event::Input { at, input } => world.step(at, input),
             Event::Commit { at } => world.commit(at),
             Event::Transmit { from, to, message } => world.transmit_message(from, to, message),
+            Event::Exit { at } => world.exit(at),
             Event::Client { client } => world.start_request(client),
             Event::Reconcile => world.reconcile(),
             Event::WriteTopology { at, revision } => world.write_topology(at, revision),
@@ -212,6 +229,9 @@ impl Kind for GeoStore {
     }
 
     fn on_phase(world: &mut World) {
+        if world.phase == Phase::Healing {
+            world.begin_recovery();
+        }
         if world.phase == Phase::Healing && !world.is_scripted() {
             world.plan_corruption();
         }
@@ -231,8 +251,34 @@ impl Kind for GeoStore {
         }
     }
 
-    fn describe(message: &Bytes) -> String {
-        describe_message(message)
+    fn describe(message: &Message) -> String {
+        describe_message(&message.bytes)
+    }
+
+    fn check_promises(world: &mut World) {
+        world.check_promises();
+    }
+
+    fn is_reply(message: &Message) -> bool {
+        !matches!(
+            message.summary.kind,
+            MessageKind::PageRequest { .. } | MessageKind::Unsolicited
+        )
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, reply: &Message) -> String {
+        world.state_for_replay(at, reply)
+    }
+
+    fn transfer_bytes(message: &Message) -> u64 {
+        match message.summary.kind {
+            MessageKind::Page { row_bytes, .. } => row_bytes,
+            _ => 0,
+        }
+    }
+
+    fn max_recovery_bytes(world: &World, at: usize) -> u64 {
+        world.max_recovery_bytes(at)
     }
 
     fn lagging(world: &World) -> Option<String> {

@@ -11,7 +11,6 @@ use super::expiry::has_first;
 use super::keys::UNTYPED_KEYS;
 use super::oracle::read;
 use super::state::{Ring, World};
-use crate::harness::{MAX_COPIES, Phase};
 use crate::queue::ms;
 
 /// The successful requests that each client needs after the faults.
@@ -20,38 +19,6 @@ pub(super) const MIN_SUCCESSES: u32 = 3;
 const MAX_TTL_MS: u64 = 1000;
 
 impl World {
-    /// Describes a member that still recovers or hands off, or whose updates from the faults have not reached another region.
-    pub(super) fn not_caught_up(&self, at: usize) -> Option<String> {
-        let status = self.status(at)?;
-        let is_old = |age_ms| ms(age_ms) > self.now() - self.phase_since;
-        let lags = status.recovering_partitions + status.handoff_partitions > 0
-            || status.own_divergence.iter().any(|it| is_old(it.age_ms));
-        lags.then(|| {
-            format!(
-                "n-{at} recovers {} partitions, hands off {}, and has {:?}",
-                status.recovering_partitions, status.handoff_partitions, status.own_divergence
-            )
-        })
-    }
-
-    /// Bounds what anti-entropy copies after the faults. Call it when a phase begins.
-    pub(super) fn check_repair_bytes(&mut self, at: usize) {
-        let (Some(status), Some(process)) = (self.status(at), &mut self.nodes[at].process) else {
-            return;
-        };
-        if self.phase == Phase::Healing {
-            process.repair_bytes = status.counters.anti_entropy_bytes;
-        }
-        let (pulled, stored) = (
-            status.counters.anti_entropy_bytes - process.repair_bytes,
-            self.kind.max_stored_bytes,
-        );
-        assert!(
-            pulled <= MAX_COPIES * stored,
-            "repeated work: n-{at} pulls {pulled} bytes to repair at most {stored}"
-        );
-    }
-
     pub(super) fn not_healed(&self) -> Option<String> {
         if let Some(region) = (0..self.kind.regions.len()).find(|it| !self.is_reconciled(*it)) {
             return Some(format!("region {region} is not scaled"));
@@ -85,6 +52,9 @@ impl World {
         // A plan's final reads still need the members.
         if missing.is_none() && !self.is_scripted() {
             self.check_expiries(&replicas);
+            if self.rng.u8(..8) == 0 {
+                self.check_backup(&members, &replicas);
+            }
             if self.corrupt_store(&replicas) {
                 return Some("a store is corrupt".into());
             }

@@ -1,6 +1,9 @@
 //! What outlives a member's process: its disk, backups of that disk, its wall clock and its topology file.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
+use quorate_check::geo_store::Tags;
 use quorate_geo_store_core::causal::{Partition, VersionVector};
 use quorate_geo_store_core::node::PartitionSet;
 use quorate_store::{Batch, BatchWrite, MapStore, Read, StateStore};
@@ -19,6 +22,16 @@ pub struct Disk {
     pub is_migrated: bool,
     /// The sources whose tagged keys it has moved.
     pub moved: PartitionSet,
+    pub promised: Promised,
+}
+
+/// What a disk must keep until its member hands off the partition.
+#[derive(Default)]
+pub struct Promised {
+    /// The version vectors that its member may have reported.
+    pub versions: BTreeMap<Partition, VersionVector>,
+    /// The partition and the tags of each key that only grows, by the key's index.
+    pub tags: BTreeMap<usize, (Partition, Tags)>,
 }
 
 impl Disk {
@@ -30,6 +43,7 @@ impl Disk {
             versions: vec![VersionVector::default(); partitions],
             is_migrated: false,
             moved: PartitionSet::default(),
+            promised: Promised::default(),
         }
     }
 
@@ -45,6 +59,7 @@ impl Disk {
             versions: self.versions.clone(),
             is_migrated: self.is_migrated,
             moved: self.moved,
+            promised: Promised::default(),
         }
     }
 }

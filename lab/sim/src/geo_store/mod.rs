@@ -13,9 +13,14 @@
 //! | `expiry` | keys whose expiry is renewed or shortened during writes |
 //! | `retries` | increments that are sent twice |
 //! | `migration` | keys with hash tags, and their move |
+//! | `promises` | what a member has reported or returned stays on its disk |
+//! | `replays` | what an old reply must not change |
+//! | `recovery` | catching up under load, and the bytes that it may take |
 //! | `liveness` | convergence after the faults end |
+//! | `backup` | a backup and a restore of the converged store |
 //! | `repair` | the repair of a corrupt store |
 
+mod backup;
 mod client;
 mod entries;
 mod exemptions;
@@ -31,9 +36,12 @@ mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod promises;
+mod recovery;
 mod redis;
 mod redo_log;
 mod repair;
+mod replays;
 mod retries;
 mod stability;
 mod state;

@@ -218,7 +218,10 @@ impl World {
 }
 
 /// A partition's version vector, Merkle leaves and Merkle root.
-fn summarize(replica: &Replica<impl Read>, partition: Partition) -> (&VersionVector, &[u64], u64) {
+pub fn summarize(
+    replica: &Replica<impl Read>,
+    partition: Partition,
+) -> (&VersionVector, &[u64], u64) {
     let tree = replica.tree(partition);
     (replica.version(partition), tree.leaves(), tree.root())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use fastrand::Rng;
 use quorate_geo_store_core::causal::Actor;
-use quorate_geo_store_core::node::{Config, MemberId};
+use quorate_geo_store_core::node::{Config, LEAVING_TIMEOUT, MemberId};
 use quorate_geo_store_core::replica::{Layout, ReplicaConfig};
 use quorate_geo_store_core::write_back::Limits;
 
@@ -34,6 +34,9 @@ pub struct Parameters {
     pub change_log_bytes: usize,
     pub maintenance_rows: usize,
     pub write_back: Limits,
+    pub verify_interval: Duration,
+    /// The bytes per second at which a link carries the rows of anti-entropy.
+    pub transfer_rate: Option<u64>,
     /// The delay of every link, in a seed where nothing fails.
     pub slowness: Time,
     pub has_redis: bool,
@@ -64,6 +67,8 @@ pub struct Parameters {
     pub one_way: bool,
     pub crashes: bool,
     pub pauses: bool,
+    /// A pause outlasts every timeout.
+    pub long_pauses: bool,
     /// Wall clocks are wrong and are stepped.
     pub skew: bool,
     pub full_disks: bool,
@@ -111,6 +116,8 @@ impl Parameters {
             change_log_bytes: 1 << Rng::with_seed(rng.get_seed() ^ 1).u32(6..20),
             maintenance_rows: 16 << 10,
             write_back: draw_write_back(&mut Rng::with_seed(rng.get_seed() ^ 2)),
+            verify_interval: Duration::from_secs(3600),
+            transfer_rate: None,
             has_redis: rng.u8(..4) == 0,
             favours_expiry: false,
             warm_up: 0,
@@ -130,6 +137,7 @@ impl Parameters {
             one_way: false,
             crashes: false,
             pauses: false,
+            long_pauses: false,
             skew: false,
             full_disks: false,
             lost_disks: false,
@@ -170,7 +178,19 @@ impl Parameters {
         }
         if drawn.slowness == 0 {
             drawn.network = FaultRates::draw(rng, 100, 60, 60);
+            // Such a run is about ten times as long as others.
+            drawn.long_pauses = rng.u8(..64) == 0;
+            if rng.u8(..6) == 0 {
+                // The pages of all partitions take up to 2 s, and so outlast their retry timeout.
+                let min_rate = if shape.is_large { 16 << 10 } else { 2 << 10 };
+                drawn.batch_bytes = drawn.batch_bytes.min(min_rate / 2);
+                drawn.transfer_rate = Some((min_rate * draw_size(rng, 4)) as u64);
+            }
         }
+        if rng.u8(..4) == 0 {
+            drawn.verify_interval = Duration::from_millis(rng.u64(1000..4000));
+        }
+        let needs_transfers = drawn.transfer_rate.is_some();
         drawn.keeps_sessions = rng.u8(..8) == 0;
         if drawn.keeps_sessions {
             // To find an update lost, a request must wait for a round trip of reports.
@@ -183,17 +203,22 @@ impl Parameters {
             _ => Some(drawn.warm_up + rng.u64(..drawn.fault_duration)),
         };
         Parameters {
-            partitions: mix.enables(rng) || drawn.favours_expiry,
+            partitions: mix.enables(rng) || drawn.favours_expiry || needs_transfers,
             one_way: mix.enables(rng),
             crashes: mix.enables(rng),
             pauses: mix.enables(rng),
             skew: mix.enables(rng) && !drawn.favours_expiry,
             full_disks: mix.enables(rng) && rng.bool(),
-            lost_disks: mix.enables(rng) && rng.bool(),
+            lost_disks: (mix.enables(rng) || needs_transfers) && rng.bool(),
             old_disks: mix.enables(rng) && rng.bool(),
             removals: mix.enables(rng) && rng.bool(),
             ..drawn
         }
+    }
+
+    /// The longest time after which a member acts on a peer's silence.
+    pub fn longest_timeout(&self) -> Time {
+        ms(LEAVING_TIMEOUT.max(self.max_hint_age).as_millis() as u64)
     }
 
     /// The number of nodes.
@@ -246,6 +271,7 @@ impl Parameters {
             max_hint_age: self.max_hint_age,
             batch_bytes: self.batch_bytes,
             maintenance_rows: self.maintenance_rows,
+            verify_interval: self.verify_interval,
         }
     }
 }

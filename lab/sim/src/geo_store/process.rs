@@ -2,14 +2,16 @@
 
 use bytes::Bytes;
 use quorate_geo_store_core::causal::VersionVector;
-use quorate_geo_store_core::node::{Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL};
+use quorate_geo_store_core::node::{
+    Effect, Input, MemberId, Node, Now, Status, TICK_INTERVAL, summarize_message,
+};
 use quorate_store::{Batch, StateStore as _};
 
 use super::kind::{HANDOFF, MIGRATION, RECOVERY};
 use super::machine::{self, CrashPoint, NO_IO_ERRORS};
-use super::state::{Event, Process, World};
+use super::state::{Event, Message, Process, World};
 use crate::harness::metered;
-use crate::queue::ms;
+use crate::queue::{Time, ms};
 
 impl World {
     /// The true time in Unix milliseconds.
@@ -90,6 +92,8 @@ impl World {
             revision: machine.revision,
             is_commit_scheduled: false,
             has_ticked: false,
+            ticks: 0,
+            full_transfers: vec![Default::default(); self.kind.updates.len()],
             repair_bytes: 0,
             recovered_alone: Default::default(),
         };
@@ -103,6 +107,7 @@ impl World {
                 &all,
             );
         }
+        self.kind.note_changes(at, |_| true);
         process
     }
 
@@ -115,6 +120,11 @@ impl World {
     }
 
     pub(super) fn step(&mut self, at: usize, input: Input) {
+        self.step_within(at, input, self.kind.parameters.max_commit_delay);
+    }
+
+    /// Handles an input, and commits it at once if `max_commit_delay` is 0.
+    pub(super) fn step_within(&mut self, at: usize, input: Input, max_commit_delay: Time) {
         let now = self.now_on(at);
         let Some(process) = &mut self.nodes[at].process else {
             return;
@@ -130,10 +140,12 @@ impl World {
         }
         let was_scheduled = std::mem::replace(&mut process.is_commit_scheduled, true);
         process.has_ticked |= is_tick;
+        process.ticks += u32::from(is_tick);
         if is_tick {
             self.check_round(at);
         }
-        match self.kind.parameters.max_commit_delay {
+        self.count_full_transfers(at);
+        match max_commit_delay {
             0 => self.commit(at),
             _ if was_scheduled => {}
             max => {
@@ -217,6 +229,10 @@ impl World {
         let mut rows = kind.entries.record(&batch, layout, |partition, dot| {
             !kind.updates[usize::from(partition)].all.covers(dot)
         });
+        kind.note_changes(at, |name| {
+            rows.iter()
+                .any(|row| row.windows(name.len()).any(|it| it == name))
+        });
         for (partition, old) in (0..).zip(&kind.machines[at].disk.versions) {
             rows.extend(
                 kind.entries
@@ -235,21 +251,29 @@ impl World {
         }
     }
 
-    fn send_to(&mut self, from: usize, member: &MemberId, message: Bytes) {
+    fn send_to(&mut self, from: usize, member: &MemberId, bytes: Bytes) {
         let parameters = &self.kind.parameters;
         let to = parameters.node_of(member);
         let revision = self.nodes[from].process.as_ref().map(|it| it.revision);
         if !revision.is_some_and(|revision| self.kind.has_address(from, revision, to)) {
             return;
         }
-        if parameters.wan_delay > 0 && parameters.region_of(from) != parameters.region_of(to) {
-            return self.after(parameters.wan_delay, Event::Transmit { from, to, message });
+        let message = Message {
+            summary: summarize_message(&bytes).expect("members send valid messages"),
+            bytes,
+            first_delivery: Default::default(),
+        };
+        let is_remote = parameters.region_of(from) != parameters.region_of(to);
+        let wan_delay = parameters.wan_delay;
+        self.record_page(to, message.summary.kind);
+        if is_remote && wan_delay > 0 {
+            return self.after(wan_delay, Event::Transmit { from, to, message });
         }
         self.transmit_message(from, to, message);
     }
 
     /// Sends a message. The sender notices only some failures.
-    pub(super) fn transmit_message(&mut self, from: usize, to: usize, message: Bytes) {
+    pub(super) fn transmit_message(&mut self, from: usize, to: usize, message: Message) {
         if !self.send(from, to, message) && self.rng.u8(..8) == 0 {
             let input = Input::Disconnected(self.kind.parameters.member(to));
             self.after_on(ms(1), from, Event::Input { at: from, input });
@@ -286,8 +310,8 @@ impl World {
             ("read repairs", totals.read_repairs),
             ("anti-entropy exchanges", totals.anti_entropy_exchanges),
             (
-                "transfers of whole leaves",
-                totals.anti_entropy_full_transfers,
+                "interrupted exchanges continued",
+                totals.anti_entropy_continuations,
             ),
         ] {
             if count > 0 {

@@ -37,6 +37,9 @@ impl World {
             kind.check_frontier(at, partition, &own, status.frontier);
             if own.is_empty() {
                 kind.check_handoff(at, process.revision, partition);
+                if process.node.replica().tree(partition as Partition).root() == 0 {
+                    kind.release_promises(at, partition as Partition);
+                }
             }
         }
         for (partition, from, to) in advances {

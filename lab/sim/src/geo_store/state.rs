@@ -1,14 +1,16 @@
 //! The state of a GeoStore simulation, and its events.
 
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
+use std::rc::Rc;
 
 use bytes::Bytes;
 use fastrand::Rng;
 use quorate_check::geo_store::{Operation, Tags};
 use quorate_geo_store_core::api::Request;
 use quorate_geo_store_core::causal::{Actor, Dependencies, Dot, VersionVector};
-use quorate_geo_store_core::node::{Input, Node, RequestId};
+use quorate_geo_store_core::node::{FullTransfer, Input, MessageSummary, Node, RequestId};
 use quorate_geo_store_core::write_back::WriteBackStore;
 
 use super::entries::Entries;
@@ -55,8 +57,45 @@ pub struct GeoStore {
     /// A node, and what a corruption will leave of its store.
     pub(super) corruption: Option<(usize, Disk)>,
     pub(super) repair: Option<Repair>,
+    pub(super) recovery: Recovery,
+    /// The nodes whose promises are due for a check, each with the keys that may have changed.
+    pub(super) changed: BTreeMap<usize, BTreeSet<usize>>,
     /// The source of request IDs, session IDs, quorum IDs and the history's times.
     sequence: u64,
+}
+
+/// What the members have to catch up with after the faults.
+#[derive(Default)]
+pub struct Recovery {
+    /// By partition: the updates that were made during the faults.
+    pub targets: Vec<VersionVector>,
+    /// By node and partition: the version vectors when the faults ended.
+    pub versions: Vec<Vec<VersionVector>>,
+    /// By node: its transfers of whole leaves that may have run since then, for a valid reason.
+    pub full_transfers: BTreeMap<usize, u64>,
+    /// The IDs of the pages that were requested during the faults.
+    pub early_requests: BTreeSet<u64>,
+    /// By node: the size of those pages that may have been sent to it after the faults.
+    pub early_bytes: BTreeMap<usize, u64>,
+}
+
+/// A message between members.
+#[derive(Clone, Debug)]
+pub struct Message {
+    pub bytes: Bytes,
+    pub summary: MessageSummary,
+    /// Shared with its duplicates and replays.
+    pub first_delivery: Rc<OnceCell<Delivery>>,
+}
+
+/// The arrival of a message at a process.
+#[derive(Clone, Copy, Debug)]
+pub struct Delivery {
+    pub generation: u64,
+    /// The number of ticks that the process had had.
+    pub ticks: u32,
+    /// Whether the process had to ignore it, because of its sender's region or migration.
+    pub is_ignored: bool,
 }
 
 /// The repair of a member's corrupt store.
@@ -185,6 +224,9 @@ pub struct Process {
     pub is_commit_scheduled: bool,
     /// Whether the inputs since the last commit include a tick.
     pub has_ticked: bool,
+    pub ticks: u32,
+    /// By partition and cause: the transfers of whole leaves that have been counted.
+    pub full_transfers: Vec<[u64; FullTransfer::ALL.len()]>,
     /// The bytes that it had pulled by anti-entropy when the faults ended.
     pub repair_bytes: u64,
     /// The partitions that it recovered while it could reach no replica with the stable updates, and still lacks them.
@@ -201,8 +243,10 @@ pub enum Event {
     Transmit {
         from: usize,
         to: usize,
-        message: Bytes,
+        message: Message,
     },
+    /// A process that drains exits.
+    Exit { at: usize },
     /// A client starts a request.
     Client { client: usize },
     /// The operator reconciles.
@@ -280,6 +324,8 @@ impl GeoStore {
             max_stepped_ms: None,
             corruption: None,
             repair: None,
+            recovery: Recovery::default(),
+            changed: BTreeMap::new(),
             updates: vec![updates; partitions],
             sequence: rings.len() as u64,
             parameters,

@@ -39,4 +39,12 @@ quorate_planted::bugs! {
     DefersBeforeUpgrade,
     /// A batch with deferred writes is not fsynced.
     SkipsFsyncOfLog,
+    /// A replica that has missed some updates pulls whole Merkle leaves (ScyllaDB 2299).
+    PullsWholeLeaves,
+    /// A replica adopts its peer's version although it has missed a delete that is pruned.
+    IgnoresPrunedDeletes,
+    /// An exchange starts over when a client's write changes the source's version.
+    RestartsExchangeOnWrite,
+    /// A response completes a barrier that it does not answer.
+    IgnoresBarrierId,
 }

@@ -40,6 +40,8 @@ const IDEMPOTENCY_WINDOW_MS: u64 = 24 * 3_600_000;
 /// The approximate size of a delta batch or an anti-entropy page.
 const BATCH_BYTES: usize = 256 << 10;
 const MAINTENANCE_ROWS: usize = 16 << 10;
+/// How often each partition is compared with a peer's.
+const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 const MIN_TOMBSTONE_RUN: usize = 16;
 const CHUNK_ROWS: usize = 1024;
 
@@ -218,5 +220,6 @@ pub fn node_config(settings: &MemberSettings) -> anyhow::Result<Config> {
         max_hint_age: Duration::from_millis(settings.max_hint_age_ms),
         batch_bytes: BATCH_BYTES,
         maintenance_rows: MAINTENANCE_ROWS,
+        verify_interval: VERIFY_INTERVAL,
     })
 }

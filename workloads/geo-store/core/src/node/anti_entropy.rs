@@ -15,6 +15,7 @@ use super::message::{Dots, Message, PageRequest, Rows, RowsResponse, TreeRequest
 use super::partition::{Exchange, Pull, Transfer};
 use super::state::Node;
 use crate::causal::{Partition, VersionVector};
+use crate::planted::planted;
 use crate::replica::{KeyRange, ReplicaError};
 
 const MAX_EXCHANGES: usize = 8;
@@ -68,6 +69,7 @@ impl<S: Read> Node<S> {
             && let Message::PageRequest(request) = earlier.request
             && self.can_continue(partition, &earlier.pull, &pull)
         {
+            self.counters.anti_entropy_continuations += 1;
             let peer = pull.peer;
             return self.pull(
                 partition,
@@ -180,6 +182,9 @@ impl<S: Read> Node<S> {
         }
         let is_full = pull.transfer == Transfer::Leaves && !ranges.is_empty();
         self.counters.anti_entropy_full_transfers += u64::from(is_full);
+        if is_full && let Some(cause) = pull.cause {
+            self.state_mut(partition).full_transfers[cause as usize] += 1;
+        }
         // The equal leaves are adopted too, without the tombstones that the peer has pruned.
         let pruned = response.pruned.as_ref().unwrap_or(&response.version);
         self.replica.note_pruned(partition, &pruned.version());
@@ -227,6 +232,9 @@ impl<S: Read> Node<S> {
         if !theirs.dominates(&pull.version) {
             return Ok(());
         }
+        if planted!(RestartsExchangeOnWrite) && theirs != pull.version {
+            return Ok(());
+        }
         if self.is_disk_full {
             // The deletes that would make room may be queued behind data that does not fit.
             self.replica.note_pruned(partition, &rows.pruned());
@@ -263,6 +271,9 @@ impl<S: Read> Node<S> {
 
     /// Whether `target` has a delete that this replica lacks and that the page may not show.
     fn has_missed_pruned(&self, partition: Partition, rows: &Rows, target: &VersionVector) -> bool {
+        if planted!(IgnoresPrunedDeletes) {
+            return false;
+        }
         let mut pruned = rows.pruned();
         pruned.meet(target);
         !self.replica.version(partition).dominates(&pruned)

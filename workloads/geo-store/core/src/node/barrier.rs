@@ -13,6 +13,7 @@ use super::peer::Peer;
 use super::progress::Phase;
 use super::state::Node;
 use crate::causal::{Actor, Dot, Partition, VersionVector, is_running};
+use crate::planted::planted;
 use crate::replica::ReplicaError;
 
 /// An unanswered request is repeated after this long.
@@ -115,6 +116,12 @@ impl<S: Read> Node<S> {
             versions.insert(self.checked_partition(*partition)?, dots.version());
         }
         let barrier = &mut self.peers[from].barriers[usize::from(response.is_global)];
+        if planted!(IgnoresBarrierId)
+            && let Phase::Requested { id, at } = barrier.phase
+        {
+            (barrier.phase, barrier.versions) = (Phase::CatchingUp { id, at }, versions);
+            return Ok(());
+        }
         if let Phase::Requested { id, at } = barrier.phase
             && id == response.id
         {

@@ -50,6 +50,9 @@ pub struct Config {
     pub batch_bytes: usize,
     /// Rows that maintenance may visit per report round, over all partitions.
     pub maintenance_rows: usize,
+    /// Under constant writes version vectors are never equal, so each partition is also compared
+    /// with a peer's this often.
+    pub verify_interval: Duration,
 }
 
 /// The time of a step.
@@ -172,6 +175,31 @@ pub struct PartitionStatus<'a> {
     pub stable: &'a VersionVector,
     /// The causal stability frontier, below which it is pruned.
     pub frontier: &'a VersionVector,
+    /// The exchanges since the start that began to pull whole Merkle leaves, by [`FullTransfer`].
+    pub full_transfers: [u64; FullTransfer::ALL.len()],
+}
+
+/// Why an anti-entropy exchange pulls whole Merkle leaves, and not only the missed rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum FullTransfer {
+    /// The replica has no update of the partition.
+    FirstCopy,
+    /// The replica has missed a delete whose tombstone is pruned.
+    PrunedDeletes,
+    /// The peer has no missing update, so the exchange only compares the rows.
+    Verification,
+    /// Moving rows to another partition makes no update, so no page of changes would show it.
+    Migration,
+}
+
+impl FullTransfer {
+    /// In the order of their discriminants.
+    pub const ALL: [Self; 4] = [
+        Self::FirstCopy,
+        Self::PrunedDeletes,
+        Self::Verification,
+        Self::Migration,
+    ];
 }
 
 /// A node's totals since its start.
@@ -191,6 +219,8 @@ pub struct Counters {
     pub anti_entropy_bytes: u64,
     /// Exchanges that began to pull whole Merkle leaves, and not only the missed rows.
     pub anti_entropy_full_transfers: u64,
+    /// Exchanges that continued an interrupted one.
+    pub anti_entropy_continuations: u64,
     /// Bytes of rows read for other members' anti-entropy.
     pub anti_entropy_read_bytes: u64,
     /// Messages that could not be decoded.

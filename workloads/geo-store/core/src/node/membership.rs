@@ -15,7 +15,8 @@ use crate::causal::{Partition, VersionVector};
 use crate::planted::planted;
 
 /// A member that the topology does not list and that has been silent for this long is forgotten.
-const LEAVING_TIMEOUT: Duration = Duration::from_secs(30);
+/// No other timeout is longer, apart from those of the configuration.
+pub const LEAVING_TIMEOUT: Duration = Duration::from_secs(30);
 /// The highest ordinal that is accepted as a leaving member's.
 const MAX_ORDINAL: u32 = 1023;
 /// Unacknowledged batches per peer.

@@ -12,6 +12,7 @@
 //! | `membership`, `first_copy` | topology changes, filling an empty replica, recovery and handoff |
 //! | `stability` | the causal stability frontier, and pruning |
 //! | `indexing` | the backfill of collection indexes after an upgrade |
+//! | `inspect` | messages and progress, as the simulator sees them |
 //! | `storage` | when a batch may use the redo log |
 //! | `status` | divergence and other measurements |
 //!
@@ -30,6 +31,7 @@ mod first_replica;
 mod forward_trace;
 mod history;
 mod indexing;
+mod inspect;
 mod io;
 mod key_order;
 mod membership;
@@ -57,27 +59,18 @@ use quorate_replication::FailureDetector;
 use quorate_store::{Read, StateError};
 use quorate_wire::geo_store::Topology;
 
-use crate::causal::Partition;
 pub use crate::partition_set::PartitionSet;
 use crate::planted::planted;
 use crate::replica::{Replica, ReplicaError};
 pub use forward_trace::{Forwarding, attach_trace, extract_trace};
+pub use inspect::{MessageKind, MessageSummary, describe_message, summarize_message};
 pub use io::*;
+pub use membership::LEAVING_TIMEOUT;
 use message::Message;
 use partition::PartitionState;
 use pending::Origin;
 use reports::ROUND_INTERVAL;
 pub use state::Node;
-
-/// A message between members as text, for traces.
-#[must_use]
-pub fn describe_message(bytes: &Bytes) -> String {
-    match message::decode(bytes.clone()).and_then(|envelope| envelope.message) {
-        Some(Message::Gossip(_)) => "Gossip".to_owned(),
-        Some(message) => format!("{message:?}"),
-        None => "an unknown message".to_owned(),
-    }
-}
 
 impl<S: Read> Node<S> {
     /// Opens the member's data.
@@ -224,22 +217,6 @@ impl<S: Read> Node<S> {
             changed_keys: self.replica.take_changed(),
             published: std::mem::take(&mut self.published),
         })
-    }
-
-    /// The local replica, for checkers.
-    pub fn replica(&mut self) -> &mut Replica<S> {
-        &mut self.replica
-    }
-
-    /// The state of a partition, for checkers.
-    pub fn partition_status(&self, partition: Partition) -> PartitionStatus<'_> {
-        let state = self.state(partition);
-        PartitionStatus {
-            is_owned: self.owned.contains(partition),
-            is_recovered: state.global_recovery == partition::Recovery::Done,
-            stable: &state.stable,
-            frontier: &state.frontier,
-        }
     }
 
     fn tick(&mut self) -> Result<(), StateError> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::history::History;
-use super::io::MemberId;
+use super::io::{FullTransfer, MemberId};
 use super::message::Message;
 use crate::causal::{Actor, Dot, VersionVector};
 
@@ -39,6 +39,8 @@ pub(super) struct PartitionState {
     pub interrupted: Option<Exchange>,
     /// Whether this replica has missed a delete whose tombstone its source had pruned.
     pub needs_leaves: bool,
+    /// See [`super::PartitionStatus::full_transfers`].
+    pub full_transfers: [u64; FullTransfer::ALL.len()],
     /// Whether every member has moved its tagged keys, and their new replicas have them.
     pub is_migrated: bool,
 }
@@ -91,6 +93,8 @@ pub(super) enum Transfer {
 pub(super) struct Pull {
     pub peer: MemberId,
     pub transfer: Transfer,
+    /// Why this replica asks for [`Transfer::Leaves`].
+    pub cause: Option<FullTransfer>,
     /// The version to adopt at the end: the peer's when it sent its Merkle tree, or an empty one.
     pub version: VersionVector,
 }

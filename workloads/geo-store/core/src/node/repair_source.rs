@@ -5,17 +5,17 @@ use std::time::Duration;
 
 use quorate_store::Read;
 
+use super::io::FullTransfer;
 use super::partition::{Lag, Pull, Recovery, Transfer};
 use super::peer::Peer;
 use super::state::{Node, reported};
 use crate::causal::{Dot, Partition, VersionVector};
+use crate::planted::planted;
 
 /// An exchange starts if no delta of an actor arrives for this long although peers have later ones.
 const STALL_TIMEOUT: Duration = Duration::from_millis(400);
 /// How long Merkle roots may differ at equal version vectors. Replicas prune at slightly different times.
 const MISMATCH_TIMEOUT: Duration = Duration::from_secs(3);
-/// Under constant writes version vectors are never equal, so each partition is also compared this often.
-const VERIFY_INTERVAL: Duration = Duration::from_secs(3600);
 /// A full member takes only removals, so each exchange fetches the same missing data again.
 const FULL_DISK_INTERVAL: Duration = Duration::from_secs(30);
 /// A peer that lacks an older update is catching up.
@@ -101,7 +101,7 @@ impl<S: Read> Node<S> {
         let is_mismatch_due = state
             .mismatch_since
             .is_some_and(|since| now >= since + MISMATCH_TIMEOUT);
-        let is_verification_due = now >= state.verified_at + VERIFY_INTERVAL;
+        let is_verification_due = now >= state.verified_at + self.config.verify_interval;
         if missing.is_empty() && !is_mismatch_due && !is_verification_due {
             return None;
         }
@@ -131,17 +131,24 @@ impl<S: Read> Node<S> {
         };
         let pick = crate::ring::hash(&(self.last_id + u64::from(partition)).to_be_bytes()) as usize;
         let peer = candidates[pick.checked_rem(candidates.len())?];
-        // Moving rows to another partition makes no update, so no page of changes would show it.
-        let lacks_only_changes =
-            !own.is_empty() && !state.needs_leaves && self.in_transit().is_empty();
-        let transfer = if has_missing(peer) && lacks_only_changes {
-            Transfer::Changes
+        let cause = if !self.in_transit().is_empty() {
+            Some(FullTransfer::Migration)
+        } else if !has_missing(peer) {
+            Some(FullTransfer::Verification)
+        } else if own.is_empty() {
+            Some(FullTransfer::FirstCopy)
         } else {
-            Transfer::Leaves
+            state.needs_leaves.then_some(FullTransfer::PrunedDeletes)
+        };
+        let transfer = match cause {
+            Some(_) => Transfer::Leaves,
+            None if planted!(PullsWholeLeaves) => Transfer::Leaves,
+            None => Transfer::Changes,
         };
         Some(Pull {
             peer: peer.id.clone(),
             transfer,
+            cause,
             version: VersionVector::default(),
         })
     }

@@ -146,7 +146,7 @@ impl RedoLog {
             batch.writes.push(BatchWrite::Put(key, open.encoded.into()));
         }
         // The next record needs a free position, and other writes need room in the cache.
-        while self.records.len() >= self.limits.positions.into()
+        while self.records.len() >= usize::from(self.limits.positions)
             || self.bytes > self.limits.log_bytes
             || cache.dirty_bytes() > self.limits.cache_bytes / 8 * 7
         {
