@@ -44,6 +44,7 @@ impl Kind for Mvcc {
         "slowly written snapshots",
         "transfers during recovery",
         "Raft replies replayed",
+        "reads repeated after a change",
         "rounds in which proposals waited for a batch",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, SNAPSHOT_TRANSFER, TICK];
@@ -76,6 +77,8 @@ impl Kind for Mvcc {
             key_count: 2 * draw_size(rng, 15),
             full_disk: None,
             last_request: 0,
+            returned: None,
+            changed: None,
         };
         let nemesis = Nemesis {
             faults: vec![
@@ -207,6 +210,12 @@ impl Kind for Mvcc {
         world.max_snapshot_bytes()
     }
 
+    fn check_promises(world: &mut World) {
+        if let Some(at) = world.kind.changed.take() {
+            world.check_promises_of(at);
+        }
+    }
+
     fn audit(world: &mut World, at: usize) {
         world.audit_revisions(at);
     }
@@ -229,8 +238,14 @@ impl Kind for Mvcc {
         world.observe(at, event);
     }
 
+    /// The `raft` simulation finds the bugs of Raft by rules that this one lacks. Two of them show
+    /// that the checks here can fail too.
     fn bugs() -> Vec<Bug> {
-        bugs_of!(quorate_raft_cluster_core)
+        let shared: Vec<Bug> = bugs_of!(quorate_raft, quorate_multi_raft_core);
+        let names = ["AckBeforeSync", "LogNotHeldWhileSnapshotIsWritten"];
+        let mut bugs: Vec<Bug> = bugs_of!(quorate_raft_cluster_core);
+        bugs.extend(shared.into_iter().filter(|bug| names.contains(&&*bug.name)));
+        bugs
     }
 }
 

@@ -8,6 +8,7 @@ mod lease;
 mod machine;
 mod model;
 mod process;
+mod promises;
 mod state;
 mod watchers;
 

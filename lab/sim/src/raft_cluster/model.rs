@@ -31,6 +31,8 @@ pub(super) struct Model {
     /// The compacted and the latest revision after each command, by log index.
     readable: BTreeMap<u64, (u64, u64)>,
     leases: BTreeMap<i64, Lease>,
+    /// Their IDs after each command, by log index.
+    lease_ids: BTreeMap<u64, Vec<i64>>,
     /// Leases that ended with too many keys for one revision.
     draining: BTreeSet<i64>,
     full_disks: BTreeSet<u64>,
@@ -51,6 +53,12 @@ impl Model {
             .range(..=index)
             .next_back()
             .map_or((0, 0), |(_, it)| *it)
+    }
+
+    /// The leases of a member that has applied the log up to `index`.
+    pub fn leases_at(&self, index: u64) -> &[i64] {
+        let latest = self.lease_ids.range(..=index).next_back();
+        latest.map_or(&[], |(_, ids)| ids)
     }
 
     /// Applies a committed command, and checks what the store did for it.
@@ -119,6 +127,8 @@ impl Model {
         self.revision_times.resize(revision as usize + 1, now);
         self.readable
             .insert(applied.index, (self.compacted, revision));
+        self.lease_ids
+            .insert(applied.index, self.leases.keys().copied().collect());
     }
 
     fn apply_batch(&mut self, command: Command, entry: &Observation) {

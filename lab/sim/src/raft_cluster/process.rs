@@ -98,6 +98,7 @@ impl World {
                 kind.model.apply(applied, entry, now, &mut self.counters);
             }
             GroupEvent::TaskDone(TaskResult::Applied { .. } | TaskResult::Installed { .. }) => {
+                self.kind.changed = Some(at);
                 let (revision, feed_bytes) = (
                     self.view(at).revision().expect(READABLE),
                     self.kind.feed_bytes,
@@ -110,6 +111,11 @@ impl World {
                     self.kind.watchers[stream as usize].is_idle = false;
                 }
             }
+            GroupEvent::Recovered { .. } => {
+                self.kind.changed = Some(at);
+                self.check_applied_entries_survive();
+            }
+            GroupEvent::RoundEnded => self.check_applied_entries_survive(),
             _ => {}
         }
     }
@@ -147,6 +153,9 @@ impl World {
                 self.kind.model.keys.read(&request, oldest, latest),
                 "n-{at} answers {request:?}"
             );
+            if let Ok(response) = found {
+                self.record_read(request, response.kvs);
+            }
         }
         self.counters
             .add_if("reads at a past revision", oldest < latest);

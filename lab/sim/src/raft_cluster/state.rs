@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use quorate_etcd_proto::{KeyValue, RangeRequest};
 use quorate_raft_cluster_core::watch::WatchHub;
 use quorate_raft_cluster_core::{Change, Maintenance, MaintenanceConfig};
 
@@ -26,6 +27,10 @@ pub struct Mvcc {
     /// The member that reports a full disk.
     pub(super) full_disk: Option<usize>,
     pub(super) last_request: u64,
+    /// The latest read at a fixed revision, and its result.
+    pub(super) returned: Option<(RangeRequest, Vec<KeyValue>)>,
+    /// The node whose store has changed in the current event.
+    pub(super) changed: Option<usize>,
 }
 
 pub struct Process {

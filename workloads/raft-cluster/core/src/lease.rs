@@ -155,7 +155,7 @@ pub(crate) fn detach(store: &mut Store<'_>, id: i64, key: &[u8]) -> Result<(), S
     }
     store.table.delete(&attachment_key(id, key));
     let lease = Lease::referenced(store.table, id)?;
-    if lease.is_implicit {
+    if lease.is_implicit || planted!(GrantedLeaseEndsWithLastKey) {
         let mut has_keys = false;
         keys(store.table, id, &mut |_| {
             has_keys = true;

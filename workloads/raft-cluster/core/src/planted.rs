@@ -5,6 +5,8 @@ quorate_planted::bugs! {
     ExpiryIgnoresRenewal,
     /// A put without a lease leaves the key attached to its earlier lease.
     PutKeepsOldLease,
+    /// A granted lease ends with its last key, like the lease of a `/kv` write.
+    GrantedLeaseEndsWithLastKey,
     /// A new leader does not extend the leases.
     NoLeaseGrace,
     /// The lease clock counts the whole of a stall.

@@ -14,6 +14,7 @@
 //! | `volume_loss` | the fault that loses a member's volume |
 //! | `controller` | connects a kind's controller to its member |
 //! | `machine` | records the commands that are applied |
+//! | `promises` | checks that no possible leader lacks an applied entry |
 //! | `replay` | compares the members' states with a replay of the log |
 
 mod access;
@@ -25,6 +26,7 @@ pub(super) mod event;
 pub(super) mod machine;
 mod member;
 mod old_replies;
+mod promises;
 mod replay;
 mod snapshots;
 pub(super) mod state;

@@ -5,10 +5,11 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use quorate_multi_raft_core::metadata::GROUP;
 use quorate_multi_raft_core::{Context, GroupId, Task, machine_prefix, run};
 use quorate_raft::Index;
-use quorate_store::{Disk, MapStore, MemFs, Read};
+use quorate_store::{Batch, BatchWrite, Disk, MapStore, MemFs, Read, StateStore};
 
 use super::state::Replay;
 use crate::harness::world::{Kind, World};
@@ -61,14 +62,40 @@ impl<K: Kind> World<K> {
         }
     }
 
+    /// Makes the replay begin with the state that an import has just written to a node's store.
+    pub fn start_replay_from(&mut self, at: usize) {
+        let mut writes = Vec::new();
+        let (start, end) = (GROUP.to_be_bytes(), (GROUP + 1).to_be_bytes());
+        let scanned = self.nodes[at]
+            .disk
+            .raft
+            .store
+            .scan(&start, &end, &mut |key, value| {
+                let [key, value] = [key, value].map(Bytes::copy_from_slice);
+                writes.push(BatchWrite::Put(key, value));
+                true
+            });
+        let copied = scanned.and_then(|()| self.group().replay.store.write(Batch { writes }));
+        copied.expect("the stores are intact");
+    }
+
+    /// Compares the states so far, and no later ones. Call it before committed entries are lost.
+    pub fn end_log_replay(&mut self) {
+        self.check_replay();
+        self.group().replay.has_ended = true;
+    }
+
     pub(in crate::harness) fn check_replay(&mut self) {
-        let Some(group) = &mut self.group else { return };
+        let Some(group) = self.group.as_mut().filter(|it| !it.replay.has_ended) else {
+            return;
+        };
         let Replay {
+            store,
             mut entries,
             samples,
             ..
         } = std::mem::take(&mut group.replay);
-        let (disk, store): (Disk, _) = (Arc::new(MemFs::default()), MapStore::default());
+        let disk: Disk = Arc::new(MemFs::default());
         let context = Context {
             disk: &disk,
             store: &store,

@@ -7,6 +7,7 @@ use quorate_multi_raft_core::{
     BatchQueue, CommitNotices, GroupId, Groups, Input, LogWriter, PeerMessage, Record, Task,
 };
 use quorate_raft::{CorrelationId, Entry, Index, MemberAddress, MemberId, Term, WriteId};
+use quorate_store::MapStore;
 
 use super::config::GroupConfig;
 use super::machine::RecordingMachine;
@@ -61,11 +62,15 @@ pub(super) struct Snapshots {
 
 #[derive(Default)]
 pub(super) struct Replay {
+    /// The state before the first entry. It is empty unless the group began with an import.
+    pub(super) store: MapStore,
     pub(super) entries: BTreeMap<Index, Entry>,
     /// By applied index: the node, the time and the digest of its store.
     pub(super) samples: BTreeMap<Index, Vec<(usize, Time, u64)>>,
     /// The first digest of each data group at each sampled index.
     pub(super) data_digests: BTreeMap<(GroupId, Index), u64>,
+    /// Committed entries were given up, so the states no longer follow from one log.
+    pub(super) has_ended: bool,
 }
 
 impl Replay {
