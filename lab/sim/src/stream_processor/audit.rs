@@ -26,6 +26,8 @@ impl World {
     pub(super) fn on_metadata_command(&mut self, command: &[u8]) {
         self.check_output();
         let now = self.now();
+        let Command { version } = Command::decode(command).expect("the command decodes");
+        self.follow_rebuild(version);
         let old = self.kind.metadata.clone();
         self.kind
             .metadata
@@ -34,14 +36,11 @@ impl World {
         let new = &self.kind.metadata;
         self.trace
             .event(now, &[2, new.version], || format!("-- {new:?}"));
-        if Command::decode(command)
-            .expect("the command decodes")
-            .version
-            != old.version
-        {
+        if version != old.version {
             assert!(*new == old, "an outdated command changed the metadata");
             return self.counters.add("outdated commands");
         }
+        self.kind.history.insert(new.version, new.clone());
         self.kind.oracle.has_restarted = new.attempt > 1;
         if new.attempt > old.attempt {
             self.kind.oracle.upserts.on_restart(old.checkpoint.epoch);
@@ -57,6 +56,7 @@ impl World {
             self.phase_since = self.now();
         }
         self.count_changes(&old);
+        self.count_recovery_bytes(&old);
         self.note_replaced_segments();
         let new = &self.kind.metadata;
         let operation = if new.attempt > old.attempt {
@@ -154,6 +154,7 @@ impl World {
         for segment in added {
             kind.volumes
                 .assert_stored(std::slice::from_ref(segment), "checkpoint");
+            kind.volumes.assert_readable(std::slice::from_ref(segment));
             let has_copy = segment.holders.iter().any(|it| *it != segment.holders[0]);
             assert!(
                 has_copy
@@ -219,6 +220,9 @@ impl World {
 
     /// Describes why the job is not healthy, balanced and replicated.
     pub(super) fn unhealthy(&self) -> Option<String> {
+        if self.kind.survivor.is_some() {
+            return Some("the rebuild has not raised the metadata's version".into());
+        }
         let status = self.job_status();
         let metadata = &self.kind.metadata;
         let replicas = self.kind.job.replicas;

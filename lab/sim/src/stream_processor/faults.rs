@@ -10,7 +10,7 @@ use super::parameters::{JOB_NAME, NODES, Parameters};
 use super::state::{Event, StreamProcessor, World};
 use super::volumes::SHARED;
 use crate::harness::{FaultMix, Nemesis, draw_run_length};
-use crate::queue::{Time, ms};
+use crate::queue::{Time, micros, ms};
 
 /// Longer than a failure takes to detect.
 const MAX_FAULT: Time = ms(700);
@@ -33,6 +33,8 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
     let interval = ms(rng.u64(80..300));
     let duration = draw_run_length(rng, ms(1200));
     let mix = FaultMix::draw(rng);
+    // A long pause makes a run several times as long.
+    let has_long_pause = parameters.has_silence && rng.u8(..8) == 0;
     let mut draw = |is_allowed: bool| is_allowed && mix.enables(rng);
     let Parameters {
         has_failures,
@@ -41,6 +43,8 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
     } = *parameters;
     // The first events of a new partition could be late.
     let can_grow = parameters.script.event_time_queries().next().is_none();
+    // On the members' volumes, the survivor would lack files of the checkpoint.
+    let can_rebuild = parameters.has_lost_volumes && parameters.shared_checkpoints;
     Nemesis {
         faults: vec![
             (
@@ -66,6 +70,9 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
             (4, draw(has_failures), World::fail_next_barrier),
             (1, draw(has_failures), failure!(outage for 0)),
             (4, draw(has_silence), failure!(pause, has_been_silent)),
+            (4, has_long_pause, World::pause_once_for_long),
+            (4, parameters.has_busy_workers, World::keep_worker_busy),
+            (2, draw(has_silence), World::hang_worker),
             (2, draw(has_silence), failure!(partition, has_been_silent)),
             (1, draw(has_silence), failure!(cut_one_way, has_been_silent)),
             (
@@ -81,6 +88,8 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
                 parameters.faulty_volume.is_some(),
                 failure!(damage_volume),
             ),
+            (6, parameters.has_lost_volumes, World::lose_any_volume),
+            (6, can_rebuild, World::lose_quorum),
             (3, draw(has_failures), failure!(fail_broker)),
             (3, draw(has_failures), failure!(delay_calls)),
             (2, draw(has_failures), failure!(expire_transactions)),
@@ -92,7 +101,7 @@ pub(super) fn nemesis(parameters: &Parameters, rng: &mut Rng) -> Nemesis<StreamP
         max_downtime: MAX_FAULT,
         max_partition: MAX_FAULT,
         max_pause: MAX_FAULT,
-        longest_timeout: ms(2000),
+        longest_timeout: micros(parameters.longest_timeout()),
     }
 }
 
@@ -114,6 +123,45 @@ impl World {
         }
     }
 
+    /// The pause also outlasts the member's transactions.
+    fn pause_once_for_long(&mut self, at: usize) {
+        if self.kind.long_pause_until.is_none() && self.nodes[at].process.is_some() {
+            let timeout = self.nemesis.longest_timeout;
+            self.kind.long_pause_until = Some(self.now() + timeout * 11 / 10);
+            self.kind.has_been_silent = true;
+            self.note_failure(timeout * 3 / 2);
+            self.long_pause(at);
+            self.after(timeout, Event::ExpireTransactions);
+        }
+    }
+
+    pub(super) fn is_in_long_pause(&self) -> bool {
+        Some(self.now()) < self.kind.long_pause_until
+    }
+
+    /// Erases a volume once the copies on the previous one are replaced. Nothing may then be lost.
+    fn lose_any_volume(&mut self, at: usize) {
+        let kind = &self.kind;
+        // Until then, a segment with an erased copy may still be added.
+        let is_fenced = |epoch| kind.metadata.min_epoch > epoch + 1;
+        let is_repaired = kind.lost_volume_epoch.is_none_or(is_fenced)
+            && kind.volumes.missing(&kind.metadata.segments).is_empty();
+        if kind.survivor.is_none() && (kind.parameters.shared_checkpoints || is_repaired) {
+            self.note_failure(0);
+            self.lose_whole_volume(at);
+        }
+    }
+
+    fn lose_whole_volume(&mut self, at: usize) {
+        self.counters.add("lost volumes");
+        // While the metadata group is incomplete, it would not survive the loss of its data too.
+        if !self.lose_member_volume(at) {
+            self.crash(at);
+        }
+        self.kind.lost_volume_epoch = Some(self.kind.metadata.checkpoint.epoch);
+        self.kind.volumes.erase(at);
+    }
+
     /// A member loses its local state, and its files are lost or corrupt.
     fn damage_volume(&mut self, _: usize) {
         let at = self
@@ -121,11 +169,11 @@ impl World {
             .parameters
             .faulty_volume
             .expect("the fault is enabled");
-        self.crash(at);
         if self.rng.bool() {
-            self.counters.add("lost volumes");
-            return self.kind.volumes.erase(at);
+            return self.lose_whole_volume(at);
         }
+        self.crash(at);
+        self.kind.volumes.needs_check.set(true);
         self.kind.volumes.state[at] = MapStore::default();
         for content in self.kind.volumes.files[at].files().values_mut() {
             self.counters.add("corrupt checkpoint files");
@@ -182,7 +230,7 @@ impl World {
     }
 
     /// The brokers' clock passes the timeout of every open transaction.
-    fn expire_transactions(&mut self, _: usize) {
+    pub(super) fn expire_transactions(&mut self, _: usize) {
         self.counters.add("transaction timeouts");
         self.kind.brokers_skipped_ms += 61_000;
         self.poll_brokers();

@@ -5,6 +5,8 @@ pub const DISORDER_MS: i64 = 50;
 pub const EVENTS: &str = "events";
 /// The versioned table of the temporal join. It has one partition.
 pub const VERSIONS: &str = "versions";
+/// The table of Debezium's events. It has one partition, and no event time.
+pub const CHANGES: &str = "changes";
 
 /// The next offset of each [`InputPartition`].
 pub type Offsets = Vec<usize>;
@@ -18,6 +20,11 @@ pub enum Class {
     Undecodable,
     /// It precedes a job that starts at the latest offset.
     Skipped,
+    /// In [`CHANGES`], it deletes its key's row, or all rows.
+    Delete,
+    Truncate,
+    /// In [`CHANGES`], it updates a row and keeps the stored value of one column.
+    Placeholder,
 }
 
 #[derive(Clone, Copy)]
@@ -53,7 +60,8 @@ impl InputPartition {
     }
 
     pub fn watermark_before(&self, offset: usize) -> i64 {
-        let rows = self.records[..offset].iter().filter(|it| it.is_row());
+        let records = self.records[..offset].iter();
+        let rows = records.filter(|it| it.is_row() && self.topic != CHANGES);
         rows.map(|it| it.ms - DISORDER_MS).max().unwrap_or(i64::MIN)
     }
 }

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_stream_processor_core::coordinator::Output;
-use quorate_stream_processor_core::{Coordinator, Input, Machine, describe_message};
+use quorate_stream_processor_core::{Coordinator, Input, Machine, Report, describe_message};
 use quorate_wire::stream_processor::{self as wire, Job};
 
 use super::brokers::Brokers;
@@ -50,6 +50,19 @@ impl Kind for StreamProcessor {
         "recoveries during the fault phase",
         "savepoints that outlive a segment",
         "slow runs",
+        "pauses longer than every timeout",
+        "lost volumes of Raft voters",
+        "rebuilds",
+        "loads that outlast the failure timeout",
+        "transfers during recovery",
+        "directives replayed after newer ones",
+        "clean stops that write back",
+        "busy workers",
+        "hanging workers",
+        "reports repeated by a keepalive",
+        "truncates",
+        "truncates before their feature level",
+        "placeholders",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, CHECKPOINT, COMMIT, COMPACTION, MOVE, RESTORE];
     const GUARANTEES: &[Guarantee] = &[
@@ -105,6 +118,9 @@ impl Kind for StreamProcessor {
             nemesis: nemesis(&parameters, rng),
             group: Some(GroupConfig {
                 feature_level: parameters.final_level(),
+                counts_snapshots: true,
+                replays_replies: true,
+                delays_commit_notices: true,
                 upgrade_at: ms(parameters.upgrade_at_ms.unwrap_or(0)),
                 ..GroupConfig::new(parameters.voters, Machine)
             }),
@@ -128,7 +144,12 @@ impl Kind for StreamProcessor {
             parameters,
             job,
             metadata: Default::default(),
+            history: Default::default(),
             healed_epoch: 0,
+            recovery_bytes: 0,
+            lost_volume_epoch: None,
+            long_pause_until: None,
+            survivor: None,
             volumes: Default::default(),
             state: Default::default(),
             worker_ids: Default::default(),
@@ -153,6 +174,9 @@ impl Kind for StreamProcessor {
         world
             .counters
             .add_if("slow runs", world.kind.parameters.slow.is_some());
+        if let Some(Slow::Transfers(rate)) = world.kind.parameters.slow {
+            world.limit_transfer_rate(rate);
+        }
         if world.kind.parameters.slow == Some(Slow::Links) {
             world.slow_down(ms(20));
         } else if world.rng.bool() {
@@ -181,16 +205,23 @@ impl Kind for StreamProcessor {
     }
 
     fn receive(world: &mut World, at: usize, _: usize, message: Bytes) {
-        world.step_worker(at, Input::Message(message));
+        // As in the server, a report does not wait for the worker.
+        match Report::from_message(&message) {
+            Some(report) => world.deliver_report(at, report),
+            None => world.step_worker(at, Input::Message(message)),
+        }
     }
 
     fn handle(world: &mut World, event: Event) {
         match event {
+            Event::Keepalive(at) => world.run_keepalive(at),
+            Event::EndLongPoll(at) => world.end_long_poll(at),
             Event::Produce => world.produce_events(),
             Event::Reconcile => world.reconcile_job(),
             Event::Input(at, input) => world.step_worker(at, input),
             Event::Task(at, task) => world.run_stream_task(at, task),
             Event::Call(call, attempt) => world.handle_call(call, attempt),
+            Event::ExpireTransactions => world.expire_transactions(0),
             Event::HealBrokers => world.heal_brokers(),
             Event::HealVolumes => world.heal_volumes(),
             Event::Flush => world.flush_brokers(),
@@ -216,6 +247,31 @@ impl Kind for StreamProcessor {
 
     fn max_step_bytes(&self) -> usize {
         16 << 20
+    }
+
+    fn check_promises(world: &mut World) {
+        world.check_metadata_of_workers();
+        world.check_promised_files();
+    }
+
+    /// A directive answers a report, and each frame acknowledges those of its peer.
+    fn is_reply(message: &Bytes) -> bool {
+        !Report::is_in(message)
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, reply: &Bytes) -> String {
+        world.state_for_replay(at, reply)
+    }
+
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_recovery_bytes()
+    }
+
+    fn fault(world: &mut World, victim: usize) {
+        // At their usual rate, the other faults would end the pause by killing its process.
+        if !world.is_in_long_pause() || world.rng.u8(..32) == 0 {
+            world.random_fault(victim);
+        }
     }
 
     fn on_exit(world: &mut World, at: usize, process: Process) {

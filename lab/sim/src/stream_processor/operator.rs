@@ -1,13 +1,18 @@
 //! What the operator does: sends the job, adds and removes members, and restarts them.
 
-use quorate_store::StateStore;
 use quorate_stream_processor_core::{Input, Request, coordinator};
 use quorate_wire::stream_processor::{JobPhase, JobStatus};
 
 use super::parameters::NODES;
 use super::script::EXTRA_INSERT;
-use super::state::{Event, World};
+use super::state::{Event, Process, World};
 use crate::queue::ms;
+
+impl Process {
+    fn is_drained(&self) -> bool {
+        self.is_draining && self.long_poll.is_none() && self.worker.status().is_drained
+    }
+}
 
 impl World {
     /// The leader's status, once it has the latest job.
@@ -22,6 +27,7 @@ impl World {
 
     pub(super) fn reconcile_job(&mut self) {
         self.after(ms(30), Event::Reconcile);
+        self.force_quorum();
         let needed = self.job_status().map(|status| status.needed as usize);
         if let Some(leader) = self
             .group_leader()
@@ -53,7 +59,7 @@ impl World {
                 self.start_after(ms(1), at);
             } else if node.is_wanted && at >= kept {
                 self.remove_member(at);
-            } else if process.is_some_and(|it| it.is_draining && it.worker.status().is_drained) {
+            } else if process.is_some_and(Process::is_drained) {
                 self.stop_drained(at, at >= kept);
             }
         }
@@ -87,9 +93,7 @@ impl World {
         if is_cut_off && self.kind.parameters.has_failures {
             self.note_failure(0);
         }
-        let store = &self.process(at).store;
-        store.flush().expect("the store is in memory");
-        self.kill(at);
+        self.stop_cleanly(at);
         if self.nodes[at].is_wanted {
             self.counters.add("planned restarts");
             self.restart_later(at);

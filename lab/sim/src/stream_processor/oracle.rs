@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use super::brokers::Brokers;
 use super::checkpoint::CheckpointState;
-use super::input::{EVENTS, InputPartition, Offsets, Prefix, VERSIONS};
+use super::input::{EVENTS, InputPartition, Offsets, Prefix};
 use super::parameters::Parameters;
 use super::queries::{Query, Results, Row};
 use super::script::CONSUMER_GROUP;
@@ -84,8 +84,9 @@ impl Oracle {
     }
 
     fn results(&self, query: Query, offsets: &[usize]) -> Results {
-        let [events, versions] = [EVENTS, VERSIONS].map(|it| Prefix::new(&self.input, offsets, it));
-        query.results(&events, &versions, self.parameters.script.size_ms)
+        let topics = [EVENTS, query.second_topic().unwrap_or_default()];
+        let [events, second] = topics.map(|it| Prefix::new(&self.input, offsets, it));
+        query.results(&events, &second, self.parameters.script.size_ms)
     }
 
     fn may_repeat(&self) -> bool {

@@ -5,13 +5,17 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_stream_processor_core::{Config, FEATURE_LEVEL, WriteBackLimits};
 
+use super::changes::TRUNCATE_LEVEL;
 use super::queries::Query;
 use super::script::{Script, Start};
 use crate::harness::{DataShape, draw_size};
 
 pub const NODES: usize = 5;
 const VOTERS: usize = 3;
-const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
+/// The longest wait, in failure timeouts: until a silent holder's files are replaced, and until an
+/// unused copy is deleted.
+const LONGEST_TIMEOUTS: u32 = 20;
 pub const JOB_NAME: &str = "sim.job";
 
 /// What stays slow for a whole run. The job must still make progress.
@@ -21,6 +25,8 @@ pub enum Slow {
     Links,
     Volumes,
     Brokers,
+    /// Checkpoint files and Raft snapshots travel at this many bytes per second.
+    Transfers(u64),
 }
 
 #[derive(Clone, Debug)]
@@ -30,6 +36,8 @@ pub struct Parameters {
     pub has_failures: bool,
     /// Whether a member that runs can be silent: paused, or cut off.
     pub has_silence: bool,
+    /// Whether a poll can outlast the failure timeout, which is no failure while it makes progress.
+    pub has_busy_workers: bool,
     pub slow: Option<Slow>,
     pub is_exactly_once: bool,
     /// Whether the broker is CommitLog instead of the model.
@@ -39,6 +47,8 @@ pub struct Parameters {
     pub shared_checkpoints: bool,
     /// The only node whose files are damaged, so that another copy of each remains.
     pub faulty_volume: Option<usize>,
+    /// Whether any member can lose its volume, one after the other.
+    pub has_lost_volumes: bool,
     /// Whether single reads and writes of files time out.
     pub has_file_errors: bool,
     /// Whether a second job continues from a savepoint at the end.
@@ -67,19 +77,30 @@ pub struct Parameters {
 
 impl Parameters {
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
+        // A move needs a new owner to load one checkpoint's deltas within two failure timeouts.
+        let transfers = Slow::Transfers(12_000 * draw_size(rng, 4) as u64);
         let slow = rng
-            .choice([Slow::Links, Slow::Volumes, Slow::Brokers])
-            .filter(|_| rng.u8(..12) == 0);
-        let script = Script::draw(rng);
+            .choice([
+                Slow::Links,
+                Slow::Volumes,
+                Slow::Brokers,
+                transfers,
+                transfers,
+            ])
+            .filter(|_| rng.u8(..8) == 0);
+        let upgrade_at_ms = (rng.u8(..5) == 0).then(|| rng.u64(400..1200));
+        let script = Script::draw(final_level(upgrade_at_ms) >= TRUNCATE_LEVEL, rng);
         let has_failures = rng.u8(..if slow.is_some() { 2 } else { 6 }) > 0;
         let is_exactly_once = rng.u8(..5) > 0;
         let shared_checkpoints = rng.u8(..4) == 0;
         let faulty_volume =
             (has_failures && !shared_checkpoints && rng.u8(..3) == 0).then(|| rng.usize(..2));
+        let has_lost_volumes = has_failures && faulty_volume.is_none() && rng.u8(..4) == 0;
+        let needs_copies = faulty_volume.is_some() || has_lost_volumes;
         let restores_savepoint =
             is_exactly_once && script.start == Start::Earliest && rng.u8(..4) == 0;
         // A group of one is cheaper to simulate, and allows files with one copy.
-        let voters = if has_failures && faulty_volume.is_none() && rng.bool() {
+        let voters = if has_failures && !needs_copies && rng.bool() {
             1
         } else {
             VOTERS
@@ -93,12 +114,14 @@ impl Parameters {
         Self {
             has_failures,
             has_silence: has_failures && rng.bool(),
+            has_busy_workers: rng.u8(..5) == 0,
             slow,
             is_exactly_once,
             is_on_commit_log: rng.u8(..3) == 0,
-            upgrade_at_ms: (rng.u8(..5) == 0).then(|| rng.u64(400..1200)),
+            upgrade_at_ms,
             shared_checkpoints,
             faulty_volume,
+            has_lost_volumes,
             has_file_errors: has_failures && rng.u8(..4) == 0,
             restores_savepoint,
             // A replay of published output could open the window again.
@@ -106,7 +129,7 @@ impl Parameters {
                 && !restores_savepoint
                 && script.event_time_queries().eq([Query::Tumble]),
             voters,
-            min_replicas: 1 + u32::from(faulty_volume.is_some() || rng.bool()),
+            min_replicas: 1 + u32::from(needs_copies || rng.bool()),
             max_replicas: if rng.u8(..3) == 0 { NODES } else { VOTERS } as u32,
             partitions: rng.i32(1..=4),
             output_partitions: rng.i32(1..=3),
@@ -150,14 +173,17 @@ impl Parameters {
         self.min_chain_length < 4 && !self.has_silence
     }
 
-    /// The feature level at the end of the run. An upgrade raises the level by one.
+    /// The feature level at the end of the run.
     pub fn final_level(&self) -> u32 {
-        let upgrades = u64::from(FEATURE_LEVEL - 1);
-        FEATURE_LEVEL - self.upgrade_at_ms.map_or(0, |ms| (ms % upgrades) as u32)
+        final_level(self.upgrade_at_ms)
     }
 
     pub fn failure_timeout(&self) -> Duration {
         HEARTBEAT_INTERVAL * self.failure_heartbeats
+    }
+
+    pub fn longest_timeout(&self) -> Duration {
+        self.failure_timeout() * LONGEST_TIMEOUTS
     }
 
     pub fn member_config(&self, name: &str, incarnation: u64) -> Config {
@@ -175,6 +201,12 @@ impl Parameters {
             ..Config::new(name.into(), JOB_NAME.into(), incarnation)
         }
     }
+}
+
+/// An upgrade raises the level by one, from any earlier level.
+fn final_level(upgrade_at_ms: Option<u64>) -> u32 {
+    let upgrades = u64::from(FEATURE_LEVEL - 1);
+    FEATURE_LEVEL - upgrade_at_ms.map_or(0, |ms| (ms % upgrades) as u32)
 }
 
 /// The snapshots of a run have between a few bytes and a few kilobytes.

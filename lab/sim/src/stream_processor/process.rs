@@ -7,11 +7,13 @@ use bytes::Bytes;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_store::StateStore;
 use quorate_stream_processor_core::{
-    Coordinator, Effect, Input, Notice, Now, Task, Worker, WriteBackStore, coordinator,
+    Coordinator, Effect, Input, Keepalive, Notice, Now, Report, Task, Worker, WriteBackStore,
+    coordinator,
 };
 
 use super::audit::barrier_operation;
 use super::parameters::{NODES, Slow};
+use super::replays::DirectiveHeader;
 use super::state::{Event, Process, World};
 use super::volumes::{Access, SHARED};
 use crate::harness::{Phase, metered};
@@ -27,7 +29,13 @@ impl World {
             self.kind.volumes.state[at].clone(),
             self.kind.parameters.write_back,
         ));
+        self.schedule_keepalive(at);
         Process {
+            keepalive: Keepalive::new(&config),
+            steps: config.steps.clone(),
+            long_poll: None,
+            checked_version: 0,
+            directed_sequence: 0,
             incarnation: config.incarnation,
             coordinator: (at < self.kind.parameters.voters)
                 .then(|| Driver::new(Coordinator::new(config.clone()))),
@@ -60,13 +68,27 @@ impl World {
     }
 
     pub(super) fn step_worker(&mut self, at: usize, input: Input) {
+        if let Some(poll) = &mut self.process_mut(at).long_poll {
+            return poll.inputs.push(input);
+        }
+        let directive = match &input {
+            Input::Message(message) => DirectiveHeader::of(message),
+            _ => None,
+        };
         let (worker, now) = self.worker_at(at);
         worker.step(input, now);
+        if let Some(directive) = directive {
+            self.note_directive(at, &directive);
+            self.follow_rebuild(self.process(at).worker.metadata().version);
+        }
         let delay = self.rng.u64(..ms(2));
         self.wake_at(at, self.now() + delay);
     }
 
     pub(super) fn poll_worker(&mut self, at: usize) {
+        if self.process(at).long_poll.is_some() {
+            return;
+        }
         let ((worker, now), mut effects) = (self.worker_at(at), Vec::new());
         if worker.deadline() <= now.monotonic {
             metered(|| worker.poll(now, &mut effects)).expect("the local state is readable");
@@ -74,35 +96,41 @@ impl World {
         let deadline = worker.deadline();
         self.wake_at_deadline(at, deadline);
         for effect in effects {
-            match effect {
-                Effect::Send(to, message) => self.send_named(at, &to, message),
-                Effect::Report(report) => {
-                    self.observe_report(at, &report);
-                    self.controller_event(at, coordinator::Event::Report(report))
-                }
-                Effect::Kafka(call) => self.send_call(at, call),
-                Effect::Task(task) => {
-                    let delay = self.task_delay(at);
-                    self.after_on(delay, at, Event::Task(at, task));
-                }
-                Effect::Notice(notice) => {
-                    self.counters
-                        .add_if("moves", matches!(notice, Notice::Moved { .. }));
-                    self.counters.add_if(
-                        "restores",
-                        matches!(notice, Notice::Restored { epoch: 1.., .. }),
-                    );
-                    self.trace.event(self.now(), &[1, at as u64], || {
-                        format!("n-{at}: {notice:?}")
-                    });
-                }
-                Effect::Response(id, Ok(response)) => self.on_worker_response(at, id, response),
-                Effect::Response(_, Err(_)) => self.counters.add("failed requests"),
-                Effect::Schema(_) | Effect::Rows(..) => {
-                    unreachable!("nothing asks for it")
-                }
+            self.execute(at, effect);
+        }
+    }
+
+    pub(super) fn execute(&mut self, at: usize, effect: Effect) {
+        match effect {
+            Effect::Send(to, message) => self.send_named(at, &to, message),
+            Effect::Report(report) => self.deliver_report(at, report),
+            Effect::Kafka(call) => self.send_call(at, call),
+            Effect::Task(task) => {
+                let delay = self.task_delay(at);
+                self.after_on(delay, at, Event::Task(at, task));
+            }
+            Effect::Notice(notice) => {
+                self.counters
+                    .add_if("moves", matches!(notice, Notice::Moved { .. }));
+                self.counters.add_if(
+                    "restores",
+                    matches!(notice, Notice::Restored { epoch: 1.., .. }),
+                );
+                self.trace.event(self.now(), &[1, at as u64], || {
+                    format!("n-{at}: {notice:?}")
+                });
+            }
+            Effect::Response(id, Ok(response)) => self.on_worker_response(at, id, response),
+            Effect::Response(_, Err(_)) => self.counters.add("failed requests"),
+            Effect::Schema(_) | Effect::Rows(..) => {
+                unreachable!("nothing asks for it")
             }
         }
+    }
+
+    pub(super) fn deliver_report(&mut self, at: usize, report: Box<Report>) {
+        self.observe_report(at, &report);
+        self.controller_event(at, coordinator::Event::Report(report));
     }
 
     pub(super) fn send_named(&mut self, from: usize, to: &str, message: Bytes) {
@@ -143,14 +171,14 @@ impl World {
                 at
             },
             unreachable: (0..NODES).filter(|other| !is_reachable(*other)).collect(),
-            segments: &self.kind.metadata.segments,
-            pinned: self.pinned_segments(),
+            traffic: Cell::default(),
             calls_before_error: Cell::new(-1),
         }
     }
 
     pub(super) fn run_stream_task(&mut self, at: usize, task: Task) {
         let failing_call = self.rng.i32(0..32);
+        let markers = (self.is_catching_up()).then(|| self.markers(&*self.process(at).store));
         let access = self.file_access(at);
         let may_fail = self.kind.parameters.has_file_errors && self.phase == Phase::Faults;
         if may_fail {
@@ -158,6 +186,10 @@ impl World {
         }
         let result = task.run(&*self.process(at).store, &access);
         let has_failed = may_fail && access.calls_before_error.get() < 0;
+        let traffic = access.traffic.get();
+        if let Some(markers) = markers {
+            self.count_load(at, traffic, &markers);
+        }
         if self.rng.u8(..8) == 0 {
             // RocksDB flushes a memtable on its own, which writes nothing back.
             let state = &self.kind.volumes.state[at];
@@ -172,7 +204,7 @@ impl World {
             let peer = self.rng.usize(..self.kind.parameters.voters);
             self.in_progress(operation, [at, peer]);
         }
-        let delay = self.task_delay(at);
+        let delay = self.task_delay(at) + self.transfer_time(traffic);
         self.after_on(delay, at, Event::Input(at, Input::Done(result)));
         if self.kind.metadata.barrier.is_some()
             && self.phase == Phase::Faults

@@ -1,9 +1,11 @@
 //! The producer of the input.
 
 use quorate_kafka::NewRecord;
+use quorate_stream_processor_core::Metadata;
 
-use super::input::{Class, DISORDER_MS, EVENTS, InputPartition, Record, VERSIONS};
-use super::queries::Query;
+use super::changes::{self, TRUNCATE_LEVEL};
+use super::input::{CHANGES, Class, DISORDER_MS, EVENTS, InputPartition, Record, VERSIONS};
+use super::parameters::Slow;
 use super::script::Start;
 use super::state::{Event, World};
 use crate::harness::Phase;
@@ -31,9 +33,9 @@ impl World {
         }
         let input = &mut kind.oracle.input;
         input.extend((0..kind.parameters.partitions).map(|it| InputPartition::new(EVENTS, it)));
-        if script.queries.contains(&Query::TemporalJoin) {
-            kind.brokers.create_topic(VERSIONS, 1, now);
-            input.push(InputPartition::new(VERSIONS, 0));
+        for topic in script.queries.iter().filter_map(|it| it.second_topic()) {
+            kind.brokers.create_topic(topic, 1, now);
+            input.push(InputPartition::new(topic, 0));
         }
         if script.start != Start::BeforeTopic {
             let partitions = kind.parameters.partitions + i32::from(script.has_idle_partition);
@@ -70,7 +72,9 @@ impl World {
 
     /// Fault: the input gains a partition, and the clocks advance until consumers look for it.
     pub(super) fn add_partition(&mut self, _: usize) {
-        let count = self.kind.oracle.input.len();
+        let input = &self.kind.oracle.input;
+        let at = input.len();
+        let count = input.iter().filter(|it| it.topic == EVENTS).count();
         if self.kind.is_producing && count < MAX_PARTITIONS {
             self.counters.add("partitions added");
             let now = self.broker_time();
@@ -81,13 +85,15 @@ impl World {
                 .oracle
                 .input
                 .push(InputPartition::new(EVENTS, count as i32));
-            self.append_events(vec![count]);
+            self.append_events(vec![at]);
             self.kind.skipped_ms += METADATA_INTERVAL_MS;
         }
     }
 
     pub(super) fn produce_events(&mut self) {
-        let is_slow = self.kind.parameters.slow.is_some();
+        // Slow transfers need a state that takes long to load.
+        let is_slow = !matches!(self.kind.parameters.slow, None | Some(Slow::Transfers(_)))
+            || self.is_in_long_pause();
         let delay = self.rng.u64(..ms(80));
         self.after(delay, Event::Produce);
         if self.kind.is_producing && self.phase < Phase::Draining {
@@ -105,6 +111,9 @@ impl World {
                 (0..count).map(|_| self.rng.usize(..partitions)).collect()
             };
             self.append_events(targets);
+            if self.rng.bool() {
+                self.append_change();
+            }
         }
         self.poll_brokers();
     }
@@ -125,12 +134,41 @@ impl World {
         self.shape.pick(self.kind.parameters.keys, &mut self.rng) as i64
     }
 
-    /// Appends a random event to each of these partitions.
+    /// Appends one of Debezium's events, if the script reads them.
+    fn append_change(&mut self) {
+        let input = &self.kind.oracle.input;
+        let Some(at) = input.iter().position(|it| it.topic == CHANGES) else {
+            return;
+        };
+        let key = self.draw_key();
+        let class = changes::draw_class(&self.kind.oracle.input[at].records, key, &mut self.rng);
+        let is_truncate = class == Class::Truncate;
+        let is_early = self.kind.metadata.assignment.level < TRUNCATE_LEVEL;
+        self.counters.add_if("truncates", is_truncate);
+        self.counters.add_if(
+            "truncates before their feature level",
+            is_truncate && is_early && self.kind.metadata.attempt > 0,
+        );
+        self.counters
+            .add_if("placeholders", class == Class::Placeholder);
+        self.append_input(vec![(at, key, self.event_time(), class)]);
+    }
+
+    /// Whether the job may have stopped before a truncate that its feature level does not allow.
+    pub(super) fn may_be_paused_at_truncate(&self, metadata: &Metadata) -> bool {
+        let mut records = self.kind.oracle.input.iter().flat_map(|it| &it.records);
+        metadata.assignment.level < TRUNCATE_LEVEL && records.any(|it| it.class == Class::Truncate)
+    }
+
+    /// Appends a random event to each of these partitions, except that of Debezium's events.
     fn append_events(&mut self, partitions: Vec<usize>) {
         let mut events = Vec::new();
         for at in partitions {
             let key = self.draw_key();
             let partition = &self.kind.oracle.input[at];
+            if partition.topic == CHANGES {
+                continue;
+            }
             let newest = self.event_time() - at as i64 * LAG_MS;
             let time = newest - self.rng.i64(0..DISORDER_MS / STEP_MS) * STEP_MS;
             events.push(match (self.rng.u8(..30), self.kind.oracle.closed_window) {
@@ -168,7 +206,10 @@ impl World {
             });
         }
         for (partition, start) in input.iter().zip(starts) {
-            let encoded: Vec<_> = partition.records[start..].iter().map(encode).collect();
+            let encoded: Vec<_> = partition.records[start..]
+                .iter()
+                .map(|it| encode(partition.topic, it))
+                .collect();
             let records = Vec::from_iter(encoded.iter().map(|[key, value]| NewRecord {
                 timestamp: now,
                 key: Some(key.as_bytes()),
@@ -184,9 +225,10 @@ impl World {
 }
 
 /// The key and the value.
-fn encode(record: &Record) -> [String; 2] {
+fn encode(topic: &str, record: &Record) -> [String; 2] {
     let Record { id, key, ms, .. } = record;
     let value = match record.class {
+        _ if topic == CHANGES => changes::encode(record),
         Class::Undecodable => "not JSON".into(),
         _ => format!(r#"{{"id":{id},"k":{key},"ms":{ms}}}"#),
     };

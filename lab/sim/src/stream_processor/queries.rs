@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use super::input::{Class, Prefix, Record};
+use super::changes;
+use super::input::{CHANGES, Class, Prefix, Record, VERSIONS};
 
 /// The columns `k`, `a` and `b`.
 pub type Row = [i64; 3];
@@ -39,6 +40,8 @@ pub enum Query {
     Histogram,
     /// An aggregate over an outer join, which retracts its unmatched rows.
     OuterJoin,
+    /// An aggregate over a table of Debezium's events.
+    Changes,
     /// Not a part of the script: `[0, id, 0]` if late, `[1, partition, offset]` if undecodable.
     DeadLetters,
 }
@@ -65,7 +68,16 @@ impl Query {
 
     /// Whether only its final table is known, because its updates depend on the order of arrival.
     pub fn is_table(self) -> bool {
-        matches!(self, Self::Histogram | Self::OuterJoin)
+        matches!(self, Self::Histogram | Self::OuterJoin | Self::Changes)
+    }
+
+    /// The topic that it reads besides the events, if it reads one.
+    pub fn second_topic(self) -> Option<&'static str> {
+        match self {
+            Self::TemporalJoin => Some(VERSIONS),
+            Self::Changes => Some(CHANGES),
+            _ => None,
+        }
     }
 
     pub fn uses_event_time(self) -> bool {
@@ -122,12 +134,15 @@ impl Query {
                     "SELECT l.k, COUNT(*), COUNT(r.id) FROM events l LEFT {regular} GROUP BY l.k"
                 )
             }
+            Self::Changes => {
+                "SELECT CAST(tag AS BIGINT), COUNT(*), SUM(id) FROM changes GROUP BY tag".into()
+            }
             Self::DeadLetters => return None,
         })
     }
 
     /// The rows that follow from this input, whatever comes after it, or else the table.
-    pub fn results(self, events: &Prefix, versions: &Prefix, size_ms: i64) -> Results {
+    pub fn results(self, events: &Prefix, second: &Prefix, size_ms: i64) -> Results {
         let rows = events.records.iter().filter(|it| it.is_row());
         match self {
             Self::Projection => rows
@@ -168,9 +183,9 @@ impl Query {
                 self.join(events, size_ms)
             }
             Self::TemporalJoin => rows
-                .filter(|it| it.ms <= events.watermark.min(versions.watermark))
+                .filter(|it| it.ms <= events.watermark.min(second.watermark))
                 .map(|left| {
-                    let mut newest_first = versions.records.iter().rev();
+                    let mut newest_first = second.records.iter().rev();
                     let version = newest_first.find(|it| it.key == left.key && it.ms <= left.ms);
                     (
                         [left.key, left.id, version.map_or(0, |it| it.id)],
@@ -186,11 +201,12 @@ impl Query {
                 let pairs = self.join(events, size_ms).into_keys();
                 count_and_sum(pairs.map(|[key, _, right]| (key, i64::from(right > 0))))
             }
+            Self::Changes => count_and_sum(changes::table(&second.records).into_values()),
             Self::DeadLetters => {
                 let letters = events.records.iter().filter_map(|it| match it.class {
                     Class::Late => Some([0, it.id, 0]),
                     Class::Undecodable => Some([1, it.partition.into(), it.offset]),
-                    Class::OnTime | Class::Skipped => None,
+                    _ => None,
                 });
                 letters.map(|row| (row, Order::default())).collect()
             }

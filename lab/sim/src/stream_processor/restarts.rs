@@ -21,6 +21,8 @@ struct ReportHeader {
     incarnation: u64,
     #[prost(uint64, tag = "3")]
     sequence: u64,
+    #[prost(uint64, tag = "24")]
+    busy_ms: u64,
 }
 
 impl World {
@@ -35,8 +37,9 @@ impl World {
         let header = ReportHeader::decode(&report.encode_to_vec()[..]).expect("it was encoded");
         let process = self.nodes[at].process.as_mut().expect("the process runs");
         let last = process.reports.entry(header.incarnation).or_default();
-        if header.sequence > last.0 {
-            *last = (header.sequence, now);
+        let position = (header.sequence, header.busy_ms);
+        if position > last.0 {
+            *last = (position, now);
         }
     }
 
@@ -97,10 +100,15 @@ impl World {
             let leaves = old
                 .participants()
                 .any(|it| new.assignment.groups_of(&it.name).is_empty());
-            let is_blocked = (parameters.has_failures || parameters.slow.is_some())
+            let is_blocked = (parameters.has_failures
+                || parameters.slow.is_some()
+                || parameters.has_busy_workers)
                 && self.now()
                     > self.kind.checkpointed_at + BLOCKED_TIMEOUTS * self.failure_timeout();
-            assert!(leaves && is_blocked, "a planned change restarted the job");
+            assert!(
+                leaves && (is_blocked || self.may_be_paused_at_truncate(old)),
+                "a planned change restarted the job"
+            );
         }
         if new.checkpoint != old.checkpoint {
             self.kind.checkpointed_at = self.now();

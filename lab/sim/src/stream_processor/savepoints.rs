@@ -94,6 +94,7 @@ impl World {
                 let metadata = process.worker.metadata().clone();
                 if process.savepoint.is_none() {
                     process.savepoint = Some((savepoint, metadata));
+                    self.kind.volumes.needs_check.set(true);
                     // The other exports last until the end of the run, across compactions.
                     if self.rng.bool() && !self.kind.parameters.holds_savepoint() {
                         let delay = self.rng.u64(..ms(200));
@@ -110,6 +111,7 @@ impl World {
         !self.kind.has_been_silent && at < self.kind.fewest_replicas as usize
     }
 
+    /// The segments of the savepoints that are not exported yet.
     pub(super) fn pinned_segments(&self) -> Vec<&Segment> {
         (0..self.nodes.len())
             .filter(|at| self.keeps_pin(*at))
@@ -148,11 +150,6 @@ impl World {
             return;
         };
         let parameters = &self.kind.parameters;
-        if self.keeps_pin(at) {
-            self.kind
-                .volumes
-                .assert_stored(&metadata.segments, "savepoint");
-        }
         let job = Job {
             replicas: self.rng.u32(1..=3),
             checkpoint_interval_ms: 100,

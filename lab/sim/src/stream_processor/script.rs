@@ -2,7 +2,7 @@
 
 use fastrand::Rng;
 
-use super::input::{DISORDER_MS, EVENTS, VERSIONS};
+use super::input::{CHANGES, DISORDER_MS, EVENTS, VERSIONS};
 use super::queries::Query;
 
 /// What compatible edits add to the script, and remove again.
@@ -35,7 +35,7 @@ pub struct Script {
 }
 
 impl Script {
-    pub fn draw(rng: &mut Rng) -> Self {
+    pub fn draw(may_truncate: bool, rng: &mut Rng) -> Self {
         // Only a tumbling window on its own gets late events.
         let mut queries = Vec::from_iter((rng.u8(..10) == 0).then_some(Query::Tumble));
         while queries.is_empty() {
@@ -46,6 +46,9 @@ impl Script {
             ] {
                 queries.extend(rng.choice(choices).copied().filter(|_| rng.bool()));
             }
+        }
+        if may_truncate && rng.u8(..6) == 0 {
+            queries.push(Query::Changes);
         }
         queries.push(Query::DeadLetters);
         let start = match rng.u8(..8) {
@@ -103,6 +106,12 @@ impl Script {
         if self.queries.contains(&Query::TemporalJoin) {
             tables += &format!(
                 "CREATE TABLE versions ({columns}, {key}) WITH ({upsert}, 'topic' = '{VERSIONS}');\n"
+            );
+        }
+        if self.queries.contains(&Query::Changes) {
+            tables += &format!(
+                "CREATE TABLE changes (id BIGINT, k BIGINT, tag STRING, {key}) WITH ('connector' = 'kafka',
+                 'format' = 'debezium-json', 'topic' = '{CHANGES}', 'scan.startup.mode' = 'earliest-offset');\n"
             );
         }
         let mut inserts = String::new();

@@ -8,7 +8,9 @@ use quorate_multi_raft_core::metadata::Driver;
 use quorate_store::MapStore;
 use quorate_stream_processor_core::embedded::Cluster;
 use quorate_stream_processor_core::savepoint::Savepoint;
-use quorate_stream_processor_core::{Coordinator, Input, Metadata, Task, Worker, WriteBackStore};
+use quorate_stream_processor_core::{
+    Coordinator, Input, Keepalive, Metadata, Steps, Task, Worker, WriteBackStore,
+};
 use quorate_wire::stream_processor::{Job, JobStatus};
 
 use super::brokers::Brokers;
@@ -33,12 +35,22 @@ pub struct StreamProcessor {
     pub(super) job: Job,
     /// The committed metadata.
     pub(super) metadata: Metadata,
+    /// Each of its versions so far.
+    pub(super) history: BTreeMap<u64, Metadata>,
     /// The state at its checkpoint.
     pub(super) state: CheckpointState,
     /// All that the metadata has ever had.
     pub(super) worker_ids: BTreeSet<u64>,
     /// The last checkpoint when the faults ended.
     pub(super) healed_epoch: u64,
+    /// The size of the largest checkpoint until the faults ended, and of all segments since.
+    pub(super) recovery_bytes: u64,
+    /// The last checkpoint when a volume was last lost.
+    pub(super) lost_volume_epoch: Option<u64>,
+    /// The only voter with data, from a loss of the quorum until the rebuild has taken effect.
+    pub(super) survivor: Option<usize>,
+    /// The earliest end of the run's long pause.
+    pub(super) long_pause_until: Option<Time>,
     pub(super) volumes: Volumes,
     pub(super) brokers: Brokers,
     /// Whether an [`Event::Flush`] is scheduled.
@@ -99,19 +111,38 @@ pub(crate) struct Process {
     /// The local state. What it holds back is lost with the process.
     pub(super) store: Arc<WriteBackStore<MapStore>>,
     pub(super) incarnation: u64,
+    pub(super) keepalive: Keepalive,
+    pub(super) steps: Steps,
+    pub(super) long_poll: Option<LongPoll>,
+    /// The version of the worker's metadata after the previous event.
+    pub(super) checked_version: u64,
+    /// The newest report whose directive the worker has followed.
+    pub(super) directed_sequence: u64,
     pub(super) coordinator: Option<Driver<Coordinator>>,
     /// The status of the active coordinator.
     pub(super) status: Option<Box<JobStatus>>,
     /// A savepoint that is not exported yet, and the metadata at which it was taken.
     pub(super) savepoint: Option<(Savepoint, Arc<Metadata>)>,
     pub(super) is_draining: bool,
-    /// By incarnation, the sequence number and arrival of the newest report to its coordinator.
-    pub(super) reports: BTreeMap<u64, (u64, Time)>,
+    /// By incarnation, the position and arrival of the newest report to its coordinator.
+    pub(super) reports: BTreeMap<u64, ((u64, u64), Time)>,
     /// The transactional IDs that can have no transaction from before the upgrade any more.
     pub(super) upgraded_producers: BTreeSet<Vec<u8>>,
 }
 
+/// A poll that keeps the worker's thread from taking inputs.
+pub(super) struct LongPoll {
+    /// Whether it makes no progress.
+    pub hangs: bool,
+    /// How often the keepalive has run since it began.
+    pub ticks: u32,
+    /// The inputs that wait for its end.
+    pub inputs: Vec<Input>,
+}
+
 pub(crate) enum Event {
+    Keepalive(usize),
+    EndLongPoll(usize),
     Produce,
     Reconcile,
     Input(usize, Input),
@@ -122,6 +153,7 @@ pub(crate) enum Event {
     Flush,
     /// A member copies a savepoint.
     Export(usize),
+    ExpireTransactions,
     HealBrokers,
     HealVolumes,
 }

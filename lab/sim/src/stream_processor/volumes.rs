@@ -24,6 +24,8 @@ pub struct Volumes {
     pub is_hidden: bool,
     /// Every file as it was written, for the checks.
     pub written: MemoryCheckpoints,
+    /// Whether a file was removed or damaged, or was promised, since the files were last checked.
+    pub needs_check: Cell<bool>,
     /// The holder and the name of each copy that was lost with its volume.
     erased: BTreeSet<(usize, String)>,
 }
@@ -31,6 +33,7 @@ pub struct Volumes {
 impl Volumes {
     pub fn erase(&mut self, at: usize) {
         self.state[at] = MapStore::default();
+        self.needs_check.set(true);
         let files = std::mem::take(&mut *self.files[at].files());
         self.erased.extend(files.into_keys().map(|name| (at, name)));
     }
@@ -56,6 +59,20 @@ impl Volumes {
             );
         }
     }
+
+    /// Each file must have an intact copy, whatever has happened to the others.
+    pub fn assert_readable(&self, segments: &[Segment]) {
+        let written = self.written.files();
+        for segment in segments {
+            for name in (0..segment.files).map(|file| segment.file_name(file)) {
+                let mut stores = segment.holders.iter().map(|it| &self.files[index_of(it)]);
+                assert!(
+                    stores.any(|store| store.files().get(&name) == written.get(&name)),
+                    "no holder has an intact copy of {name}"
+                );
+            }
+        }
+    }
 }
 
 /// The index of a holder in [`Volumes::files`].
@@ -65,15 +82,28 @@ pub fn index_of(holder: &str) -> usize {
         .map_or(SHARED, |it| it.parse().expect("a node's name"))
 }
 
+/// The bytes of the files that one task has read and written.
+#[derive(Clone, Copy, Default)]
+pub struct Traffic {
+    pub read: u64,
+    pub written: u64,
+    /// The part of both that has crossed the network.
+    pub remote: u64,
+}
+
+impl Traffic {
+    /// A task that reads files and writes none loads key groups.
+    pub fn is_load(self) -> bool {
+        self.read > 0 && self.written == 0
+    }
+}
+
 /// The files as one member sees them.
 pub struct Access<'a> {
     pub volumes: &'a Volumes,
     pub own: usize,
     pub unreachable: Vec<usize>,
-    /// Those of the last checkpoint.
-    pub segments: &'a [Segment],
-    /// Those of the savepoints that are not exported yet.
-    pub pinned: Vec<&'a Segment>,
+    pub traffic: Cell<Traffic>,
     /// Number of reads and writes before one times out. Negative if none does.
     pub calls_before_error: Cell<i32>,
 }
@@ -87,10 +117,21 @@ impl Access<'_> {
         }
         Ok(&self.volumes.files[index_of(holder)])
     }
+
+    fn count(&self, holder: &str, read: usize, written: usize) {
+        let mut traffic = self.traffic.get();
+        traffic.read += read as u64;
+        traffic.written += written as u64;
+        if self.own == SHARED || index_of(holder) != self.own {
+            traffic.remote += (read + written) as u64;
+        }
+        self.traffic.set(traffic);
+    }
 }
 
 impl CheckpointStore for Access<'_> {
     fn put(&self, holder: &str, name: &str, content: Bytes) -> io::Result<()> {
+        self.count(holder, 0, content.len());
         if self.volumes.full == Some(index_of(holder)) {
             return Err(io::ErrorKind::StorageFull.into());
         }
@@ -110,7 +151,9 @@ impl CheckpointStore for Access<'_> {
         if self.volumes.is_hidden {
             return Err(io::ErrorKind::NotFound.into());
         }
-        self.store(holder)?.get(holder, name)
+        let content = self.store(holder)?.get(holder, name)?;
+        self.count(holder, content.len(), 0);
+        Ok(content)
     }
 
     fn list(&self) -> io::Result<Vec<String>> {
@@ -118,15 +161,7 @@ impl CheckpointStore for Access<'_> {
     }
 
     fn delete(&self, name: &str) -> io::Result<()> {
-        let (segment, _) = name.rsplit_once('-').expect("a file has a number");
-        assert!(
-            self.segments.iter().all(|it| it.name != segment),
-            "a file of the checkpoint was deleted: {name}"
-        );
-        assert!(
-            self.pinned.iter().all(|it| it.name != segment),
-            "a file of a savepoint was deleted: {name}"
-        );
+        self.volumes.needs_check.set(true);
         self.volumes.files[self.own].delete(name)
     }
 }

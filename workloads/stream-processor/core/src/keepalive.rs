@@ -11,6 +11,7 @@ use std::time::Duration;
 use crate::config::Config;
 use crate::io::Effect;
 use crate::message::Report;
+use crate::planted::planted;
 
 /// Counts a worker's accesses to state and its batches of rows, shared between clones. The worker
 /// never reads it, so it stays deterministic.
@@ -18,8 +19,8 @@ use crate::message::Report;
 pub struct Steps(Arc<AtomicU64>);
 
 impl Steps {
-    /// Only the worker's thread calls this, so it needs no atomic addition.
-    pub(crate) fn add(&self) {
+    /// Counts a step. Only the worker's thread calls this, so it needs no atomic addition.
+    pub fn add(&self) {
         self.0.store(self.get().wrapping_add(1), Relaxed);
     }
 
@@ -63,7 +64,7 @@ impl Keepalive {
             self.seen_report = (last.report.sequence, now);
             return Vec::new();
         }
-        if !has_worked {
+        if !has_worked && !planted!(KeepaliveIgnoresSteps) {
             return Vec::new();
         }
         let report = Report {

@@ -216,6 +216,10 @@ pub(crate) struct Progress {
     pub has_base: bool,
     #[prost(message, optional, tag = "13")]
     pub wanted_lowering: Option<Lowering>,
+    /// The key groups that it has loaded once, and that lack only the checkpoints since. Empty
+    /// before release 0.6.0.
+    #[prost(message, required, tag = "14")]
+    pub catching_up: GroupSet,
 }
 
 #[derive(Clone, PartialEq, Message)]

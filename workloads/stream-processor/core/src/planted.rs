@@ -46,4 +46,22 @@ quorate_planted::bugs! {
     MarkerNotDelayed,
     /// Writes that are held back outlive the deletion of their key group.
     DiscardSkipsWriteBack,
+    /// A flush of the local store leaves out the writes that are held back.
+    FlushSkipsWriteBack,
+    /// A load starts at the base, even if the copy lacks only the newest delta.
+    LoadIgnoresMarkers,
+    /// A worker follows the older metadata of a deposed coordinator.
+    OlderMetadataAccepted,
+    /// A worker follows a directive that answers an earlier report than the previous one did.
+    OldDirectiveAccepted,
+    /// A merged delta has no deletions, so deleted keys of the base return.
+    MergeDropsDeletions,
+    /// The coordinator takes the repeated reports of a busy worker for duplicates.
+    BusyReportsIgnored,
+    /// The reports of a worker that hangs are repeated too.
+    KeepaliveIgnoresSteps,
+    /// A truncate reaches only the key groups of the worker that has read it.
+    TruncateNotBroadcast,
+    /// Checkpoints do not wait for a new owner, which then is always one of them behind.
+    MoveDoesNotWaitForLoad,
 }

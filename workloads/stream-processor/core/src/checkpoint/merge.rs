@@ -11,6 +11,7 @@ use super::files::{self, Placement, PutError, ReadError, Reader};
 use super::records;
 use super::store::CheckpointStore;
 use crate::metadata::{Merge, Segment};
+use crate::planted::planted;
 use crate::state::keys;
 
 /// The records of one input that are in its key groups.
@@ -93,6 +94,9 @@ pub fn write(
         let mut buffer = Vec::new();
         let mut appended: Result<(), PutError> = Ok(());
         scanned = scan(&merge.inputs, reader, |key, value| {
+            if planted!(MergeDropsDeletions) && value.is_none() {
+                return true;
+            }
             records::encode(key, value, &mut buffer);
             appended = placement.append_full(checkpoints, delta, &mut buffer);
             appended.is_ok()

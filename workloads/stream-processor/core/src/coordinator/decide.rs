@@ -6,7 +6,14 @@ use quorate_multi_raft_core::metadata::Effect;
 
 use super::{Coordinator, Output, edit};
 use crate::message::Report;
-use crate::metadata::{Change, Checkpoint, Completion, MERGE_LEVEL, Merge};
+use crate::metadata::{Assignment, Change, Checkpoint, Completion, MERGE_LEVEL, Merge, Owner};
+use crate::planted::planted;
+
+/// A member that leaves waits this many failure timeouts for a checkpoint.
+const BLOCKED_TIMEOUTS: u32 = 3;
+/// A checkpoint waits this many for a new owner that loads the latest deltas. It is less, so that
+/// the wait starts no new attempt.
+const CATCH_UP_TIMEOUTS: u32 = BLOCKED_TIMEOUTS - 1;
 
 impl Coordinator {
     pub(super) fn decide(
@@ -102,7 +109,8 @@ impl Coordinator {
         // Without checkpoints, no key group can move at a barrier.
         let is_blocked = is_halted
             || now
-                > self.checkpoint_due().max(self.completed_at) + self.config.failure_timeout() * 3;
+                > self.checkpoint_due().max(self.completed_at)
+                    + self.config.failure_timeout() * BLOCKED_TIMEOUTS;
         self.metadata.participants().find_map(|owner| {
             let name = &owner.name;
             let Some(report) = self.members.get(name) else {
@@ -185,6 +193,21 @@ impl Coordinator {
         self.begun_at.map_or(Duration::ZERO, |at| at + interval)
     }
 
+    /// How long after a checkpoint the next one waits for the new owners in `target`. It does not
+    /// wait for a first load, which takes as long as the state is large.
+    fn catch_up_time(&self, target: &Assignment) -> Duration {
+        let is_catching_up = |owner: &Owner| {
+            let moving = owner.groups - self.metadata.assignment.groups_of(&owner.name);
+            let report = self.members.get(&owner.name);
+            report.is_some_and(|it| it.progress.catching_up.intersects(moving))
+        };
+        if target.owners.iter().any(is_catching_up) && !planted!(MoveDoesNotWaitForLoad) {
+            self.config.failure_timeout() * CATCH_UP_TIMEOUTS
+        } else {
+            self.config.heartbeat_interval * 2
+        }
+    }
+
     /// Begins a checkpoint when one is due or requested, or when key groups are ready to move.
     fn barrier(&self, now: Duration) -> Option<Change> {
         let (assignment, epoch) = (&self.metadata.assignment, self.metadata.checkpoint.epoch);
@@ -196,8 +219,7 @@ impl Coordinator {
         }
         let target = self.target(now);
         let next = self.ready_moves(&target);
-        let is_recent = now < self.completed_at + self.config.heartbeat_interval * 2;
-        if next != target && is_recent {
+        if next != target && now < self.completed_at + self.catch_up_time(&target) {
             // Back-to-back checkpoints would keep the new owners from catching up.
             return None;
         }
@@ -208,5 +230,60 @@ impl Coordinator {
             || self.is_lowering();
         (next != *assignment || is_requested || now >= self.checkpoint_due())
             .then_some(Change::Begin(next))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::config::Config;
+    use crate::group_set::GroupSet;
+    use crate::message::Progress;
+    use crate::metadata::Metadata;
+
+    /// When the next checkpoint begins after one at time 0, while member 1 loads key groups of
+    /// member 0.
+    fn next_barrier_ms(catching_up: GroupSet) -> Option<u64> {
+        let mut coordinator = Coordinator::new(Config::new("m-0".into(), "job".into(), 1));
+        let mut metadata = Metadata::default();
+        metadata.assignment.owners.push(Owner {
+            id: 1,
+            name: "m-0".into(),
+            incarnation: 0,
+            groups: GroupSet::ALL,
+        });
+        coordinator.metadata = Arc::new(metadata);
+        coordinator.job.replicas = 2;
+        let owner = Progress {
+            worker_id: 1,
+            current: GroupSet::ALL,
+            is_ready: true,
+            ..Progress::default()
+        };
+        let follower = Progress {
+            catching_up,
+            ..Progress::default()
+        };
+        for (name, progress) in [("m-0", owner), ("m-1", follower)] {
+            let report = Report {
+                name: name.into(),
+                sequence: 1,
+                progress,
+                ..Report::default()
+            };
+            coordinator.members.on_report(report, Duration::ZERO);
+        }
+        let mut times = (0..10_000).step_by(100);
+        times.find(|ms| coordinator.barrier(Duration::from_millis(*ms)).is_some())
+    }
+
+    #[test]
+    fn a_checkpoint_waits_for_a_new_owner_that_lacks_only_deltas() {
+        assert_eq!(next_barrier_ms(GroupSet::ALL), Some(6000));
+        assert_eq!(next_barrier_ms(GroupSet::EMPTY), Some(400));
+        // Key group 0 stays with its owner.
+        assert_eq!(next_barrier_ms(GroupSet::of(0)), Some(400));
     }
 }

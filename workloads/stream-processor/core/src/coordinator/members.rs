@@ -8,6 +8,7 @@ use quorate_wire::stream_processor::MAX_MEMBERS;
 use crate::config::Config;
 use crate::message::Report;
 use crate::metadata::{Owner, ordinal};
+use crate::planted::planted;
 
 /// For this many failure timeouts after its return, no key group moves to a member that failed.
 const PROBATION_TIMEOUTS: u32 = 3;
@@ -61,7 +62,7 @@ impl Members {
         } else {
             (report.sequence, report.busy_ms) <= (member.report.sequence, member.report.busy_ms)
         };
-        if is_outdated {
+        if is_outdated || planted!(BusyReportsIgnored) && report.busy_ms > 0 {
             return false;
         }
         if has_restarted {

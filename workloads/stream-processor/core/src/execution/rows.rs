@@ -225,6 +225,9 @@ impl Execution {
                 for change in changes {
                     if change.kind == ChangeKind::Truncate {
                         for group in 0..KEY_GROUPS {
+                            if planted!(TruncateNotBroadcast) && !self.owned.contains(group) {
+                                continue;
+                            }
                             self.route(node, input, group, change.clone(), &mut output)?;
                         }
                         continue;

@@ -85,7 +85,7 @@ pub fn load(
 ) -> Result<Vec<Unreadable>, StateError> {
     let (cluster_id, epoch) = (metadata.cluster_id, metadata.checkpoint.epoch);
     let mut reached = [None; KEY_GROUPS];
-    for group in groups.iter() {
+    for group in groups.iter().filter(|_| !planted!(LoadIgnoresMarkers)) {
         reached[group] = keys::read_marker(store, cluster_id, group)?.filter(|it| *it <= epoch);
     }
     let lacking = |segment: &Segment| {

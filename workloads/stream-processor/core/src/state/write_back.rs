@@ -143,6 +143,9 @@ impl<S: StateStore> StateStore for WriteBackStore<S> {
     }
 
     fn flush(&self) -> Result<(), StateError> {
+        if planted!(FlushSkipsWriteBack) {
+            return self.store.flush();
+        }
         self.written_back()?.flush()
     }
 

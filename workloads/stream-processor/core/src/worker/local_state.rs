@@ -32,6 +32,8 @@ pub struct LocalState {
     epochs: [Option<u64>; KEY_GROUPS],
     /// The copies that are at the last checkpoint.
     pub current: GroupSet,
+    /// The copies that a load has brought to a checkpoint, and that were wanted ever since.
+    pub loaded: GroupSet,
     /// The copies that a task is changing.
     busy: GroupSet,
     loads: Vec<Load>,
@@ -47,6 +49,7 @@ impl Default for LocalState {
         Self {
             epochs: [None; KEY_GROUPS],
             current: GroupSet::EMPTY,
+            loaded: GroupSet::EMPTY,
             busy: GroupSet::EMPTY,
             loads: Vec::new(),
             used: GroupSet::ALL,
@@ -176,6 +179,7 @@ impl Worker {
         }
         self.local.busy -= groups;
         for load in self.local.loads.extract_if(.., |it| it.groups == groups) {
+            self.local.loaded |= groups;
             self.transfers.loaded_bytes += load.progress.bytes.load(Relaxed);
             self.transfers.loaded_key_groups += load.progress.whole_groups.load(Relaxed);
         }
@@ -205,6 +209,7 @@ impl Worker {
         }
         let (now, assigned) = (self.now.monotonic, self.assigned());
         let wanted = assigned | self.directive.follow;
+        self.local.loaded = (self.local.loaded & wanted) - self.local.unreadable();
         let mut stale = wanted - self.local.current - self.local.busy;
         if now < self.local.retry_at {
             stale -= self.local.unreadable();

@@ -26,6 +26,7 @@ use crate::execution::Execution;
 use crate::io::{Effect, Input, Notice, Now, Transfers};
 use crate::message::{Body, Directive, Envelope, Frame};
 use crate::metadata::Metadata;
+use crate::planted::planted;
 use crate::task::{Outcome, Task, Work};
 
 /// Frames kept for channels that the next metadata may open. Their senders repeat the others.
@@ -190,7 +191,7 @@ impl Worker {
 
     fn on_directive(&mut self, mut directive: Directive) -> Result<(), StateError> {
         if directive.incarnation != self.config.incarnation
-            || directive.sequence < self.directive.sequence
+            || directive.sequence < self.directive.sequence && !planted!(OldDirectiveAccepted)
         {
             return Ok(());
         }
@@ -202,7 +203,7 @@ impl Worker {
                 // Worker IDs and epochs start again, so nothing in memory can be trusted.
                 return Err(std::io::Error::other("the metadata group was created again").into());
             }
-            if metadata.version > self.metadata.version {
+            if metadata.version > self.metadata.version || planted!(OlderMetadataAccepted) {
                 self.on_metadata(metadata)?;
             }
         }

@@ -104,6 +104,7 @@ impl Worker {
         let mut progress = Progress {
             epoch: self.metadata.checkpoint.epoch,
             current: self.local.current,
+            catching_up: self.local.loaded - self.local.current,
             is_draining: self.is_draining,
             has_base: matches!(
                 self.checkpoints.compactor,
