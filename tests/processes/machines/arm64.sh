@@ -30,8 +30,18 @@ export EMULATOR="$folder/qemu/bin/qemu-execve-aarch64"
 [ -x "$EMULATOR" ] || micromamba create --quiet --yes --override-channels --channel conda-forge \
   --prefix "$folder/qemu" qemu-execve-aarch64=10.2.2
 
+# A Cache counts its resident memory against its limit. The emulator's would fill the fixtures' 64Mi, so it is hidden.
+export ARM64_BINARIES="$folder/$target/debug" ARM64_MEMBERS="$folder/members"
+mkdir -p "$ARM64_MEMBERS"
+ln -sf "$ARM64_BINARIES"/quorate-* "$ARM64_MEMBERS"
+rm "$ARM64_MEMBERS/quorate-cache"
+cat >"$ARM64_MEMBERS/quorate-cache" <<SCRIPT
+#!/bin/sh
+exec unshare --mount sh -ec 'mount --bind /dev/null /proc/\$\$/statm; exec "\$@"' sh "$ARM64_BINARIES/quorate-cache" "\$@"
+SCRIPT
+chmod +x "$ARM64_MEMBERS/quorate-cache"
+
 # In a user namespace the emulator is registered only for this command (Linux 6.7 or later).
-export ARM64_BINARIES="$folder/$target/debug"
 exec unshare --user --map-root-user --mount bash -ec '
   mount -t binfmt_misc none /proc/sys/fs/binfmt_misc
   sed "s|:/usr/[^:]*:|:$EMULATOR:|" /usr/lib/binfmt.d/qemu-aarch64.conf >/proc/sys/fs/binfmt_misc/register

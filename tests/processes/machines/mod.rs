@@ -55,7 +55,7 @@ fn stored_data_and_quick_starts_work_on_arm64() -> Result<()> {
     let script = format!(
         "bash {SOURCES}/arm64.sh {folder} bash -ec '
         QUORATE_TEST_BINARIES=$ARM64_BINARIES {tests} every_quick_start
-        QUORATE_EMULATED_BINARIES=$ARM64_BINARIES {tests} the_data_of_every_release'"
+        QUORATE_EMULATED_BINARIES=$ARM64_MEMBERS {tests} the_data_of_every_release'"
     );
     print!("{}", run(Path::new(".."), &script, &[])?);
     Ok(())
