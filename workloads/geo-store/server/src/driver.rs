@@ -23,7 +23,7 @@ use tokio_util::sync::CancellationToken;
 use crate::inbox::{Event, Receivers, Submission};
 use crate::memory::MemorySizes;
 use crate::node_metrics::NodeMetrics;
-use crate::pending::Pending;
+use crate::pending::{Pending, reply_bytes};
 use crate::shared::{Shared, Snapshot};
 use crate::spans::Spans;
 use crate::transport::Transport;
@@ -96,6 +96,7 @@ impl Driver {
                 () = &mut stop => return Ok(()),
                 Some(first) = self.receivers.events.recv() => event = Some(first),
                 () = self.receivers.submitted.notified() => {}
+                () = self.shared.redis.replies.freed() => {}
                 () = &mut timer => {}
             }
             let is_tick = Instant::now() >= next_tick;
@@ -141,7 +142,10 @@ impl Driver {
 
     fn step_submissions(&mut self) -> Result<(), StateError> {
         let mut share = Share::new();
+        // A short request can have a large reply, so requests wait while unsent replies fill their budget.
+        let (mut round_reply_bytes, mut counted_effects) = (0, 0);
         while share.has_room()
+            && self.shared.redis.replies.has_room(round_reply_bytes)
             && let Some(submission) = self.next_submission()?
         {
             let Submission {
@@ -159,8 +163,16 @@ impl Driver {
                 }
                 self.node.step(Input::Request(id, request), now)?;
             }
+            for effect in &self.node.effects()[counted_effects..] {
+                if let Effect::Respond(_, result) = effect {
+                    round_reply_bytes += reply_bytes(result);
+                }
+            }
+            counted_effects = self.node.effects().len();
         }
-        if !self.prefetched.is_empty() || !self.receivers.submissions.is_empty() {
+        let has_more = !self.prefetched.is_empty() || !self.receivers.submissions.is_empty();
+        // An exhausted budget wakes the driver when it has room again.
+        if has_more && self.shared.redis.replies.has_room(0) {
             self.receivers.submitted.notify_one();
         }
         Ok(())
@@ -213,7 +225,8 @@ impl Driver {
             match effect {
                 Effect::Respond(id, result) => {
                     self.spans.on_response(id);
-                    self.pending.complete(id, result);
+                    self.pending
+                        .complete(id, result, &self.shared.redis.replies);
                 }
                 Effect::Send(to, message) => {
                     let message = self.spans.on_send(&self.node, message);

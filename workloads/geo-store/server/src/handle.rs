@@ -8,6 +8,7 @@ use quorate_geo_store_core::node::{Input, Status};
 use quorate_geo_store_core::redis;
 use quorate_geo_store_core::replica::Conflict;
 use quorate_geo_store_core::token::Tokens;
+use quorate_member_runtime::resp::ReplyBudget;
 
 use crate::channels::Channels;
 use crate::inbox::Inbox;
@@ -101,6 +102,11 @@ impl Handle {
         &self.0.shared.redis.channels
     }
 
+    /// The budget of the Redis replies that are not sent yet.
+    pub fn replies(&self) -> &ReplyBudget {
+        &self.0.shared.redis.replies
+    }
+
     /// Makes another replica run the Redis commands, before this member stops.
     pub async fn drain(&self) {
         self.0.inbox.send(Input::Drain).await;
@@ -123,7 +129,7 @@ impl Inner {
         let overloaded = |_| Error::Unavailable("the member is overloaded; retry later".into());
         let results = results.map_err(overloaded)?;
         self.inbox.wake_driver().await;
-        results.await.map_err(|_| stopped())
+        Ok(results.await.map_err(|_| stopped())?.results)
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::collections::BTreeMap;
 
-use quorate_geo_store_core::api::{Error, Response};
+use quorate_geo_store_core::api::{Error, Outcome, Response};
 use quorate_geo_store_core::node::RequestId;
+use quorate_member_runtime::resp::ReplyBudget;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::inbox::Results;
@@ -43,7 +44,12 @@ impl Pending {
     }
 
     /// Records a response, and replies to the client if it was its submission's last.
-    pub fn complete(&mut self, id: RequestId, result: Result<Response, Error>) {
+    pub fn complete(
+        &mut self,
+        id: RequestId,
+        result: Result<Response, Error>,
+        replies: &ReplyBudget,
+    ) {
         let Some((&first, waiting)) = self.submissions.range_mut(..=id).next_back() else {
             return;
         };
@@ -55,9 +61,19 @@ impl Pending {
         if waiting.missing == 0
             && let Some(Waiting { results, reply, .. }) = self.submissions.remove(&first)
         {
+            let results = Vec::from_iter(results.into_iter().flatten());
+            let _charge = replies.charge(results.iter().map(reply_bytes).sum());
             // Fails only if the client has disconnected.
-            let _ = reply.send(results.into_iter().flatten().collect());
+            let _ = reply.send(Results { results, _charge });
         }
+    }
+}
+
+/// The size of the Redis replies in a result. The HTTP listener has its own budget for responses.
+pub fn reply_bytes(result: &Result<Response, Error>) -> usize {
+    match result.as_ref().map(|response| &response.outcomes[..]) {
+        Ok([Outcome::Redis(replies)]) => replies.output.len(),
+        _ => 0,
     }
 }
 
@@ -79,12 +95,12 @@ mod tests {
         });
         let result = |id: u64| Err(Error::Invalid(id.to_string()));
         for id in [1, 2] {
-            pending.complete(id, result(id));
+            pending.complete(id, result(id), &ReplyBudget::default());
         }
-        assert_eq!(second.try_recv().unwrap(), [result(2)]);
+        assert_eq!(second.try_recv().unwrap().results, [result(2)]);
         assert!(first.try_recv().is_err());
-        pending.complete(0, result(0));
-        assert_eq!(first.try_recv().unwrap(), [result(0), result(1)]);
+        pending.complete(0, result(0), &ReplyBudget::default());
+        assert_eq!(first.try_recv().unwrap().results, [result(0), result(1)]);
         assert_eq!(budget.available_permits(), 2);
     }
 }

@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use quorate_geo_store_core::node::Status;
 use quorate_geo_store_core::redis;
+use quorate_member_runtime::resp::ReplyBudget;
 use quorate_wire::geo_store::Topology;
 use tokio::sync::watch;
 
@@ -36,6 +37,8 @@ pub struct Shared {
 pub struct RedisState {
     pub core: Arc<redis::Shared>,
     pub channels: Arc<Channels>,
+    /// Counts the replies from the driver to the socket.
+    pub replies: ReplyBudget,
 }
 
 impl Default for RedisState {
@@ -48,6 +51,7 @@ impl Default for RedisState {
         Self {
             core: Arc::new(core),
             channels,
+            replies: ReplyBudget::default(),
         }
     }
 }

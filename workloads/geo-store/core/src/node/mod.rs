@@ -219,6 +219,11 @@ impl<S: Read> Node<S> {
         })
     }
 
+    /// The effects that the next [`Self::ready`] will return, so far.
+    pub fn effects(&self) -> &[Effect] {
+        &self.effects
+    }
+
     fn tick(&mut self) -> Result<(), StateError> {
         let now = self.now.monotonic;
         self.detector.tick(now);

@@ -64,6 +64,10 @@ impl Handler for Session {
         self.blocked.is_some()
     }
 
+    fn queued_bytes(&self) -> usize {
+        self.transaction.bytes()
+    }
+
     async fn woken(&mut self) {
         let message = self.subscriber.mailbox.changed.notified();
         let Some(blocked) = &mut self.blocked else {
@@ -87,7 +91,12 @@ impl Handler for Session {
             && !self.is_blocked()
             && (at == 0 || output.len() < MAX_OUTPUT_BYTES)
         {
-            if at > 0 && !output.is_empty() && started.elapsed() > MAX_OUTPUT_DELAY {
+            // Replies are charged only while they are being sent, so they must not wait here for the budget.
+            if at > 0
+                && !output.is_empty()
+                && (started.elapsed() > MAX_OUTPUT_DELAY
+                    || !self.client.handle.replies().has_room(0))
+            {
                 break;
             }
             if self.client.connection.is_authenticated() {

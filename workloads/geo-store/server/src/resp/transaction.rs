@@ -34,6 +34,14 @@ impl Transaction {
         !matches!(self.phase, Phase::Closed)
     }
 
+    /// The memory of the queued commands and the watches.
+    pub fn bytes(&self) -> usize {
+        match &self.phase {
+            Phase::Open(pipeline, _) => self.watch_bytes + pipeline.commands.capacity(),
+            Phase::Closed | Phase::Failed => self.watch_bytes,
+        }
+    }
+
     pub fn open(&mut self, client: &Client) {
         self.phase = Phase::Open(
             Pipeline {

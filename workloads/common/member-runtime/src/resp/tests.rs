@@ -1,0 +1,125 @@
+//! Tests of the budgets, with connections over in-memory streams.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use quorate_resp::{Limits, Parser};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+
+use super::connection::Connection;
+use super::request_budget::{MAX_BYTES, RequestBudget, Reservation};
+use super::{Handler, ReplyBudget};
+
+const VALUE_BYTES: usize = 3 << 20;
+const DEADLINE: Duration = Duration::from_secs(120);
+
+/// Answers `FILL` with a large reply, and everything else with `+`.
+struct Filler;
+
+impl Handler for Filler {
+    async fn process(&mut self, parser: &mut Parser, input: &[u8], output: &mut Vec<u8>) -> usize {
+        let Some(length) = parser.read(input).unwrap() else {
+            return 0;
+        };
+        let is_fill = &parser.args(input)[0] == b"FILL";
+        output.extend(vec![b'+'; if is_fill { VALUE_BYTES } else { 1 }]);
+        length
+    }
+
+    fn is_closing(&self) -> bool {
+        false
+    }
+}
+
+#[derive(Default)]
+struct Listener {
+    requests: Arc<RequestBudget>,
+    replies: ReplyBudget,
+}
+
+impl Listener {
+    fn connect(&self) -> DuplexStream {
+        let (client, stream) = tokio::io::duplex(64 << 10);
+        let connection = Connection {
+            stream,
+            handler: Filler,
+            reservation: Reservation::new(Arc::clone(&self.requests)),
+            replies: self.replies.clone(),
+        };
+        let limits = Limits {
+            arguments: 8,
+            bulk: 8 << 20,
+            request: 8 << 20,
+        };
+        tokio::spawn(connection.run(limits, CancellationToken::new()));
+        client
+    }
+}
+
+fn large_request() -> Vec<u8> {
+    let value = "x".repeat(VALUE_BYTES);
+    format!("*1\r\n${VALUE_BYTES}\r\n{value}\r\n").into_bytes()
+}
+
+#[tokio::test]
+async fn large_requests_beyond_the_budget_all_finish() {
+    let (listener, request) = (Listener::default(), Arc::new(large_request()));
+    let mut clients = tokio::task::JoinSet::new();
+    for _ in 0..20 {
+        let (mut client, request) = (listener.connect(), Arc::clone(&request));
+        clients.spawn(async move {
+            for _ in 0..2 {
+                client.write_all(&request).await.unwrap();
+                assert_eq!(client.read_u8().await.unwrap(), b'+');
+            }
+        });
+    }
+    timeout(DEADLINE, clients.join_all()).await.unwrap();
+}
+
+#[tokio::test]
+async fn only_the_stalled_request_beyond_the_budget_is_closed() {
+    let (listener, request) = (Listener::default(), large_request());
+    let (start, end) = request.split_at(request.len() - 1);
+    let mut within = Vec::new();
+    for _ in 0..MAX_BYTES / VALUE_BYTES.next_power_of_two() {
+        let mut client = listener.connect();
+        client.write_all(start).await.unwrap();
+        within.push(client);
+    }
+    let mut beyond = listener.connect();
+    beyond.write_all(start).await.unwrap();
+
+    let mut small = listener.connect();
+    small.write_all(b"PING\r\n").await.unwrap();
+    assert_eq!(small.read_u8().await.unwrap(), b'+');
+    let mut error = String::new();
+    let closed = timeout(DEADLINE, beyond.read_to_string(&mut error));
+    closed.await.unwrap().unwrap();
+    assert!(error.starts_with("-ERR large requests fill"), "{error}");
+    for client in &mut within {
+        client.write_all(end).await.unwrap();
+        assert_eq!(client.read_u8().await.unwrap(), b'+');
+    }
+}
+
+#[tokio::test]
+async fn stalled_readers_are_closed_until_the_budget_has_room() {
+    let listener = Listener::default();
+    let mut clients = Vec::new();
+    while listener.replies.has_room(0) {
+        let mut client = listener.connect();
+        client.write_all(b"FILL\r\n").await.unwrap();
+        client.read_u8().await.unwrap();
+        clients.push(client);
+    }
+    timeout(DEADLINE, listener.replies.freed()).await.unwrap();
+    let mut closed = 0;
+    for client in &mut clients {
+        let rest = client.read_exact(&mut vec![0; VALUE_BYTES - 1]).await;
+        closed += usize::from(rest.is_err());
+    }
+    assert_eq!((clients.len(), closed), (6, 1));
+}
