@@ -102,7 +102,7 @@ impl Handle {
         &self.0.shared.redis.channels
     }
 
-    /// The budget of the Redis replies that are not sent yet.
+    /// The budget of the replies that are not sent yet.
     pub fn replies(&self) -> &ReplyBudget {
         &self.0.shared.redis.replies
     }

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use quorate_geo_store_core::api::{Error, Outcome, Response};
+use bytes::Bytes;
+use quorate_geo_store_core::api::{Error, Item, Outcome, Response, Value};
 use quorate_geo_store_core::node::RequestId;
 use quorate_member_runtime::resp::ReplyBudget;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -69,12 +70,31 @@ impl Pending {
     }
 }
 
-/// The size of the Redis replies in a result. The HTTP listener has its own budget for responses.
+/// The approximate memory of the values and Redis replies in a result.
 pub fn reply_bytes(result: &Result<Response, Error>) -> usize {
-    match result.as_ref().map(|response| &response.outcomes[..]) {
-        Ok([Outcome::Redis(replies)]) => replies.output.len(),
+    let outcome_bytes = |outcome: &Outcome| match outcome {
+        Outcome::Redis(replies) => replies.output.len(),
+        Outcome::Value(Some(item)) => item_bytes(item),
+        Outcome::Keys { keys, .. } => keys.iter().map(|(key, _)| name_bytes(key)).sum(),
         _ => 0,
-    }
+    };
+    let outcomes = result.iter().flat_map(|response| &response.outcomes);
+    outcomes.map(outcome_bytes).sum()
+}
+
+fn item_bytes(item: &Item) -> usize {
+    let field_bytes = |(name, item): &(Bytes, Item)| name_bytes(name) + item_bytes(item);
+    size_of::<Item>()
+        + match &item.value {
+            Value::Counter(_) => 0,
+            Value::Register(value) => value.len(),
+            Value::Siblings(values, _) | Value::Set(values) => values.iter().map(name_bytes).sum(),
+            Value::Map(fields) => fields.iter().map(field_bytes).sum(),
+        }
+}
+
+fn name_bytes(name: &Bytes) -> usize {
+    size_of::<Bytes>() + name.len()
 }
 
 #[cfg(test)]

@@ -10,7 +10,7 @@ use tokio::time::{sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::handler::Handler;
-use super::reply_budget::ReplyBudget;
+use super::reply_budget::{self, ReplyBudget};
 use super::request_budget::{MIN_FREE_BYTES, Reservation};
 
 /// The most input that may wait behind a blocked command.
@@ -30,6 +30,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
         let mut parser = Parser::new(limits);
         let (mut input, mut output) = (Vec::new(), Vec::new());
         let mut read_bytes = MIN_FREE_BYTES;
+        let mut last_reply_bytes = 0;
         while !self.handler.is_closing() {
             let free_bytes = self.reservation.free_bytes();
             read_bytes = read_bytes.min(free_bytes);
@@ -64,9 +65,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
             }
             let mut at = 0;
             while !self.handler.is_closing() {
+                let _reserved = self.replies.reserve(last_reply_bytes).await;
                 let consumed = self.handler.process(&mut parser, &input[at..], &mut output);
                 let consumed = consumed.await;
                 self.send(&output).await?;
+                last_reply_bytes = output.len();
                 output.clear();
                 // The next commands may wait for the budget, and a large buffer would be outside it.
                 output.shrink_to(free_bytes);
@@ -99,7 +102,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
 
     async fn send(&mut self, mut output: &[u8]) -> io::Result<()> {
         let _charge = self.replies.charge(output.len());
-        let is_large = output.len() > MIN_FREE_BYTES;
+        let is_large = output.len() > reply_budget::FREE_BYTES;
         loop {
             let step = async {
                 if output.is_empty() {
@@ -114,7 +117,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin, H: Handler> Connection<S, H> {
                     Some(_) => {}
                 },
                 Err(_) if self.reservation.is_in_excess() => return Err(stalled()),
-                Err(_) if is_large && !self.replies.has_room(0) => return Err(stalled()),
+                Err(_) if is_large && self.replies.is_contended() => return Err(stalled()),
                 Err(_) => {}
             }
         }

@@ -123,3 +123,17 @@ async fn stalled_readers_are_closed_until_the_budget_has_room() {
     }
     assert_eq!((clients.len(), closed), (6, 1));
 }
+
+#[tokio::test]
+async fn readers_that_stall_after_a_large_reply_leave_room_for_others() {
+    let listener = Listener::default();
+    let mut clients = Vec::new();
+    for _ in 0..8 {
+        let mut client = listener.connect();
+        client.write_all(b"FILL\r\nFILL\r\n").await.unwrap();
+        client.read_exact(&mut vec![0; VALUE_BYTES]).await.unwrap();
+        clients.push(client);
+    }
+    tokio::task::yield_now().await;
+    assert!(listener.replies.is_contended() && listener.replies.has_room(VALUE_BYTES));
+}
