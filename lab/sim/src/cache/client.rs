@@ -182,6 +182,9 @@ impl World {
             owner,
         });
         self.record_evictions(at);
+        if matches!(op.kind, Kind::Write { .. }) {
+            self.maybe_change_libraries(at);
+        }
         if op.kind == (Kind::Write { appends: true }) {
             self.record_append_to_evicted_import(op.key);
         }

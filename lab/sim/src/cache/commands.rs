@@ -36,12 +36,13 @@ pub static TYPES: [DataType; 7] = [
     DataType {
         contents: "LRANGE A 0 -1",
         is_ordered: true,
-        queries: "LLEN A;LINDEX A #;LPOS A # RANK -1 COUNT #;LPOS A #;TYPE A",
+        queries: "LLEN A;LINDEX A #;LPOS A # RANK -1 COUNT #;LPOS A #;TYPE A;\
+            SORT_RO A LIMIT 1 # DESC",
         add: "RPUSH A # # # #",
         others: "LPUSH A # # #;LPUSHX A #;LPOP A;RPOP A #;LSET A -# #;LINSERT A BEFORE # #;\
             LREM A -# #;LREM A # #;LTRIM A 1 #;LMOVE A B LEFT RIGHT;RPOPLPUSH A A;\
             LMPOP 2 A B RIGHT;BLPOP A 0;BRPOP A B 0;BLMOVE A B RIGHT LEFT 0;\
-            BLMPOP 0 1 A LEFT COUNT 1#;SORT A DESC STORE B",
+            BLMPOP 0 1 A LEFT COUNT 1#;SORT A DESC STORE B;SORT A ALPHA LIMIT 1 1# STORE A",
     },
     DataType {
         contents: "HGETALL A",
@@ -52,7 +53,8 @@ pub static TYPES: [DataType; 7] = [
         others: "HSETNX A # #;HMSET A # #;HDEL A # # ##;HINCRBY A # 1#;HINCRBYFLOAT A # 0.#;\
             HRANDFIELD A # WITHVALUES;HRANDFIELD A -#;HSCAN A 0 MATCH #* COUNT 1#;\
             HEXPIRE A 9### FIELDS 3 # # ##;HSETEX A EX 9### FIELDS 1 # #;HPERSIST A FIELDS 1 #;\
-            HGETEX A PXAT 1 FIELDS 1 #;HGETDEL A FIELDS 2 # #",
+            HGETEX A PXAT 1 FIELDS 1 #;HGETDEL A FIELDS 2 # #;\
+            HPEXPIRE A 9###### GT FIELDS 2 # #;HSETEX A KEEPTTL FIELDS 1 # #",
     },
     DataType {
         contents: "SMEMBERS A",
@@ -67,13 +69,16 @@ pub static TYPES: [DataType; 7] = [
         contents: "ZRANGE A 0 -1 WITHSCORES",
         is_ordered: true,
         queries: "ZCARD A;ZSCORE A #;ZMSCORE A # ##;ZRANK A #;ZREVRANK A #;ZCOUNT A (# +inf;\
-            ZRANGE A +inf # BYSCORE REV LIMIT 1 #;ZINTER 2 A B WITHSCORES;ZDIFF 2 A B",
+            ZRANGE A +inf # BYSCORE REV LIMIT 1 #;ZINTER 2 A B WITHSCORES;ZDIFF 2 A B;\
+            GEOPOS A # ##;GEOSEARCH A FROMLONLAT # # BYRADIUS 9## km ASC WITHDIST",
         add: "ZADD A # # # ## # ## # ##",
         others: "ZADD A GT # #;ZINCRBY A 0.# #;ZREM A # #;ZPOPMIN A;ZPOPMAX A #;ZMPOP 2 A B MAX;\
             ZREMRANGEBYSCORE A # #;ZREMRANGEBYRANK A 1 #;ZUNIONSTORE A 2 A B;ZRANGESTORE A B 0 #;\
             ZINTERSTORE A 2 A B WEIGHTS 1 # AGGREGATE MIN;BZPOPMIN A 0;BZPOPMAX A B 0;\
             BZMPOP 0 1 A MIN COUNT 1#;ZRANDMEMBER A # WITHSCORES;ZSCAN A 0;\
-            GEOADD A # # #",
+            ZDIFFSTORE A 2 B A;GEOADD A # # #;GEOADD A CH # # ## # # #;\
+            GEOSEARCHSTORE A B FROMLONLAT # # BYBOX 9## 9## km;\
+            GEORADIUS A # # 9## km COUNT 1# STOREDIST B",
     },
     DataType {
         contents: "XRANGE A - +;XINFO GROUPS A;XPENDING A g",

@@ -50,8 +50,27 @@ pub fn execute(
     (outcome, reply)
 }
 
+/// Executes a request in a new session that may read from a replica. Returns the reply.
+pub fn reply_to(data: &mut EngineHandle<'_>, request: &Request) -> Vec<u8> {
+    let mut session = Session::new(1);
+    session.readonly = true;
+    execute(data, &mut session, request).1
+}
+
+/// The request that restores the reply to a `DUMP`; `None` if the key was missing.
+pub fn restore_request(key: &str, dump: &[u8]) -> Option<Request> {
+    let bulk = dump
+        .strip_prefix(b"$")?
+        .splitn(2, |byte| *byte == b'\n')
+        .nth(1)?;
+    let mut restore = Request::of(["RESTORE", key, "0"]);
+    restore.push(bulk.strip_suffix(b"\r\n")?);
+    restore.push(b"REPLACE");
+    Some(restore)
+}
+
 impl Companions {
-    /// With `is_spread`, they are in database 1 and in different slots.
+    /// With `is_spread`, they start in database 1, and are in different slots.
     pub fn new(key: &str, data_type: &'static DataType, is_spread: bool) -> Self {
         let suffix = if is_spread { "b}" } else { "}b" };
         let names = [format!("{{{key}}}a"), format!("{{{key}{suffix}")];
@@ -220,16 +239,9 @@ impl Companions {
         let [a, b] = self.names.each_ref().map(String::as_str);
         let mut session = self.session(1);
         let (_, reply) = execute(data, &mut session, &Request::of(["DUMP", a]));
-        let bulk = reply.splitn(2, |byte| *byte == b'\n').nth(1);
-        let Some(payload) = bulk
-            .and_then(|it| it.strip_suffix(b"\r\n"))
-            .filter(|_| data.engine.has_level_4())
-        else {
+        let Some(restore) = restore_request(b, &reply).filter(|_| data.engine.has_level_4()) else {
             return;
         };
-        let mut restore = Request::of(["RESTORE", b, "0"]);
-        restore.push(payload);
-        restore.push(b"REPLACE");
         let (_, reply) = execute(data, &mut session, &restore);
         let [source, copy] = self
             .reads

@@ -22,6 +22,7 @@ impl Parameters {
                 (2, self.one_way, World::delay_one_way),
                 (2, self.pauses, World::pause),
                 (1, self.pauses, World::stall),
+                (1, self.long_pauses, World::long_pause),
                 (1, self.leader_changes, World::transfer_leadership),
                 (2, self.leader_changes, World::stall_group_leader),
                 (1, self.restarts, World::restart),
@@ -30,6 +31,7 @@ impl Parameters {
                     world.after_on(0, at, Event::Flush { at })
                 }),
                 (1, self.outages, World::outage),
+                (1, self.loses_volumes, World::lose_volume),
                 (1, self.slow_disks, World::slow_disk),
                 (1, self.slow_disks, World::stall_disk),
             ],
@@ -39,7 +41,7 @@ impl Parameters {
             max_downtime: ms(600),
             max_partition: ms(800),
             max_pause: ms(600),
-            longest_timeout: ms(2000),
+            longest_timeout: self.longest_timeout(),
         };
         if self.one_crash {
             nemesis.faults = vec![
@@ -55,7 +57,10 @@ impl Parameters {
             nemesis.faults.push((1, self.crashes, World::power_loss));
             nemesis
                 .faults
-                .push((1, self.loses_volumes, World::lose_volume));
+                .push((1, self.damages_logs, World::damage_log));
+            nemesis
+                .faults
+                .push((2, self.damages_logs, World::damage_logs_in_full_stop));
         }
         Config {
             nodes: self.nodes(),
@@ -66,11 +71,16 @@ impl Parameters {
             group: Some(GroupConfig {
                 feature_level: quorate_cache_core::cluster::FEATURE_LEVEL,
                 network: self.network,
+                counts_snapshots: true,
+                max_snapshot_write: self.transfer_rate.map_or(0, |_| ms(300)),
+                replays_replies: true,
+                delays_commit_notices: true,
                 ..GroupConfig::new(self.settings.group.len(), MapStateMachine)
             }),
             recovery_timeout: ms(4000)
                 + ms(8000) / self.settings.send_window as u64
-                + 1000 * self.latency,
+                + 1000 * self.latency
+                + 4 * self.transfer_time(),
             description: format!("{self:?}"),
         }
     }

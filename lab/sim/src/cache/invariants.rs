@@ -30,6 +30,10 @@ impl World {
             "memory checks after evictions",
             process.store.engine.statistics().evicted > 0,
         );
+        self.counters.add_if(
+            "fields expired",
+            process.store.engine.statistics().expired_fields > 0,
+        );
         self.check_keys(at, 0..KEYS);
     }
 
@@ -74,6 +78,11 @@ impl World {
             .oracle
             .served
             .extend(own.map(|(number, _)| number));
+        if let Some((number, _)) = own {
+            let acknowledged = self.kind.oracle.acknowledged.entry(number).or_default();
+            *acknowledged = reply.offset.max(*acknowledged);
+            self.kind.changed_nodes.extend(0..self.nodes.len());
+        }
         if expires(op.key) {
             return;
         }
@@ -171,7 +180,10 @@ impl World {
         }
         self.check_outdated_requests();
         self.check_map_change(&before);
+        self.forget_replaced_volumes();
         let map = self.kind.map.clone();
+        self.kind.oracle.maps.insert(map.version, map.clone());
+        self.kind.changed_nodes.extend(0..self.nodes.len());
         for (number, state) in (0..).zip(&map.shards) {
             if let Some(migration) = &state.migration {
                 let revision = map.shards[migration.to as usize].revision;
@@ -209,6 +221,8 @@ impl World {
             "layout: the shards own {slots} slots"
         );
         let removed = map.shards.len()..before.shards.len();
+        let acknowledged = &mut self.kind.oracle.acknowledged;
+        acknowledged.retain(|number, _| map.shard(*number).is_some());
         let processes = self.nodes.iter_mut().filter_map(|it| it.process.as_mut());
         for held in processes.flat_map(|process| &mut process.replies) {
             if matches!(held.owner, Owner::Own(number) if removed.contains(&(number as usize))) {
@@ -253,6 +267,10 @@ impl World {
             let mut promoted = processes.filter(|it| primary == Some(it.node.id()));
             let mut promoted = promoted.next();
             let lossy = self.kind.parameters.settings.acknowledge == Acknowledge::Primary;
+            // The floors of the keys say what these promotions must keep.
+            if is_recovery || lossy {
+                self.kind.oracle.acknowledged.remove(&number);
+            }
             for key in keys_in(&state.slots) {
                 let mut floor = self.kind.oracle.floor(key);
                 let durable = &mut self.kind.oracle.durable[usize::from(key)];

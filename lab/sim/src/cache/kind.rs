@@ -7,7 +7,8 @@ use fastrand::Rng;
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{
-    ControllerRequest, ControllerResponse, Envelope, Message, Name, control,
+    ControllerRequest, ControllerResponse, Envelope, Message, Name, Payload, ReplicationMessage,
+    control,
 };
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
@@ -15,6 +16,7 @@ use quorate_multi_raft_core::metadata::Driver;
 use super::oracle::Oracle;
 use super::parameters::{Dataset, MAX_DRIFT, Parameters};
 use super::process::Process;
+use super::replays;
 use super::state::{
     Cache, Client, Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RECOVERY, RESYNC,
     SAVE, World,
@@ -36,6 +38,13 @@ impl Kind for Cache {
         "flushes",
         "imports compared with their source",
         "slow clusters",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "copies that outlasted a silence",
+        "copies that timed out",
+        "pauses longer than every timeout",
+        "replies replayed",
+        "positions kept during a recovery",
         "WAIT counts checked",
         "writes acknowledged",
         "reads",
@@ -50,7 +59,20 @@ impl Kind for Cache {
         "shards that restarted empty",
         "shards that fell back to an out-of-sync copy",
         "volumes lost",
-        "damaged volumes replaced",
+        "lost volumes of Raft voters",
+        "Raft replies replayed",
+        "damaged logs found",
+        "damaged logs replaced",
+        "damaged logs cut",
+        "shards recovered by a final position",
+        "fields expired",
+        "libraries changed",
+        "libraries imported",
+        "libraries compared",
+        "databases swapped",
+        "evictions with a volatile policy",
+        "large results stored",
+        "results derived during a copy",
         "shards recovered with Always",
         "shards recovered with EverySecond",
         "logs compacted",
@@ -146,6 +168,8 @@ impl Kind for Cache {
             oracle: Oracle::default(),
             volumes: Default::default(),
             read_results: Default::default(),
+            changed_nodes: Vec::new(),
+            recovery: Default::default(),
             isolates_after_grant: false,
             parameters,
         };
@@ -161,6 +185,9 @@ impl Kind for Cache {
             world.nodes[0].clock.rate = 1_000_000 + MAX_DRIFT;
         }
         world.slow_down(world.kind.parameters.latency);
+        if let Some(rate) = world.kind.parameters.transfer_rate {
+            world.limit_transfer_rate(rate);
+        }
         world.reconcile();
         for client in 0..world.kind.clients.len() {
             world.after(ms(100), Event::Client { client });
@@ -222,12 +249,15 @@ impl Kind for Cache {
             Event::Reply { op, reply, .. } if world.is_scripted() => world.on_plan_reply(op, reply),
             Event::Reply { client, op, reply } => world.on_reply(client, op, reply),
             Event::ClientTimeout { client, number } => world.on_client_timeout(client, number),
-            Event::Input { at, input } => world.step_node(at, input),
+            Event::Input { at, input } => world.read_waiting_input(at, input),
             Event::Keepalive { at } => world.tick_keepalive(at),
             Event::EndStall { at, since } => world.end_stall(at, since),
             Event::ExpectPrimary { at, role } => world.check_still_primary(at, role),
             Event::ExpectFailover { role } => world.check_failed_over(role),
             Event::Load { at } => world.load(at),
+            Event::PollRepair { at } => world.poll_repair(at),
+            Event::Restart { at } if world.phase == Phase::Faults => world.restart(at),
+            Event::Restart { .. } => {}
             Event::LogWritten { at } => world.finish_log_write(at),
             Event::Flush { at } => world.flush_all(at),
             Event::Scale => world.scale(),
@@ -254,6 +284,9 @@ impl Kind for Cache {
 
     fn on_phase(world: &mut World) {
         world.kind.oracle.served.clear();
+        if world.phase == Phase::Healing {
+            (0..world.nodes.len()).for_each(|at| world.measure_snapshot(at));
+        }
     }
 
     fn leaders(world: &World) -> Vec<usize> {
@@ -304,10 +337,38 @@ impl Kind for Cache {
         world.audit_node(at);
     }
 
+    fn check_promises(world: &mut World) {
+        while let Some(at) = world.kind.changed_nodes.pop() {
+            world.check_promises_of(at);
+        }
+    }
+
+    fn is_reply(envelope: &Envelope) -> bool {
+        replays::is_reply(&envelope.message)
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, reply: &Envelope) -> String {
+        world.state_for_replay(at, &reply.message)
+    }
+
+    fn transfer_bytes(envelope: &Envelope) -> u64 {
+        match &envelope.message {
+            Message::Replication(ReplicationMessage::Data {
+                payload: Payload::Snapshot(chunk),
+                ..
+            }) => chunk.len() as u64,
+            _ => 0,
+        }
+    }
+
+    fn max_recovery_bytes(world: &World, at: usize) -> u64 {
+        world.max_recovery_bytes(at)
+    }
+
     fn max_step_bytes(&self) -> usize {
         match self.parameters.dataset {
             // A full send window for each of three receivers.
-            Dataset::Evicting => 12 << 20,
+            Dataset::Evicting | Dataset::LargeValues => 12 << 20,
             _ => 512 << 10,
         }
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use quorate_cache_core::slot::SLOTS;
 
 use super::state::World;
-use super::store::{KEYS, expires, keys_in, slot_of};
+use super::store::{KEYS, Store, expires, is_hash, keys_in, slot_of};
 
 impl World {
     pub(super) fn not_healed(&self) -> Option<String> {
@@ -71,14 +71,14 @@ impl World {
         if let Some(missing) = self.not_replicated().or_else(|| self.not_healthy()) {
             return Some(missing);
         }
-        let map = self.kind.map.clone();
+        let (now, map) = (self.now(), self.kind.map.clone());
         for (number, state) in (0..).zip(&map.shards) {
             let members = self
                 .nodes
                 .iter_mut()
                 .filter_map(|other| other.process.as_mut());
             let members = members.filter(|process| state.has_in_sync(process.node.id()));
-            let offsets: Vec<_> = members
+            let mut offsets: Vec<_> = members
                 .map(|process| (process.node.offset(), process))
                 .collect();
             let offset = offsets.first()?.0;
@@ -89,7 +89,26 @@ impl World {
             if behind {
                 return Some(format!("the members of shard {number} have not converged"));
             }
-            for slot in (0..KEYS).filter(|key| !expires(*key)).map(slot_of) {
+            for key in keys_in(&state.slots).filter(|key| is_hash(*key)) {
+                let is_overdue =
+                    |store: &mut Store| store.contains(key) && store.peek(key, now).write == 0;
+                if offsets.iter_mut().all(|(_, it)| is_overdue(&mut it.store)) {
+                    return Some(format!("shard {number} keeps an expired field"));
+                }
+            }
+            let results: BTreeSet<_> = offsets
+                .iter_mut()
+                .map(|(_, it)| it.store.large_result(now))
+                .collect();
+            assert!(
+                results.len() == 1,
+                "divergence: the members of shard {number} have different large results"
+            );
+            // A read may have deleted an expired key on the primary alone, but never a field.
+            for slot in (0..KEYS)
+                .filter(|key| !expires(*key) || is_hash(*key))
+                .map(slot_of)
+            {
                 let mut counts: BTreeSet<_> = offsets
                     .iter()
                     .map(|(_, it)| it.store.engine.count_in_slot(slot))

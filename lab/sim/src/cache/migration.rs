@@ -5,7 +5,7 @@ use quorate_cache_core::aof::Provenance;
 use quorate_cache_core::cluster::{Acknowledge, Command, Role};
 
 use super::state::World;
-use super::store::{Value, keys_in, slot_of};
+use super::store::{Value, expires, keys_in, slot_of};
 
 impl World {
     /// Checks that the target and its in-sync replicas have exactly the source's keys.
@@ -55,6 +55,9 @@ impl World {
     /// Exempts an append to a migrating key that the target has evicted. The target gets only the
     /// change, so the key stays evicted.
     pub(super) fn record_append_to_evicted_import(&mut self, key: u8) {
+        if self.kind.parameters.is_volatile && !expires(key) {
+            return;
+        }
         let shards = &self.kind.map.shards;
         let mut migrations = shards.iter().flat_map(|it| &it.migration);
         let migration = migrations.find(|it| it.slots.contains(slot_of(key)));

@@ -2,8 +2,9 @@
 //! return.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use quorate_cache_core::cluster::Command;
+use quorate_cache_core::cluster::{ClusterMap, Command, Position};
 
 use super::op::{Kind, Op};
 use super::store::{JITTER_PERCENT, KEYS, Value, WALL_SKEW, expires};
@@ -21,6 +22,8 @@ pub struct Epoch {
     /// The primary's changes in order: offset, key and value. `None` while the shard does not own
     /// the key.
     pub changes: Vec<(u64, u8, Option<Value>)>,
+    /// The primary's function libraries in order: offset and hash.
+    pub libraries: Vec<(u64, u64)>,
     /// The highest offset that any replica has reached.
     pub replicated: u64,
 }
@@ -43,6 +46,10 @@ impl Epoch {
 pub struct Oracle {
     /// By shard and epoch.
     pub epochs: BTreeMap<(u32, u64), Epoch>,
+    /// The committed maps, by version.
+    pub maps: BTreeMap<u64, Arc<ClusterMap>>,
+    /// By shard: the offset of the latest acknowledged write that must not be lost.
+    pub acknowledged: BTreeMap<u32, u64>,
     /// What nodes have asked a controller to commit, for as long as the map could accept it.
     pub requested: Vec<Command>,
     /// Per migration: the revision of the target's in-sync set at its start.
@@ -63,7 +70,9 @@ pub struct Oracle {
     pub(super) unsynced: BTreeMap<(usize, u8), u64>,
     /// Per key and time: the floor after an acknowledgement.
     pub(super) floors: BTreeMap<(u8, Time), u64>,
-    pub has_lost_volume: bool,
+    /// The nodes whose volumes were lost or damaged, and that have not been in sync since. Each with
+    /// the position at which its log ended.
+    pub lost_volumes: BTreeMap<usize, Position>,
     /// Whether a primary was replaced below the feature level that records losses.
     pub may_hide_losses: bool,
     /// The shards that have acknowledged a write since the faults ended.

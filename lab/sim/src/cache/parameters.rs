@@ -21,6 +21,14 @@ const MEMORY: u64 = 4 << 20;
 /// The lease of the runs that time failovers. Other seeds draw a shorter one.
 pub const MAX_LEASE: Duration = Duration::from_millis(300);
 
+/// The smallest backlog that a single write does not overrun, if it is half full. In production
+/// every backlog is like that.
+const MIN_REALISTIC_BACKLOG: u64 = 4 << 10;
+/// The longest that a write stays unsynced with `EverySecond`.
+pub const SYNC_INTERVAL: Duration = Duration::from_secs(1);
+/// A node that is blocked for longer counts as hung.
+pub const MAX_STALL: Time = ms(700);
+
 /// The data that a seed stores besides its numbered keys.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Dataset {
@@ -28,8 +36,33 @@ pub enum Dataset {
     Mixed,
     /// Companions, and one slot with thousands of keys and a long list.
     HugeSlot,
+    /// Companions, and a set that exceeds one replication frame, with the results of commands on it.
+    LargeValues,
     /// More strings than fit in memory.
     Evicting,
+}
+
+impl Dataset {
+    /// The typical size of a message of a snapshot. It has at least one whole frame.
+    fn chunk_bytes(self, settings: &Settings) -> u64 {
+        let frame = match self {
+            Self::Mixed => 64,
+            Self::HugeSlot => 4 << 10,
+            Self::LargeValues => 16 << 10,
+            Self::Evicting => 128 << 10,
+        };
+        settings.snapshot_chunk_bytes as u64 + frame
+    }
+
+    /// The typical size of a snapshot.
+    fn bytes(self) -> u64 {
+        match self {
+            Self::Mixed => 4 << 10,
+            Self::HugeSlot => 128 << 10,
+            Self::LargeValues => 640 << 10,
+            Self::Evicting => MEMORY,
+        }
+    }
 }
 
 /// The randomly drawn faults and sizes of one simulation run.
@@ -42,10 +75,16 @@ pub struct Parameters {
     pub hot_key: u8,
     /// Some scripts exceed their memory limit.
     pub aborts_scripts: bool,
+    /// Clients load and delete function libraries.
+    pub has_functions: bool,
+    /// The nodes evict only keys with a TTL.
+    pub is_volatile: bool,
     /// Clients send `FLUSHALL`.
     pub flushes: bool,
     /// Unless it is 0, all links and disks are this slow, and nothing fails.
     pub latency: Time,
+    /// The bytes of snapshots that a link carries per second, if that is limited.
+    pub transfer_rate: Option<u64>,
     /// The size of a segment of the log.
     pub segment_bytes: u64,
     /// One in this many writes of the log starts a snapshot.
@@ -82,12 +121,16 @@ pub struct Parameters {
     pub crashes: bool,
     /// Processes restart gracefully.
     pub restarts: bool,
-    /// Persistent nodes lose their snapshots and logs.
+    /// Nodes lose their snapshots, logs and Raft data.
     pub loses_volumes: bool,
+    /// A bit flips in the logs of persistent nodes.
+    pub damages_logs: bool,
     /// Many processes die at once.
     pub outages: bool,
     /// Processes are paused without noticing.
     pub pauses: bool,
+    /// Some pauses outlast every timeout.
+    pub long_pauses: bool,
     /// The Raft leader transfers leadership or stalls.
     pub leader_changes: bool,
     /// The voters' disks are slow or stall, so proposals time out and are applied later.
@@ -128,13 +171,14 @@ impl Parameters {
         let dataset = match rng.u8(..8) {
             0 if shape.is_large => Dataset::HugeSlot,
             1 | 2 if shape.is_large => Dataset::Evicting,
+            3 if shape.is_large => Dataset::LargeValues,
             _ => Dataset::Mixed,
         };
         // As in production, the backlog is about 1/16 of a large dataset.
         match dataset {
             Dataset::Mixed => {}
             Dataset::HugeSlot => settings.backlog = 8 << 10,
-            Dataset::Evicting => settings.backlog = MEMORY / 16,
+            Dataset::LargeValues | Dataset::Evicting => settings.backlog = MEMORY / 16,
         }
         let fsync = match rng.u8(..6) {
             _ if dataset == Dataset::Evicting => None,
@@ -152,12 +196,19 @@ impl Parameters {
         let is_slow = !one_crash && dataset == Dataset::Mixed && rng.u8(..20) == 0;
         let mut mix = FaultMix::NONE;
         let mut network = FaultRates::draw(rng, 0, 60, 0);
+        let mut transfer_rate = None;
         if !one_crash && !is_slow {
             mix = FaultMix::draw(rng);
             network = FaultRates::draw(rng, 10, 60, 30);
             settings.lease = MAX_LEASE * rng.u32(60..=100) / 100;
             if dataset == Dataset::Mixed && rng.u8(..4) == 0 {
                 settings.send_window = draw_size(rng, 15);
+            }
+            if rng.u8(..4) == 0 {
+                // Lease renewals wait behind a window of chunks. As in production, it takes less than a lease to drain.
+                let window = settings.send_window as u64 * dataset.chunk_bytes(&settings);
+                transfer_rate = Some(window * 1000 / rng.u64(20..80));
+                settings.backlog = settings.backlog.max(MIN_REALISTIC_BACKLOG);
             }
         }
         let scales = if one_crash || rng.bool() {
@@ -187,8 +238,11 @@ impl Parameters {
             memory: MEMORY,
             hot_key: rng.u8(..TYPES.len() as u8),
             aborts_scripts: dataset == Dataset::Mixed && rng.u8(..4) == 0,
+            has_functions: dataset == Dataset::Mixed && rng.u8(..6) == 0,
+            is_volatile: dataset == Dataset::Evicting && rng.bool(),
             flushes: dataset == Dataset::Mixed && mix.enables(rng) && rng.bool(),
             latency: if is_slow { ms(rng.u64(4..15)) } else { 0 },
+            transfer_rate,
             segment_bytes: 256 * draw_size(rng, 64) as u64,
             save_odds: 4 * draw_size(rng, 64) as u32,
             layout,
@@ -212,10 +266,12 @@ impl Parameters {
             restarts: mix.enables(rng),
             outages: mix.enables(rng) && rng.bool(),
             pauses: mix.enables(rng),
+            long_pauses: mix.enables(rng) && rng.bool(),
             leader_changes: mix.enables(rng),
             slow_disks: mix.enables(rng),
             skew: rng.u8(..4) > 0,
-            loses_volumes: fsync.is_some() && mix.enables(rng) && rng.bool(),
+            loses_volumes: mix.enables(rng) && rng.bool(),
+            damages_logs: fsync.is_some() && mix.enables(rng),
             one_crash,
         }
     }
@@ -224,6 +280,38 @@ impl Parameters {
     pub(super) fn sustainable_think_time(&self) -> Time {
         let round_trips = ms(12) + 8 * self.latency;
         round_trips * self.clients as u64 / self.settings.send_window as u64
+    }
+
+    /// The longest time for which a node, a controller or a log waits.
+    pub(super) fn longest_timeout(&self) -> Time {
+        let settings = &self.settings;
+        let timeouts = [
+            settings.lease * 2,
+            settings.resync_timeout,
+            settings.bootstrap_wait,
+            settings.forget_timeout(),
+            Duration::from_micros(MAX_STALL),
+            self.fsync.map_or(Duration::ZERO, |_| SYNC_INTERVAL),
+        ];
+        timeouts
+            .into_iter()
+            .fold(0, |max, it| max.max(it.as_micros() as Time))
+    }
+
+    /// Whether one write can push a replica out of the backlog, so that throttling cannot protect it.
+    pub(super) fn has_tiny_backlog(&self) -> bool {
+        self.settings.backlog < MIN_REALISTIC_BACKLOG
+    }
+
+    /// The typical size of the unacknowledged part of a snapshot.
+    pub(super) fn window_bytes(&self) -> u64 {
+        self.settings.send_window as u64 * self.dataset.chunk_bytes(&self.settings)
+    }
+
+    /// The time that the limited rate adds to a copy of all data.
+    pub(super) fn transfer_time(&self) -> Time {
+        self.transfer_rate
+            .map_or(0, |rate| ms(1000) * self.dataset.bytes() / rate)
     }
 
     /// The maximum number of nodes.

@@ -1,15 +1,18 @@
 //! The disk of a persistent Cache node: the production log on simulated files, and snapshots.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use quorate_cache_core::aof::{AppendFsync, Checkpoint, LogFile, LogFileOptions, Provenance};
-use quorate_cache_core::cluster::Acknowledge;
-use quorate_cache_core::cluster::member::{Damage, Input};
+use quorate_cache_core::aof::{
+    AppendFsync, Checkpoint, LogFile, LogFileOptions, Provenance, Recovered,
+};
+use quorate_cache_core::cluster::member::Input;
 
+use super::parameters::SYNC_INTERVAL;
 use super::process::{OpenLog, Process};
 use super::state::{Event, RECOVERY, SAVE, World};
 use crate::queue::ms;
+
+pub const LOG_DIR: &str = "log";
 
 /// The shard and epoch that a log follows.
 fn stream_of(end: Checkpoint) -> Option<(u32, u64)> {
@@ -22,9 +25,7 @@ fn stream_of(end: Checkpoint) -> Option<(u32, u64)> {
 impl World {
     /// Loads the snapshot and the log.
     pub(super) fn load(&mut self, at: usize) {
-        if self.awaits_repair(at) {
-            return;
-        }
+        self.flip_bit_if_due(at);
         let now = self.now();
         let host = &mut self.nodes[at];
         let (Some(process), Some(fsync)) = (&mut host.process, self.kind.parameters.fsync) else {
@@ -39,14 +40,24 @@ impl World {
         replay(&volume.snapshot).expect("a snapshot loads");
         let options = LogFileOptions {
             disk: Arc::new(host.disk.fs.clone()),
-            dir: "log".into(),
+            dir: LOG_DIR.into(),
             fsync,
             segment_bytes: self.kind.parameters.segment_bytes,
         };
-        let file = LogFile::open(options, volume.checkpoint, replay)
-            .unwrap_or_else(|error| panic!("recovery: n-{at} cannot start: {error}"));
+        match Recovered::open(options, volume.checkpoint, replay) {
+            Ok(Recovered::Intact(file)) => self.finish_load(at, file),
+            Ok(Recovered::Damaged(log)) => self.on_damaged_log(at, log),
+            Err(error) => panic!("recovery: n-{at} cannot start: {error}"),
+        }
+    }
+
+    /// Continues the log that a node has replayed.
+    pub(super) fn finish_load(&mut self, at: usize, file: LogFile) {
+        let host = &mut self.nodes[at];
+        let process = host.process.as_mut().expect("the node runs");
+        let volume = self.kind.volumes.entry(at).or_default();
         let end = file.end();
-        data.engine.start_log(end);
+        process.store.engine.start_log(end);
         process.log = Some(OpenLog {
             file,
             in_flight: None,
@@ -57,7 +68,7 @@ impl World {
         let power_losses = host.disk.power_losses;
         let had_power = std::mem::replace(&mut volume.power_losses, power_losses) == power_losses;
         let due = if had_power {
-            volume.written
+            volume.end.sequence
         } else {
             volume.synced
         };
@@ -65,8 +76,10 @@ impl World {
             end.sequence >= due,
             "recovery: n-{at} has lost batch {due}, and loads {end:?}"
         );
-        volume.written = end.sequence;
+        volume.end = end;
         volume.synced = end.sequence;
+        volume.is_closed = false;
+        volume.is_damaged = false;
         if had_power {
             self.kind.oracle.on_synced(at);
         }
@@ -75,46 +88,27 @@ impl World {
         self.in_progress(RECOVERY, [at, self.group_leader().unwrap_or(at)]);
     }
 
-    /// Whether the node has to keep a damaged volume for now. The volume is empty afterwards.
-    fn awaits_repair(&mut self, at: usize) -> bool {
-        let now = self.now();
-        let volume = self.kind.volumes.entry(at).or_default();
-        let (Some(until), Some(process)) = (volume.damaged_until, &self.nodes[at].process) else {
-            return false;
+    /// Writes the rest of the log and closes it, at the end of a graceful shutdown.
+    pub(super) fn close_log(&mut self, at: usize) {
+        let (now, clock) = (self.now(), self.clock(at));
+        let Some(Process {
+            node, store, log, ..
+        }) = &mut self.nodes[at].process
+        else {
+            return;
         };
-        let is_dispensable = process.node.damage() == Some(Damage::Dispensable);
-        // A blocked node would get its input after the load.
-        if process.stalled.is_none() {
-            if is_dispensable || now >= until {
-                volume.damaged_until = None;
-                self.counters
-                    .add_if("damaged volumes replaced", is_dispensable);
-                return false;
-            }
-            self.step_node(at, Input::Damaged);
-        }
-        self.after_on(ms(20), at, Event::Load { at });
-        true
-    }
-
-    /// Fault: a node restarts with its snapshot and its log gone or damaged. It keeps its Raft data.
-    pub(super) fn lose_volume(&mut self, at: usize) {
-        self.counters.add("volumes lost");
-        self.crash(at);
-        self.nodes[at].disk.fs = Default::default();
-        self.kind.volumes.remove(&at);
-        let damaged_until = self.rng.bool().then_some(self.now() + ms(800));
-        self.kind.volumes.entry(at).or_default().damaged_until = damaged_until;
-        let oracle = &mut self.kind.oracle;
-        oracle.unsynced.retain(|(node, _), _| *node != at);
-        let parameters = &self.kind.parameters;
-        // With other settings, a write may have been synced on this volume alone.
-        if (parameters.fsync, parameters.settings.acknowledge)
-            != (Some(AppendFsync::Always), Acknowledge::Replica)
-        {
-            oracle.durable.fill(0);
-        }
-        oracle.has_lost_volume = true;
+        let Some(mut log) = log.take() else { return };
+        node.update_log(&mut store.data(now));
+        let mut batches = log.in_flight.unwrap_or_default();
+        batches.extend(store.engine.log_mut().expect("it has started").take());
+        log.file.append(&batches, clock).expect("the disk works");
+        let volume = self.kind.volumes.entry(at).or_default();
+        volume.end = log.file.end();
+        volume.synced = volume.end.sequence;
+        log.file.close().expect("the disk works");
+        volume.is_closed = true;
+        volume.final_position = node.final_position().or(volume.final_position);
+        self.kind.oracle.on_synced(at);
     }
 
     /// Starts the next write or sync of the log, at the end of a round.
@@ -167,13 +161,13 @@ impl World {
         buffer.commit(log.file.end().sequence);
         let end = log.file.end();
         let volume = self.kind.volumes.entry(at).or_default();
-        volume.written = end.sequence;
+        volume.end = end;
         if let Some(deadline) = log.file.sync_deadline() {
             let since = *log.unsynced_since.get_or_insert(clock);
             assert!(
                 self.kind.parameters.fsync == Some(AppendFsync::EverySecond)
                     && stream_of(end) == stream_of(log.synced)
-                    && deadline <= since + Duration::from_secs(1),
+                    && deadline <= since + SYNC_INTERVAL,
                 "log: n-{at} postpones the sync of {end:?}, after {:?}",
                 log.synced
             );

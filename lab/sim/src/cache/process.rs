@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use quorate_cache_core::Snapshot;
-use quorate_cache_core::aof::{Batch, Checkpoint, LogFile};
+use quorate_cache_core::aof::{Batch, Checkpoint, DamagedLog, LogFile};
 use quorate_cache_core::change::{Change, frames};
 use quorate_cache_core::cluster::control::Controller;
 use quorate_cache_core::cluster::member::{Barrier, Effect, Input, Node, Release};
@@ -15,7 +15,7 @@ use quorate_cache_core::cluster::{
 use quorate_multi_raft_core::metadata::Driver;
 
 use super::op::Op;
-use super::stall::MAX_STALL;
+use super::parameters::MAX_STALL;
 use super::state::{Event, FAILOVER, IN_SYNC_CHANGE, MIGRATION, MIGRATION_COMMIT, RESYNC, World};
 use super::store::{Store, Value};
 use crate::harness::{Phase, metered};
@@ -27,6 +27,10 @@ pub struct Process {
     pub node: Node,
     pub store: Store,
     pub log: Option<OpenLog>,
+    /// Until it is repaired: the damaged log, and when the damage was found.
+    pub damaged_log: Option<(DamagedLog, Time)>,
+    /// While it has a complete copy: the shard, and a hash of its function libraries.
+    pub libraries: Option<(u32, u64)>,
     pub controller: Option<Driver<Controller>>,
     pub replies: Vec<PendingReply>,
     pub keepalive: Keepalive,
@@ -38,8 +42,39 @@ pub struct Process {
     pub imported_offset: u64,
     /// While a long command blocks the node: the events that wait for it.
     pub stalled: Option<Vec<Event>>,
+    /// The inputs that waited for a long command, and that it has not read yet.
+    pub unread_inputs: usize,
+    /// The highest feature level that a controller has told it.
+    pub feature_level: u32,
+    /// The replication or import stream that it has requested last.
+    pub stream: Option<Stream>,
+    /// The version of its map after the previous event.
+    pub map_version: u64,
+    pub reported: Option<ReportedPosition>,
     /// When its shutdown began, and whether it was a primary with an in-sync replica then.
     stopping_since: Option<(Time, bool)>,
+}
+
+/// A stream, as its receiver's messages show it.
+#[derive(Clone, Copy, Debug)]
+pub struct Stream {
+    pub id: u64,
+    /// The sender's epoch.
+    pub epoch: u64,
+    /// Set for an import.
+    pub migration: Option<u64>,
+    /// The messages before this one are acknowledged.
+    pub acked: u64,
+    /// During a copy: the receiver's clock at the latest chunk.
+    pub chunk_at: Option<Duration>,
+}
+
+/// The position in a node's latest heartbeat.
+#[derive(Clone, Copy, Debug)]
+pub struct ReportedPosition {
+    pub position: Position,
+    /// Whether the controller may choose a primary by it.
+    pub is_for_recovery: bool,
 }
 
 /// The log of a persistent node that has loaded its keys.
@@ -95,12 +130,19 @@ impl World {
             store: Store::new(id.incarnation, &self.kind.parameters, host.clock.wall(0)),
             node: Node::new(id, endpoint, settings.clone(), clock),
             log: None,
+            damaged_log: None,
+            libraries: None,
             polled: BTreeMap::new(),
             evicted: 0,
             imported_offset: 0,
             replies: Vec::new(),
             keepalive: Keepalive::new(settings, Duration::from_micros(MAX_STALL)),
             stalled: None,
+            unread_inputs: 0,
+            feature_level: 0,
+            stream: None,
+            map_version: 0,
+            reported: None,
             stopping_since: None,
         }
     }
@@ -113,15 +155,25 @@ impl World {
 
     /// Gives a node an input.
     pub(super) fn step_node(&mut self, at: usize, input: Input) {
-        if let Some(events) = self.stalled_events(at) {
-            return events.push(Event::Input { at, input });
-        }
         let (now, clock) = (self.now(), self.clock(at));
         let Some(process) = &mut self.nodes[at].process else {
             return;
         };
+        if let Some(events) = &mut process.stalled {
+            process.unread_inputs += 1;
+            return events.push(Event::Input { at, input });
+        }
+        if let Input::Message {
+            message: Message::Response(ControllerResponse::Level(level)),
+            ..
+        } = input
+        {
+            process.feature_level = process.feature_level.max(level);
+        }
+        self.kind.changed_nodes.push(at);
         let mut effects = Vec::new();
         let mut data = process.store.data(now);
+        let transfers = process.node.transfer_statistics();
         let role = process.node.role();
         let position = process.node.position();
         let map = process.node.map().clone();
@@ -140,6 +192,10 @@ impl World {
         let has_moved = process.node.role() != role
             || has_new_map
                 && process.node.shard().map(|it| &it.slots) != role.shard(&map).map(|it| &it.slots);
+        if process.node.role() != role {
+            process.stream = None;
+            process.reported = None;
+        }
         if has_moved {
             process.store.disconnect_blocked(now);
         }
@@ -147,6 +203,12 @@ impl World {
             self.record_evictions(at);
             self.check_step(at, role, position);
             self.check_lease_end(at);
+            if is_data || has_moved {
+                self.check_libraries(at);
+            }
+            if is_data {
+                self.record_received(at, transfers);
+            }
             if has_new_map || role.shard(&map).is_some_and(|it| it.migration.is_some()) {
                 self.check_served_slots(at);
             }
@@ -189,6 +251,7 @@ impl World {
             }
         }
         let deadline = process.node.deadline();
+        self.kind.changed_nodes.push(at);
         self.record_evictions(at);
         self.check_drained(at);
         self.apply_effects(at, effects);
@@ -234,6 +297,7 @@ impl World {
                 Effect::ShutdownComplete => {
                     self.counters.add("graceful shutdowns");
                     self.check_handover(at);
+                    self.close_log(at);
                     self.kill(at);
                     let delay = ms(self.rng.u64(..100));
                     self.start_after(delay, at);
@@ -277,6 +341,11 @@ impl World {
             .add_if("requests to resume a copy", is_resumed);
         self.check_message(&from, [at, target], &message);
         self.report_progress([at, target], &message);
+        match &message {
+            Message::Replication(message) => self.record_sent([at, target], message),
+            Message::Request(request) => self.record_heartbeat(at, request),
+            _ => {}
+        }
         let envelope = Envelope { from, message };
         if self.rng.u8(..16) == 0 {
             let decoded = Envelope::decode(envelope.encode());
@@ -309,6 +378,20 @@ impl World {
                     .and_then(|it| map.shard(it.migration.as_ref()?.to)?.primary.as_ref());
                 let importer = importer.and_then(|id| self.node_named(&id.name));
                 self.in_progress(MIGRATION_COMMIT, [from, importer.unwrap_or(to)]);
+            }
+            Message::Replication(ReplicationMessage::Data {
+                payload: Payload::Frames(bytes),
+                ..
+            }) if self.nodes[to]
+                .process
+                .as_ref()
+                .is_some_and(|it| !it.node.is_complete()) =>
+            {
+                let mut changes = frames(bytes).flat_map(|frame| frame.changes());
+                self.counters.add_if(
+                    "results derived during a copy",
+                    changes.any(|it| matches!(it, Ok(Change::Derive { .. }))),
+                );
             }
             Message::Replication(ReplicationMessage::Data {
                 payload: Payload::Snapshot(chunk),

@@ -1,7 +1,7 @@
 //! Checks the promotions in shards that have no in-sync process left.
 
 use quorate_cache_core::aof::{AppendFsync, Provenance};
-use quorate_cache_core::cluster::{Position, Shard};
+use quorate_cache_core::cluster::{Name, Position, Shard};
 
 use super::state::World;
 use super::store::keys_in;
@@ -26,10 +26,18 @@ impl World {
         let map = self.kind.map.clone();
         let loss = map.losses.get(&number).filter(|it| it.epoch == state.epoch);
         let fsync = self.kind.parameters.fsync;
-        let has_lost_disk = self.kind.oracle.has_lost_volume;
+        let lost_end = |name: &Name| {
+            let end = self.kind.oracle.lost_volumes.get(&self.node_named(name)?);
+            end.copied()
+        };
+        let lost_ends: Option<Vec<_>> = old.in_sync.keys().map(lost_end).collect();
+        let has_lost_disks = lost_ends.is_some();
+        if let Some(ends) = lost_ends.filter(|_| loss.is_none() && acknowledged) {
+            self.check_reaches_lost_log(number, state, &ends);
+        }
         assert!(
-            loss.is_none() || fsync.is_none() || has_lost_disk || !self.has_durable_key(old),
-            "recovery: {loss:?} is recorded, although the disks are intact"
+            loss.is_none() || fsync.is_none() || has_lost_disks || !self.has_durable_key(old),
+            "recovery: {loss:?} is recorded, although an in-sync volume is intact"
         );
         self.check_most_complete(number, state, old, loss.is_some());
         let counter = match (loss, fsync) {
@@ -41,7 +49,37 @@ impl World {
             (None, Some(AppendFsync::EverySecond)) => "shards recovered with EverySecond",
         };
         self.counters.add_if(counter, old.epoch > 0);
-        loss.is_some() || self.kind.oracle.may_hide_losses && (fsync.is_none() || has_lost_disk)
+        loss.is_some() || self.kind.oracle.may_hide_losses && (fsync.is_none() || has_lost_disks)
+    }
+
+    /// Stops excusing the nodes that are in sync again.
+    pub(super) fn forget_replaced_volumes(&mut self) {
+        let shards = &self.kind.map.shards;
+        self.kind.oracle.lost_volumes.retain(|at, _| {
+            let process = self.nodes[*at].process.as_ref();
+            process.is_none_or(|it| !shards.iter().any(|shard| shard.has_in_sync(it.node.id())))
+        });
+    }
+
+    /// Checks a recovery that records no loss, although all in-sync logs are lost or damaged. The new
+    /// primary must have as much as one of them had.
+    fn check_reaches_lost_log(&mut self, number: u32, state: &Shard, ends: &[Position]) {
+        let primary = state.primary.as_ref().expect("a node was promoted");
+        let at = self.node_named(&primary.name).expect("the node exists");
+        if self.id(at).as_ref() != Some(primary) || self.kind.oracle.may_hide_losses {
+            return;
+        }
+        let chosen = self.copy_on(&primary.name, number).unwrap_or_default();
+        assert!(
+            ends.iter()
+                .any(|end| chosen >= *end || chosen.offset >= end.offset),
+            "recovery: epoch {} starts from {chosen:?} without a recorded loss, but the in-sync logs ended at {ends:?}",
+            state.epoch
+        );
+        self.counters.add_if(
+            "shards recovered by a final position",
+            !self.kind.oracle.lost_volumes.contains_key(&at),
+        );
     }
 
     fn has_durable_key(&self, state: &Shard) -> bool {

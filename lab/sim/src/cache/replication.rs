@@ -7,7 +7,7 @@
 use quorate_cache_core::cluster::{Acknowledge, Command, Position, Role};
 
 use super::state::World;
-use super::store::{KEYS, keys_in, slot_of};
+use super::store::{KEYS, expires, keys_in, slot_of};
 
 impl World {
     /// Records a primary's current values as the truth at its offset.
@@ -30,7 +30,7 @@ impl World {
         }
     }
 
-    /// Exempts the keys that a primary has just evicted.
+    /// Exempts the keys that a primary has just evicted, if its policy allows that.
     pub(super) fn record_evictions(&mut self, at: usize) {
         let process = self.nodes[at].process.as_mut().expect("the node runs");
         let evicted = process.store.engine.statistics().evicted;
@@ -40,6 +40,9 @@ impl World {
         let Role::Primary { shard, .. } = process.node.role() else {
             panic!("eviction: n-{at} evicts as a replica")
         };
+        let is_volatile = self.kind.parameters.is_volatile;
+        self.counters
+            .add_if("evictions with a volatile policy", is_volatile);
         let shards = &process.node.map().shards;
         let imports = shards
             .iter()
@@ -50,7 +53,7 @@ impl World {
             .chain([&shards[shard as usize].slots])
             .flat_map(keys_in)
         {
-            if !process.store.contains(key) {
+            if (expires(key) || !is_volatile) && !process.store.contains(key) {
                 self.kind.oracle.on_removed(key);
             }
         }

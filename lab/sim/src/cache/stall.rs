@@ -3,13 +3,13 @@
 
 use std::time::Duration;
 
+use quorate_cache_core::cluster::member::Input;
 use quorate_cache_core::cluster::{Message, Role};
 
+use super::parameters::MAX_STALL;
 use super::state::{Event, World};
 use crate::queue::{Time, ms};
 
-/// A node that is blocked for longer counts as hung.
-pub const MAX_STALL: Time = ms(700);
 /// Two leases: one to expire, and one for the poll of the candidates and the commit.
 const FAILOVER_TIME: Time = ms(600);
 
@@ -100,6 +100,12 @@ impl World {
         for event in events {
             self.after_on(2, at, event);
         }
+    }
+
+    pub(super) fn read_waiting_input(&mut self, at: usize, input: Input) {
+        let process = self.nodes[at].process.as_mut().expect("the node runs");
+        process.unread_inputs -= 1;
+        self.step_node(at, input);
     }
 
     pub(super) fn check_still_primary(&mut self, at: usize, role: Role) {

@@ -1,11 +1,11 @@
 //! The state of a Cache simulation, and its events.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use quorate_cache_core::aof::Checkpoint;
-use quorate_cache_core::cluster::member::Input;
+use quorate_cache_core::cluster::member::{FinalPosition, Input};
 use quorate_cache_core::cluster::{ClusterMap, Layout, Name, Role};
 use quorate_multi_raft_core::Request;
 
@@ -36,8 +36,22 @@ pub struct Cache {
     pub(super) volumes: BTreeMap<usize, Volume>,
     /// The results of a plan's reads that await their replies, by call.
     pub(super) read_results: BTreeMap<u64, serde_json::Value>,
+    /// The nodes whose promises the current event may have broken.
+    pub(super) changed_nodes: Vec<usize>,
+    pub(super) recovery: RecoverySize,
     /// The next lease grant is the last message between its controller and its primary.
     pub(super) isolates_after_grant: bool,
+}
+
+/// The data that nodes may have to copy after the faults.
+#[derive(Default)]
+pub(super) struct RecoverySize {
+    /// The size of the largest snapshot that a node could have sent.
+    pub snapshot_bytes: u64,
+    /// By node: the bytes of the writes that it was sent. They make the snapshot grow.
+    pub stream_bytes: BTreeMap<usize, u64>,
+    /// By node: the shards and migrations that it has begun to copy.
+    pub sources: BTreeMap<usize, BTreeSet<(&'static str, u64)>>,
 }
 
 /// What a persistent node keeps besides its log.
@@ -45,13 +59,19 @@ pub struct Cache {
 pub(super) struct Volume {
     pub snapshot: Vec<u8>,
     pub checkpoint: Checkpoint,
-    /// The latest batches that must outlast a crash, and a power loss.
-    pub written: u64,
+    /// The latest batch that must outlast a power loss.
     pub synced: u64,
     /// The disk's count at the latest load.
     pub power_losses: u64,
-    /// While it is damaged: when the user gives up waiting, and deletes it.
-    pub damaged_until: Option<crate::queue::Time>,
+    /// The end of the latest batch that was written or loaded. It must outlast a crash.
+    pub end: Checkpoint,
+    /// Whether the latest process has closed the log.
+    pub is_closed: bool,
+    pub final_position: Option<FinalPosition>,
+    /// Whether a bit of the log flips before the next load.
+    pub will_be_damaged: bool,
+    /// Whether one has flipped since the latest successful load.
+    pub is_damaged: bool,
 }
 
 /// An event of the cache simulation.
@@ -68,6 +88,10 @@ pub enum Event {
     },
     /// A persistent node has read its disk.
     Load { at: usize },
+    /// A node with a damaged log looks at its state again.
+    PollRepair { at: usize },
+    /// A node is told to shut down.
+    Restart { at: usize },
     /// A write of a node's log ends.
     LogWritten { at: usize },
     /// A client starts a request.

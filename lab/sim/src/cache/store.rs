@@ -13,6 +13,7 @@ use quorate_resp::Request;
 
 use super::commands::TYPES;
 use super::companions::{Companions, execute};
+use super::large_values;
 use super::parameters::{Dataset, Parameters};
 use super::watcher::Watcher;
 use crate::counters::Counters;
@@ -60,6 +61,8 @@ pub struct Store {
     dataset: Dataset,
     hot_key: u8,
     aborts_scripts: bool,
+    /// Whether the companions are in database 1 or 2, which clients swap.
+    is_spread: bool,
     /// Those of the first keys, one per data type.
     companions: Vec<Companions>,
     watcher: Option<Watcher>,
@@ -91,6 +94,11 @@ fn is_list(number: u8) -> bool {
     number.is_multiple_of(3)
 }
 
+/// Whether a key holds a hash. Its one field has the value and the TTL.
+pub fn is_hash(number: u8) -> bool {
+    number == KEYS - 1
+}
+
 /// The write numbers in a reply, latest first. Each ends with a semicolon.
 fn write_numbers(reply: &[u8]) -> impl Iterator<Item = u64> + '_ {
     reply.rsplit(|byte| *byte == b';').skip(1).map(|part| {
@@ -105,9 +113,14 @@ impl Store {
     pub fn new(seed: u64, parameters: &Parameters, wall_origin: Duration) -> Self {
         let mut rng = Rng::with_seed(seed);
         let dataset = parameters.dataset;
+        let policies: &[_] = if parameters.is_volatile {
+            &Eviction::VOLATILE
+        } else {
+            &Eviction::ALL
+        };
         let mut engine = Engine::new(Settings {
             memory: parameters.memory,
-            eviction: Eviction::ALL[rng.usize(..Eviction::ALL.len())].0,
+            eviction: policies[rng.usize(..policies.len())].0,
             jitter_percent: JITTER_PERCENT * rng.u8(..2),
             // With tiny pieces, a few elements make a large collection.
             piece_bytes: if dataset == Dataset::Mixed {
@@ -130,6 +143,9 @@ impl Store {
             journal: true,
             ..Settings::default()
         });
+        if dataset == Dataset::LargeValues {
+            engine.set_size_limits(large_values::MAX_VALUE_BYTES, usize::MAX);
+        }
         let is_spread = parameters.is_unsharded && dataset == Dataset::Mixed;
         // A companion could be evicted without its key, which would change the checksum.
         let types = TYPES.iter().filter(|_| dataset != Dataset::Evicting);
@@ -144,6 +160,7 @@ impl Store {
             dataset,
             hot_key: parameters.hot_key,
             aborts_scripts: parameters.aborts_scripts,
+            is_spread,
             companions: types
                 .zip(0..)
                 .map(|(it, key)| Companions::new(name_of(key), it, is_spread))
@@ -178,6 +195,20 @@ impl Store {
         let value = format!("{write};");
         let ttl = (ttl / 1000).to_string();
         match (is_list(number), appends) {
+            (_, false) if is_hash(number) => {
+                return self
+                    .run(
+                        &["HSETEX", key, "PX", &ttl, "FIELDS", "1", "f", &value],
+                        now,
+                    )
+                    .map(drop);
+            }
+            (_, true) if is_hash(number) => {
+                self.run(&["HSET", key, "f", &value], now)?;
+                return self
+                    .run(&["HPEXPIRE", key, &ttl, "FIELDS", "1", "f"], now)
+                    .map(drop);
+            }
             (true, true) => self.run(&["RPUSH", key, &value], now),
             (true, false) => self.run(&["EVAL", REPLACE_LIST, "1", key, &value], now),
             (false, true) => self.run(&["APPEND", key, &value], now),
@@ -200,7 +231,10 @@ impl Store {
         let mut commands = Vec::new();
         if self.dataset == Dataset::Evicting {
             let length = self.rng.usize(FILLER_BYTES..2 * FILLER_BYTES);
-            commands.push(format!("SETRANGE {{{tag}}}{} {length} x", self.rng.u32(..)));
+            let name = format!("{{{tag}}}{}", self.rng.u32(..));
+            commands.push(format!("SETRANGE {name} {length} x"));
+            // The TTL outlasts the run. It lets a `volatile-*` policy evict the key.
+            commands.push(format!("EXPIRE {name} {}", self.rng.u32(9000..10_000)));
         } else if self.is_huge(number) && count < HUGE_SLOT_KEYS {
             commands
                 .extend((count..count + BULK_KEYS).map(|index| format!("SET {{{tag}}}{index} x")));
@@ -219,12 +253,49 @@ impl Store {
         self.dataset == Dataset::HugeSlot && number == self.hot_key
     }
 
+    fn has_large_values(&self, number: u8) -> bool {
+        self.dataset == Dataset::LargeValues && number == self.hot_key
+    }
+
+    /// A hash of all elements of the large result, if the seed has one.
+    pub fn large_result(&mut self, now: Time) -> Option<u64> {
+        let tag = name_of(self.hot_key);
+        (self.dataset == Dataset::LargeValues)
+            .then(|| large_values::contents(&mut self.data(now), tag))
+    }
+
+    /// Follows the companions to the database that has them.
+    fn locate_companions(&mut self) {
+        let Some(database) = [2, 1].into_iter().find(|it| self.engine.len(*it) > 0) else {
+            return;
+        };
+        for companions in &mut self.companions {
+            companions.database = database;
+        }
+    }
+
+    fn swap_databases(&mut self, now: Time, counters: &mut Counters) {
+        self.disconnect_blocked(now);
+        counters.add_if(
+            "databases swapped",
+            self.run(&["SWAPDB", "1", "2"], now).is_some(),
+        );
+    }
+
     /// Changes the companions of a key that was just written.
     pub fn write_companions(&mut self, number: u8, now: Time, counters: &mut Counters) {
+        if self.is_spread && self.rng.u8(..16) == 0 {
+            self.swap_databases(now, counters);
+        }
+        self.locate_companions();
+        let has_large_values = self.has_large_values(number);
         let mut data = EngineHandle {
             now: self.wall(now),
             engine: &mut self.engine,
         };
+        if has_large_values && self.rng.u8(..24) == 0 {
+            large_values::write(&mut data, name_of(number), &mut self.rng, counters);
+        }
         if let Some(companions) = self.companions.get_mut(usize::from(number)) {
             if self.aborts_scripts && self.rng.u8(..8) == 0 {
                 companions.abort_script(&mut data, &mut self.rng);
@@ -252,6 +323,7 @@ impl Store {
 
     /// Runs the watcher, if it has this key. The node must serve the key.
     pub fn check_watcher(&mut self, number: u8, now: Time, counters: &mut Counters) {
+        self.locate_companions();
         let mut data = EngineHandle {
             now: self.wall(now),
             engine: &mut self.engine,
@@ -266,6 +338,8 @@ impl Store {
     fn get(&mut self, number: u8, now: Time) -> Option<Vec<u8>> {
         if is_list(number) {
             self.run(&["LRANGE", name_of(number), "0", "-1"], now)
+        } else if is_hash(number) {
+            self.run(&["HGET", name_of(number), "f"], now)
         } else {
             self.run(&["GET", name_of(number)], now)
         }
@@ -290,6 +364,10 @@ impl Store {
             let list = format!("{{{}}}list", name_of(number));
             checksum ^= fingerprint(&self.run(&["LLEN", &list], now)?);
         }
+        if self.has_large_values(number) {
+            checksum ^= large_values::lengths(&mut self.data(now), name_of(number));
+        }
+        self.locate_companions();
         let mut data = EngineHandle {
             now: self.wall(now),
             engine: &mut self.engine,
@@ -299,10 +377,14 @@ impl Store {
                 ^ companions.query(&mut data, write)
                 ^ data.engine.count_in_slot(slot_of(number)) as u64;
         }
-        let expiry = self.run(&["PEXPIRETIME", name_of(number)], now)?;
-        let expiry: i64 = String::from_utf8_lossy(&expiry[1..])
-            .trim_end()
-            .parse()
+        let expiry = if is_hash(number) {
+            self.run(&["HPEXPIRETIME", name_of(number), "FIELDS", "1", "f"], now)?
+        } else {
+            self.run(&["PEXPIRETIME", name_of(number)], now)?
+        };
+        let expiry: i64 = String::from_utf8_lossy(&expiry)
+            .rsplit_once(':')
+            .and_then(|(_, digits)| digits.trim_end().parse().ok())
             .expect("PEXPIRETIME returns an integer");
         Some(Value {
             write,

@@ -39,7 +39,11 @@ impl Watcher {
         let checksum = companions.elements_checksum(data);
         let pushes = data.engine.take_outbox().pushes;
         let [a, b] = companions.names.each_ref().map(String::as_str);
-        self.session.database = companions.database;
+        if std::mem::replace(&mut self.session.database, companions.database) != companions.database
+        {
+            // It has watched the keys of the other database.
+            self.cached = None;
+        }
         let mut run = |words: &[&str]| execute(data, &mut self.session, &Request::of(words)).1;
         run(&["MULTI"]);
         let is_aborted = run(&["EXEC"]) == b"_\r\n";

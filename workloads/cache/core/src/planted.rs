@@ -51,4 +51,30 @@ quorate_planted::bugs! {
     RecoversWithoutSilentMembers,
     /// A shard continues from an out-of-sync copy, or empty, and the map does not say so.
     LossNotRecorded,
+    /// Without persistence, a shard that has no in-sync process left promotes the first member that answers, even an empty one.
+    PromotesEmptyMember,
+    /// A silence of one replication timeout restarts a replica's copy.
+    SilenceRestartsCopy,
+    /// Writes do not wait for a replica that is being copied to, so it falls out of the backlog again and again.
+    WritesOverrunCopy,
+    /// Each acknowledgement of a part of a snapshot makes the primary send the rest of its window again.
+    AckRepeatsWindow,
+    /// An acknowledgement of a replica's earlier stream counts for its current one.
+    AcceptsAckOfOlderStream,
+    /// A node adopts a late map that is one version behind its own.
+    AdoptsOlderMap,
+    /// A node deletes its damaged log without a primary's answer that it has the keys.
+    DeletesDamagedLogEarly,
+    /// Any copy replaces a damaged log whose final position is known, however far behind it is.
+    IgnoresFinalPosition,
+    /// A primary deletes expired fields without telling its replicas.
+    FieldExpiryNotReplicated,
+    /// A snapshot has no function libraries.
+    SnapshotOmitsLibraries,
+    /// The `volatile-*` policies also evict keys without an expiry.
+    VolatileEvictsAnyKey,
+    /// A snapshot does not send a stored result that its receiver computed from incomplete sources.
+    SnapshotIgnoresDerivation,
+    /// A snapshot keeps its place by database number after `SWAPDB`.
+    SnapshotIgnoresSwap,
 }

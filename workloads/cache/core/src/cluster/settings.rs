@@ -103,6 +103,11 @@ impl Settings {
         self.replication_timeout * 3
     }
 
+    /// How long a node that the layout does not need must be silent before the map forgets it.
+    pub fn forget_timeout(&self) -> Duration {
+        self.replication_timeout * 4
+    }
+
     /// How long a controller waits for a lease to expire, allowing for clock drift.
     pub(super) fn lease_wait(&self) -> Duration {
         self.lease + self.lease * self.drift_percent / 100

@@ -121,6 +121,7 @@ impl Snapshot {
                     },
                     _,
                 ) => self.observe_copy((from_database, from), (database, key), is_move),
+                (Change::Swap { .. }, _) if planted!(SnapshotIgnoresSwap) => {}
                 (Change::Swap { first, second }, _) => {
                     let pending = self.pending.iter_mut().map(|key| &mut key.database);
                     for database in self.order.iter_mut().chain(pending) {
@@ -160,6 +161,9 @@ impl Snapshot {
 
     /// The same for a target that is computed from several sources, of which it may be one.
     fn observe_derivation(&mut self, database: u8, to: &[u8], derivation: &Derivation<'_>) {
+        if planted!(SnapshotIgnoresDerivation) {
+            return;
+        }
         let is_incomplete = |name: &[u8]| {
             self.is_unscanned(slot::of(name))
                 || self.pending.iter().any(|key| key.is(database, name))

@@ -2,6 +2,7 @@
 
 use super::Policy;
 use crate::memory::{EntryAddr, EvictionMeta, Pages};
+use crate::planted::planted;
 
 /// Marks an entry that the inner policy does not know. No inner policy uses this queue number.
 const EXEMPT: EvictionMeta = EvictionMeta { queue: 3, count: 0 };
@@ -21,7 +22,10 @@ impl<P: Policy> Policy for Volatile<P> {
     }
 
     fn on_expiry_changed(&mut self, pages: &mut Pages, addr: EntryAddr) {
-        let expires = pages.entry(addr).expires().is_some();
+        let mut expires = pages.entry(addr).expires().is_some();
+        if planted!(VolatileEvictsAnyKey) {
+            expires = true;
+        }
         if expires && is_exempt(pages, addr) {
             pages.set_eviction_meta(addr, EvictionMeta { queue: 0, count: 0 });
             self.0.insert(pages, addr, 0);

@@ -10,6 +10,7 @@ use crate::Millis;
 use crate::change::swapped;
 use crate::collection::Edit;
 use crate::memory::EntryAddr;
+use crate::planted::planted;
 
 /// The notification for fields that have expired.
 pub(crate) const FIELDS_EXPIRED: &str = "hexpired";
@@ -112,6 +113,7 @@ impl Keyspace {
     /// Deletes at most `steps` expired fields. Returns whether none remains.
     pub(super) fn expire_due_fields(&mut self, mut steps: usize) -> bool {
         self.events.name = Some(FIELDS_EXPIRED);
+        let paused = planted!(FieldExpiryNotReplicated).then(|| self.journal.pause());
         while let Some((database, name)) = self.due_hash().filter(|_| steps > 0) {
             let key = self.key(database, &name);
             let addr = self.index.find(&self.pages, &key);
@@ -122,6 +124,9 @@ impl Keyspace {
                 steps -= 1;
             }
             self.delete_if_empty(addr);
+        }
+        if let Some(was_enabled) = paused {
+            self.journal.resume(was_enabled);
         }
         self.events.name = None;
         self.has_written = false;

@@ -3,6 +3,7 @@
 use super::{Keyspace, WriteError};
 use crate::change::{Journal, LibraryPolicy};
 use crate::encoding::{pack, unpack};
+use crate::planted::planted;
 
 /// All libraries together may take 1/N of the memory.
 const LIBRARIES_DIVISOR: usize = 64;
@@ -66,6 +67,9 @@ impl Keyspace {
 
     /// Appends the libraries to a snapshot.
     pub fn write_libraries(&self, policy: LibraryPolicy, to: &mut Journal) {
+        if planted!(SnapshotOmitsLibraries) {
+            return;
+        }
         let is_needed = match policy {
             LibraryPolicy::Replace => self.has_level_5,
             // Release 0.5.0 would skip the expiry of fields. This change makes it refuse the snapshot.

@@ -26,9 +26,6 @@ use super::map::{ClusterMap, Command, Layout, MapStateMachine, Member, Name, Pro
 use super::settings::Settings;
 use crate::planted::planted;
 
-/// A node that the layout does not need is forgotten after this many replication timeouts without a request.
-const FORGET_AFTER_TIMEOUTS: u32 = 4;
-
 /// An input to the controller.
 pub type Input = metadata::Input<ClusterMap, Event>;
 /// An effect of the controller. Its outputs are messages to nodes.
@@ -487,10 +484,8 @@ impl Controller {
         now: Duration,
         commands: &mut Vec<Command>,
     ) {
-        let (map, timeout) = (
-            &self.map,
-            self.settings.replication_timeout * FORGET_AFTER_TIMEOUTS,
-        );
+        let map = &self.map;
+        let timeout = self.settings.forget_timeout();
         let gone = |(name, member): &(&Name, &Member)| {
             let id = ProcessId::of((*name, &member.incarnation));
             let since = self.last_requests.get(*name).copied().unwrap_or_default();

@@ -45,6 +45,9 @@ impl Report {
     /// Whether this is a copy with the acknowledged writes of one that ended at `end`. A later
     /// epoch is not enough, because a replica enters it before it has caught up.
     fn has_reached(self, end: Position) -> bool {
+        if planted!(IgnoresFinalPosition) {
+            return matches!(self, Self::Copy(_));
+        }
         matches!(self, Self::Copy(it) if it.epoch >= end.epoch && it.offset >= end.offset)
     }
 }
@@ -84,7 +87,11 @@ impl Controller {
         now: Duration,
     ) -> Vec<Command> {
         let holders = self.holders(shard, state, now);
-        let Some(chosen) = choose(&holders) else {
+        let mut chosen = choose(&holders);
+        if planted!(PromotesEmptyMember) && !self.settings.is_persistent {
+            chosen = holders.iter().find(|it| it.report != Report::NoAnswer);
+        }
+        let Some(chosen) = chosen else {
             return Vec::new();
         };
         let to = self.map.process(chosen.name);

@@ -9,6 +9,7 @@ use std::time::Duration;
 use super::{Effect, Node};
 use crate::cluster::bus::{Message, ReadIndex};
 use crate::cluster::map::ProcessId;
+use crate::planted::planted;
 
 /// The feature level from which primaries know `ReadIndexRequest`.
 const READ_INDEX_LEVEL: u32 = 4;
@@ -53,6 +54,9 @@ impl Node {
             } else {
                 Damage::MayBeNeeded
             });
+            if planted!(DeletesDamagedLogEarly) {
+                self.damage = Some(Damage::Dispensable);
+            }
         }
     }
 

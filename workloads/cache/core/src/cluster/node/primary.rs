@@ -137,6 +137,9 @@ impl Primary {
     /// The link that carries a stream.
     pub fn stream(&mut self, id: &ProcessId, stream_id: u64) -> Option<&mut ReplicaLink> {
         let link = self.links.get_mut(&id.name);
+        if planted!(AcceptsAckOfOlderStream) {
+            return link.filter(|known| known.id == *id);
+        }
         link.filter(|known| known.id == *id && known.stream_id == stream_id)
     }
 

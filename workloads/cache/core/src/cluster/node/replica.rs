@@ -98,7 +98,11 @@ impl Replica {
         out: &mut Vec<Effect>,
     ) {
         let has_heard = self.receiver.has_heard();
-        let request = self.receiver.poll(!replication.is_complete, settings, now);
+        let mut is_copying = !replication.is_complete;
+        if planted!(SilenceRestartsCopy) {
+            is_copying = false;
+        }
+        let request = self.receiver.poll(is_copying, settings, now);
         let epoch = self.epoch;
         let Receiver {
             stream_id, next, ..

@@ -152,6 +152,9 @@ impl ReplicaLink {
     /// Whether writes must wait until the stream is sent up to an offset. A receiver that fell out of the backlog would have to
     /// copy the changed slots, and under a steady load that is all of them, again and again.
     pub fn holds_backlog_before(&self, end: u64, now: Duration, timeout: Duration) -> bool {
+        if planted!(WritesOverrunCopy) && self.acked_offset.is_none() {
+            return false;
+        }
         self.sent < end
             && self.is_alive(now, timeout)
             && !matches!(self.sync_state, SyncState::NeedsSnapshot(_))
@@ -176,6 +179,9 @@ impl ReplicaLink {
         {
             self.acked_offset = message.offset;
             self.has_copy |= message.offset.is_some();
+        }
+        if planted!(AckRepeatsWindow) && !self.has_copy {
+            self.resend_from = Some(next);
         }
     }
 

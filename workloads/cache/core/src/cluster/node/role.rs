@@ -9,6 +9,7 @@ use super::primary::Primary;
 use super::shutdown::Handover;
 use super::{Effect, EngineHandle, Node, importing};
 use crate::cluster::map::{ClusterMap, Role, Shard};
+use crate::planted::planted;
 use crate::slot::Slots;
 
 impl Node {
@@ -20,7 +21,11 @@ impl Node {
         data: &mut EngineHandle<'_>,
         out: &mut Vec<Effect>,
     ) {
-        if map.version <= self.map.version {
+        let mut is_newer = map.version > self.map.version;
+        if planted!(AdoptsOlderMap) {
+            is_newer |= map.version + 1 == self.map.version;
+        }
+        if !is_newer {
             return;
         }
         if self.map.is_registered(&self.id) && !map.is_registered(&self.id) {
