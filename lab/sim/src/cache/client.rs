@@ -10,7 +10,7 @@ use super::op::{Kind, Op, Reply};
 use super::parameters::Dataset;
 use super::process::{Owner, PendingReply, Process};
 use super::state::{Event, World};
-use super::store::{KEYS, keys_in, slot_of};
+use super::store::{KEYS, is_hash, keys_in, slot_of};
 use crate::harness::Phase;
 use crate::queue::{Time, ms};
 
@@ -185,8 +185,8 @@ impl World {
         if matches!(op.kind, Kind::Write { .. }) {
             self.maybe_change_libraries(at);
         }
-        if op.kind == (Kind::Write { appends: true }) {
-            self.record_append_to_evicted_import(op.key);
+        if matches!(op.kind, Kind::Write { appends } if appends || is_hash(op.key)) {
+            self.record_edit_of_evicted_import(op.key);
         }
         self.end_round_soon(at);
     }

@@ -52,9 +52,42 @@ impl World {
         self.counters.add("imports compared with their source");
     }
 
-    /// Exempts an append to a migrating key that the target has evicted. The target gets only the
+    /// The keys with a TTL that a node has imported and does not own yet.
+    pub(super) fn expiring_imports(&self, at: usize) -> Vec<u8> {
+        let Some(process) = &self.nodes[at].process else {
+            return Vec::new();
+        };
+        let own = process.node.role().shard_number();
+        let migrations = process
+            .node
+            .map()
+            .shards
+            .iter()
+            .flat_map(|it| &it.migration);
+        migrations
+            .filter(|it| Some(it.to) == own)
+            .flat_map(|it| keys_in(&it.slots))
+            .filter(|key| expires(*key) && process.store.contains(*key))
+            .collect()
+    }
+
+    /// Checks that a round has expired none of these. The source may have extended their TTLs.
+    pub(super) fn check_imports_kept(&self, at: usize, keys: &[u8]) {
+        let process = self.nodes[at].process.as_ref().expect("the node runs");
+        if process.store.engine.statistics().evicted > process.evicted {
+            return;
+        }
+        for key in keys {
+            assert!(
+                process.store.contains(*key),
+                "migration: n-{at} expires key {key}, which it does not own yet"
+            );
+        }
+    }
+
+    /// Exempts an edit of a migrating key that the target has evicted. The target gets only the
     /// change, so the key stays evicted.
-    pub(super) fn record_append_to_evicted_import(&mut self, key: u8) {
+    pub(super) fn record_edit_of_evicted_import(&mut self, key: u8) {
         if self.kind.parameters.is_volatile && !expires(key) {
             return;
         }

@@ -230,6 +230,7 @@ impl World {
         if self.stalled_events(at).is_some() {
             return self.tick_controller(at);
         }
+        let imports = self.expiring_imports(at);
         let (now, clock) = (self.now(), self.clock(at));
         let Some(process) = &mut self.nodes[at].process else {
             return;
@@ -252,6 +253,7 @@ impl World {
         }
         let deadline = process.node.deadline();
         self.kind.changed_nodes.push(at);
+        self.check_imports_kept(at, &imports);
         self.record_evictions(at);
         self.check_drained(at);
         self.apply_effects(at, effects);

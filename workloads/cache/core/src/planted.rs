@@ -73,8 +73,8 @@ quorate_planted::bugs! {
     SnapshotOmitsLibraries,
     /// The `volatile-*` policies also evict keys without an expiry.
     VolatileEvictsAnyKey,
-    /// A snapshot does not send a stored result that its receiver computed from incomplete sources.
-    SnapshotIgnoresDerivation,
     /// A snapshot keeps its place by database number after `SWAPDB`.
     SnapshotIgnoresSwap,
+    /// The target of a slot migration deletes expired keys, although the source may have extended their TTLs.
+    ImporterExpiresKeys,
 }

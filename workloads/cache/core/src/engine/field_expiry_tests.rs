@@ -148,3 +148,34 @@ fn new_stored_forms_wait_for_feature_level_5() {
     client.check(&[("function flush", "+OK")]);
     assert!(client.engine.journal().bytes().is_empty());
 }
+
+#[test]
+fn an_importing_primary_leaves_the_expiry_of_imported_keys_and_fields_to_the_source() {
+    let [mut source, mut target] = [1, 2].map(member);
+    source.engine.raise_feature_level(5);
+    target.engine.raise_feature_level(5);
+    let imported = Slots::from_iter([slot::of(b"a")]);
+    target.engine.set_importing_slots(Some(&imported));
+    for name in ["{a}kept", "{a}expired", "{b}other"] {
+        source.request(&format!("set {name} 1 px 100"));
+        source.request(&format!("hsetex {name}-hash px 100 fields 1 f 1"));
+    }
+    replicate(&mut source, &mut target);
+    source.request("persist {a}kept");
+    source.request("hpersist {a}kept-hash fields 1 f");
+
+    // The target sees the old TTLs end before it gets these changes.
+    target.now += 1000;
+    let is_idle = (0..10).any(|_| target.engine.tick(target.now) > target.now);
+    assert!(is_idle);
+    assert_eq!(target.engine.len(0), 4);
+    replicate(&mut source, &mut target);
+
+    target.engine.set_importing_slots(None);
+    target.now += 2000;
+    target.engine.tick(target.now);
+    assert_eq!(target.engine.len(0), 2);
+    for read in ["get {a}kept", "hget {a}kept-hash f"] {
+        assert_eq!(target.request(read), source.request(read));
+    }
+}

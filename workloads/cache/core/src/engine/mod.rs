@@ -318,6 +318,11 @@ impl Engine {
         self.served = slots.clone();
     }
 
+    /// Sets the slots that a migration is copying to this node. It leaves their expiry to the source.
+    pub(crate) fn set_importing_slots(&mut self, slots: Option<&Slots>) {
+        self.keyspace.set_importing(slots);
+    }
+
     /// Deletes everything in these slots.
     pub fn drop_slots(&mut self, slots: &Slots) {
         self.keyspace.drop_slots(slots);

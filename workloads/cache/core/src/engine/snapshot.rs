@@ -161,9 +161,6 @@ impl Snapshot {
 
     /// The same for a target that is computed from several sources, of which it may be one.
     fn observe_derivation(&mut self, database: u8, to: &[u8], derivation: &Derivation<'_>) {
-        if planted!(SnapshotIgnoresDerivation) {
-            return;
-        }
         let is_incomplete = |name: &[u8]| {
             self.is_unscanned(slot::of(name))
                 || self.pending.iter().any(|key| key.is(database, name))

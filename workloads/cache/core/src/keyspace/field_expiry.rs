@@ -21,6 +21,8 @@ const TIMER_BYTES: usize = 80;
 #[derive(Debug, Default)]
 pub(super) struct FieldTimers {
     timers: BTreeSet<(Millis, u8, Box<[u8]>)>,
+    /// The timers that became due while their slots were being imported.
+    suspended: BTreeSet<(Millis, u8, Box<[u8]>)>,
     /// The number of timers, per database.
     counts: [usize; DATABASES as usize],
     bytes: usize,
@@ -38,7 +40,8 @@ impl FieldTimers {
             return;
         }
         if let Some(at) = from {
-            let was_set = self.timers.remove(&(at, database, name.into()));
+            let timer = (at, database, Box::from(name));
+            let was_set = self.timers.remove(&timer) || self.suspended.remove(&timer);
             assert!(was_set, "a hash with an expiry has a timer");
             self.counts[usize::from(database)] -= 1;
             self.bytes -= TIMER_BYTES + name.len();
@@ -50,7 +53,13 @@ impl FieldTimers {
         }
     }
 
+    /// Makes the suspended timers due again.
+    pub fn resume(&mut self) {
+        self.timers.extend(std::mem::take(&mut self.suspended));
+    }
+
     pub fn swap_databases(&mut self, first: u8, second: u8) {
+        self.resume();
         self.counts.swap(first.into(), second.into());
         let old = std::mem::take(&mut self.timers).into_iter();
         self.timers = old
@@ -62,7 +71,10 @@ impl FieldTimers {
 impl Keyspace {
     /// Whether any field of any hash has an expiry.
     pub fn has_field_expiry(&self) -> bool {
-        !self.collections.field_timers.timers.is_empty()
+        let FieldTimers {
+            timers, suspended, ..
+        } = &self.collections.field_timers;
+        !timers.is_empty() || !suspended.is_empty()
     }
 
     /// The number of hashes in a database that have a field with an expiry.
@@ -115,6 +127,14 @@ impl Keyspace {
         self.events.name = Some(FIELDS_EXPIRED);
         let paused = planted!(FieldExpiryNotReplicated).then(|| self.journal.pause());
         while let Some((database, name)) = self.due_hash().filter(|_| steps > 0) {
+            if self.is_importing(&name) {
+                let FieldTimers {
+                    timers, suspended, ..
+                } = &mut self.collections.field_timers;
+                suspended.extend(timers.pop_first());
+                steps -= 1;
+                continue;
+            }
             let key = self.key(database, &name);
             let addr = self.index.find(&self.pages, &key);
             let addr = addr.expect("a timer ends with its hash");

@@ -52,6 +52,7 @@ use crate::hashing::Hashing;
 use crate::memory::{Entry, EntryAddr, EntryLayout, Kind, PAGE, Pages};
 use crate::pause::Pause;
 use crate::progress::Progress;
+use crate::slot::{self, Slots};
 use crate::table::Table;
 
 use crate::{Millis, Settings};
@@ -72,6 +73,8 @@ pub(crate) use scan::Cursor;
 pub use tier::{Tier, TierLocation};
 pub(crate) use watch::Watch;
 
+/// Active expiry looks at an expired key of a slot that is being imported again after this time.
+const IMPORTED_EXPIRY_DELAY: Millis = 1000;
 /// The maximum value length, as in Redis.
 pub(crate) const MAX_VALUE_LEN: usize = 512 << 20;
 
@@ -165,6 +168,9 @@ pub(crate) struct Keyspace {
     pub has_level_5: bool,
     /// A pause also keeps expired keys and fields from being deleted.
     pub pause: Pause,
+    /// The slots that a migration is copying to this primary. Only their source deletes expired keys and fields: a change
+    /// that extends a TTL may be on its way, and would be ignored if its key were gone.
+    importing: Option<Slots>,
     /// Whether the current request has changed a value.
     pub has_written: bool,
     /// While set, allocations neither evict nor move entries, and may exceed the budget.
@@ -203,6 +209,7 @@ impl Keyspace {
             has_level_4: !settings.is_sharded(),
             has_level_5: !settings.cluster,
             pause: Pause::default(),
+            importing: None,
             libraries: Libraries::default(),
             has_written: false,
             defers_eviction: false,
@@ -635,6 +642,18 @@ impl Keyspace {
         !self.is_replica && self.now >= self.pause.writes_until
     }
 
+    pub fn set_importing(&mut self, slots: Option<&Slots>) {
+        if self.importing.as_ref() != slots {
+            self.importing = slots.cloned();
+            self.collections.field_timers.resume();
+        }
+    }
+
+    fn is_importing(&self, name: &[u8]) -> bool {
+        let slots = self.importing.as_ref();
+        slots.is_some_and(|slots| slots.contains(slot::of(name)))
+    }
+
     fn remove_expired(&mut self, addr: EntryAddr) {
         if self.deletes_expired() {
             self.statistics.expired += 1;
@@ -651,6 +670,11 @@ impl Keyspace {
         }
         let has_expired_fields = self.expire_due_fields(steps);
         while let Some(addr) = self.wheel.pop(&mut self.pages, self.now, &mut steps) {
+            if self.is_importing(self.pages.entry(addr).key()) {
+                let retry_at = self.now + IMPORTED_EXPIRY_DELAY;
+                self.wheel.insert(&mut self.pages, addr, retry_at, self.now);
+                continue;
+            }
             // It is out of the wheel already.
             self.pages.set_expires(addr, None);
             self.expiring[usize::from(self.pages.entry(addr).database())] -= 1;

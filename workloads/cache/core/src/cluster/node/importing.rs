@@ -6,6 +6,7 @@
 //!   (see [`super::receiver`]).
 //! - A message is acknowledged only when every failover candidate of this shard has it. The source
 //!   commits on the last acknowledgement, so a failover here then loses no migrated key.
+//! - Until the commit, only the source deletes expired keys and fields, because it may have extended their TTLs.
 
 use std::collections::VecDeque;
 use std::time::Duration;

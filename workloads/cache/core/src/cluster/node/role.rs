@@ -70,7 +70,7 @@ impl Node {
             // Also drop whatever the previous primary had partly imported.
             stale = Slots::all();
         }
-        self.update_migrations();
+        self.update_migrations(data);
         self.update_served_slots(data);
         if let (Some(primary), Some(state)) = (&mut self.primary, role.shard(&self.map)) {
             primary.update_in_sync(state, &self.id);
@@ -95,7 +95,7 @@ impl Node {
     }
 
     /// Updates the importing and migrating state from the map.
-    fn update_migrations(&mut self) {
+    fn update_migrations(&mut self, data: &mut EngineHandle<'_>) {
         let number = self.primary.as_ref().and(self.role.shard_number());
         let is_match =
             |state: &&Shard| state.migration.as_ref().map(|migration| migration.to) == number;
@@ -106,6 +106,11 @@ impl Node {
             .filter(|_| number.is_some())
             .filter(is_match);
         let source = sources.next();
+        let mut imported = source.and_then(|state| Some(&state.migration.as_ref()?.slots));
+        if planted!(ImporterExpiresKeys) {
+            imported = None;
+        }
+        data.engine.set_importing_slots(imported);
         self.importing.set_source(source.and_then(|state| {
             Some(importing::ImportSource {
                 id: state.primary.clone()?,
