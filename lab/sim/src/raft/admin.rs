@@ -20,6 +20,9 @@ impl World {
             .rng
             .u64(if overlaps || is_forming { 1..8 } else { 5..40 });
         self.after(ms(pause), Event::Admin);
+        if self.kind.awaits_rebuild() {
+            return;
+        }
         self.restart_removed();
         let now = self.now();
         let waits = self

@@ -2,7 +2,7 @@
 
 use quorate_raft_cluster_core::KeyValue;
 
-use super::parameters::{MAX_CLOCK_SPEED, Parameters};
+use super::parameters::{CATCH_UP_MS, MAX_CLOCK_SPEED, Parameters};
 use super::state::{Raft, World};
 use crate::harness::{Config, GroupConfig, Nemesis};
 use crate::queue::ms;
@@ -22,6 +22,13 @@ impl Parameters {
                 (1, self.partitions, World::isolate_leader),
                 (1, true, World::replay_write),
                 (1, self.pauses, World::pause),
+                (1, self.long_pauses, World::long_pause),
+                (
+                    1,
+                    self.write_bursts && self.even_values,
+                    World::write_steadily,
+                ),
+                (4, self.slow_snapshots.is_some(), World::lose_volume),
                 (1, self.slow_disks, World::slow_disk),
                 (2, self.frozen_disks, World::freeze),
                 (1, self.failing_syncs, World::fail_next_sync),
@@ -37,7 +44,7 @@ impl Parameters {
             max_downtime: ms(300),
             max_partition: ms(500),
             max_pause: ms(500),
-            longest_timeout: ms(2000),
+            longest_timeout: ms(self.request_timeout_ms.max(CATCH_UP_MS)),
         };
         let max_drift = (MAX_CLOCK_SPEED - 1001) * 1000;
         Config {
@@ -49,6 +56,11 @@ impl Parameters {
                 is_managed: false,
                 crashes_in_tasks: self.crashes,
                 slow_installs: self.slow_installs,
+                max_snapshot_write: self.slow_snapshots.map_or(0, |it| it.max_write),
+                counts_snapshots: true,
+                replays_replies: true,
+                batch_delay: self.batch_delay,
+                delays_commit_notices: true,
                 ..GroupConfig::new(self.nodes, KeyValue)
             }),
             recovery_timeout: ms(15_000),

@@ -28,6 +28,12 @@ reached! {
     SuffixKept: "snapshots installed with the log suffix kept",
     Covered: "snapshots installed over a pending command",
     CompactedBeyondSnapshot: "snapshot chunks sent after the log was compacted beyond the snapshot",
+    OffloadedRead: "blocks of offloaded entries read for a follower",
+    QuorumForced: "quorums forced by survivors",
+    LogCut: "damaged logs cut",
+    SurvivorImported: "new clusters started from a survivor",
+    RebuildInterrupted: "power losses during a rebuild",
+    RebuildLostWrites: "rebuilds that lost committed writes",
     JointEntered: "joint configurations entered",
     JointLeft: "joint configurations left",
     LeaderLeft: "joint configurations that removed the leader",
@@ -84,6 +90,13 @@ reached! {
         "messages delivered twice",
         "messages delivered after newer ones",
         "WAL segments dropped",
+        "pauses longer than every timeout",
+        "clusters with slow transfers",
+        "slowly written snapshots",
+        "transfers during recovery",
+        "Raft replies replayed",
+        "rounds in which proposals waited for a batch",
+        "delayed commit notices",
     ]
 }
 

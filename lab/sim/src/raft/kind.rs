@@ -88,6 +88,8 @@ impl Kind for Raft {
             nemesis: Nemesis::default(),
             gray_failure: None,
             partial_partition: None,
+            rebuild: None,
+            quarantined: None,
             safety: SafetyChecker::default(),
             model: KvModel::default(),
             attempts: Attempts::default(),
@@ -124,6 +126,7 @@ impl Kind for Raft {
             } => world.on_client_timeout(client, correlation_id),
             Event::Write => world.write_new_key(),
             Event::Admin => world.administrate(),
+            Event::Rebuild => world.step_rebuild(),
         }
     }
 
@@ -161,6 +164,16 @@ impl Kind for Raft {
     }
 
     fn on_group_event(world: &mut World, slot: usize, event: GroupEvent<'_>) {
+        if world.kind.has_lost_data() {
+            if let GroupEvent::Reply(id, _) = event {
+                world.kind.pending_requests.remove(&id);
+                world.kind.admin.pending.take_if(|pending| pending.0 == id);
+            }
+            return;
+        }
+        if matches!(event, GroupEvent::RoundEnded | GroupEvent::Recovered { .. }) {
+            world.check_applied_entries_survive();
+        }
         world.observe(slot, event);
     }
 
@@ -169,7 +182,13 @@ impl Kind for Raft {
     }
 
     fn audit(world: &mut World, at: usize) {
-        world.audit_store(at);
+        if !world.kind.has_lost_data() {
+            world.audit_store(at);
+        }
+    }
+
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_snapshot_bytes()
     }
 
     fn max_step_bytes(&self) -> usize {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use quorate_raft::Index;
 use quorate_store::Read;
 
-use super::state::{Stage, World};
+use super::state::{RebuildStep, Stage, World};
 use crate::harness::{GROUP, Phase};
 
 impl World {
@@ -35,13 +35,19 @@ impl World {
             }
             (Phase::Healing, Stage::Recovery) => self.recovery_problem(),
             (Phase::Healing, Stage::GrayFailure) => self.failover_problem(),
-            _ => self.quiescence_problem(),
+            _ => self.rebuild_problem().or_else(|| self.quiescence_problem()),
         };
         match (self.phase, self.kind.stage) {
             _ if problem.is_some() => return problem,
             (Phase::Healing, Stage::GrayFailure) => self.end_gray_failure(),
             (Phase::Healing, _) => self.begin_gray_failure(),
-            _ => self.compare_states(),
+            _ => {
+                self.compare_states();
+                if let Some(method) = self.kind.parameters.rebuild.take() {
+                    self.begin_rebuild(method);
+                    return self.rebuild_problem();
+                }
+            }
         }
         let gray_failure = self.kind.gray_failure.as_ref();
         gray_failure.map(|_| "a gray failure has begun".into())
@@ -78,6 +84,12 @@ impl World {
             .or_else(|| stuck.map(|client| format!("a client makes no progress: {client:?}")))
     }
 
+    fn rebuild_problem(&self) -> Option<String> {
+        let rebuild = self.kind.rebuild.as_ref()?;
+        (rebuild.step != RebuildStep::Done)
+            .then(|| format!("the rebuild does not end: {rebuild:?}"))
+    }
+
     fn quiescence_problem(&self) -> Option<String> {
         if let Some(client) = self.kind.clients.iter().find(|client| !client.is_idle()) {
             return Some(format!("a client waits: {client:?}"));
@@ -101,7 +113,7 @@ impl World {
         self.kind.admin.wanted.iter().copied()
     }
 
-    fn compare_states(&self) {
+    fn compare_states(&mut self) {
         let mut first: Option<(Index, BTreeMap<Bytes, Bytes>)> = None;
         for slot in self.members() {
             let applied = self.raft(slot).map_or(0, |raft| raft.applied());
@@ -127,6 +139,11 @@ impl World {
                 "state machine safety: {} ends in another state",
                 self.nodes[slot].name
             );
+        }
+        let slot = self.members().next().expect("a member is wanted");
+        if self.kind.has_lost_data() {
+            self.check_rebuilt_state(slot);
+        } else {
             self.compare_with_model(slot);
         }
     }

@@ -13,6 +13,7 @@
 //! | `rules` | the preconditions of each step of a member |
 //! | `partial_partition`, `liveness` | availability during a partition; progress after the faults end |
 //! | `gray_failure` | a leader that sends heartbeats but has a bad disk |
+//! | `rebuild` | the loss of a quorum or of a sole member's log, and the recovery from it |
 //! | `counters` | coverage counters |
 
 mod admin;
@@ -30,6 +31,7 @@ mod parameters;
 mod partial_partition;
 mod plan;
 mod raft_cluster;
+mod rebuild;
 mod rules;
 mod state;
 #[cfg(test)]

@@ -15,6 +15,9 @@ use crate::queue::ms;
 
 impl World {
     pub(super) fn begin_slowness(&mut self) {
+        if let Some(slow) = self.kind.parameters.slow_snapshots {
+            self.limit_transfer_rate(slow.bytes_per_second);
+        }
         match self.kind.parameters.slowness {
             Some(Slowness::Everything(delay)) => self.slow_down(delay),
             Some(Slowness::Syncs(delay)) => {
@@ -204,6 +207,17 @@ impl World {
         if end > 0 && disk.flip(&file, self.rng.u64(..end), self.rng.u8(..8)) {
             self.kind.nemesis.lost = Some(id);
             self.kind.volumes[slot].damaged = true;
+        }
+    }
+
+    /// Replaces a member's disk with an empty one, unless the group could not survive that.
+    pub(super) fn lose_volume(&mut self, slot: usize) {
+        if self.may_lose(slot) {
+            self.kind.nemesis.lost = self.identity(slot);
+            self.counters.hit(Reached::DiskLost);
+            self.kill(slot);
+            self.wipe(slot);
+            self.restart_later(slot);
         }
     }
 

@@ -213,6 +213,7 @@ impl World {
                     self.kind.safety.installed(id, meta);
                 }
             }
+            TaskResult::OffloadedRead { .. } => self.counters.hit(Reached::OffloadedRead),
             TaskResult::Fatal(why) => {
                 assert!(
                     self.kind.volumes[slot].damaged,

@@ -15,6 +15,9 @@ use crate::queue::{Time, ms};
 pub const ELECTION_MS: u64 = 150;
 /// The stall threshold, in milliseconds.
 pub const STALL_MS: u64 = 300;
+/// How long a leader holds its log for a follower without progress, in milliseconds. Only the request
+/// timeout and the lifetime of most sessions can be longer.
+pub const CATCH_UP_MS: u64 = 2000;
 /// Every clock is slower than this, in thousandths of true time.
 pub const MAX_CLOCK_SPEED: u64 = 1070;
 /// The maximum group size.
@@ -54,6 +57,8 @@ pub struct Parameters {
     pub outages: bool,
     /// Processes are paused without noticing.
     pub pauses: bool,
+    /// Processes are also paused for longer than every timeout.
+    pub long_pauses: bool,
     /// Syncs are slow now and then.
     pub slow_disks: bool,
     /// Disks stall temporarily.
@@ -84,6 +89,12 @@ pub struct Parameters {
     pub compact_after_bytes: u64,
     /// Installing a snapshot takes longer than an election.
     pub slow_installs: bool,
+    /// Snapshots are slow for the whole run, and volumes are lost.
+    pub slow_snapshots: Option<SlowSnapshots>,
+    /// How the group recovers from a loss of data at the end of the run, if it has one.
+    pub rebuild: Option<RebuildMethod>,
+    /// How long a proposal may wait for its batch. RaftCluster has 4 ms, and the other kinds 0.
+    pub batch_delay: Time,
     /// A member's request timeout in milliseconds.
     pub request_timeout_ms: u64,
     /// Writes are of one length, so that frames of the log are too.
@@ -111,6 +122,26 @@ pub enum Slowness {
     Everything(Time),
     /// Of every sync, by up to an election timeout.
     Syncs(Time),
+}
+
+/// How slow snapshots are.
+#[derive(Clone, Copy, Debug)]
+pub struct SlowSnapshots {
+    /// The longest time that writing a file takes.
+    pub max_write: Time,
+    /// The transfer rate of each link.
+    pub bytes_per_second: u64,
+}
+
+/// How a group continues after a loss of committed entries.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RebuildMethod {
+    /// The survivors become the only voters.
+    ForceQuorum,
+    /// A sole member cuts its log at the damage. It replaces `ForceQuorum` in a group of one.
+    CutLog,
+    /// A survivor's data starts a new cluster.
+    Import,
 }
 
 impl Parameters {
@@ -148,6 +179,7 @@ impl Parameters {
             power_losses: rng.u8(..4) > 0,
             outages: mix.enables(rng) && rng.bool(),
             pauses: mix.enables(rng),
+            long_pauses: rng.u8(..40) == 0,
             slow_disks: mix.enables(rng),
             frozen_disks: mix.enables(rng),
             failing_syncs: mix.enables(rng),
@@ -164,6 +196,13 @@ impl Parameters {
             compact_after_entries: draw_size(rng, 127) as u64 * scale,
             compact_after_bytes: if rng.u8(..4) == 0 { 512 } else { 1 << 20 },
             slow_installs: rng.u8(..6) == 0,
+            slow_snapshots: None,
+            rebuild: match rng.u8(..if members == 1 { 4 } else { 32 }) {
+                0 => Some(RebuildMethod::Import),
+                1..=3 => Some(RebuildMethod::ForceQuorum),
+                _ => None,
+            },
+            batch_delay: if rng.bool() { ms(4) } else { 0 },
             request_timeout_ms: match slowness {
                 None if !partial_partition => rng.u64(100..800),
                 // Keep requests pending on a member throughout a long partition or a slow commit.
@@ -180,6 +219,8 @@ impl Parameters {
         };
         if profile >= 21 {
             parameters.favor_snapshots();
+        } else if profile == 3 {
+            parameters.slow_down_snapshots(scale, rng);
         }
         parameters
     }
@@ -194,6 +235,19 @@ impl Parameters {
         self.keep_entries = 0;
         self.compact_after_entries = 2;
         self.request_timeout_ms = 4000;
+    }
+
+    /// Makes the log be compacted many times while one snapshot is written and sent.
+    fn slow_down_snapshots(&mut self, scale: u64, rng: &mut Rng) {
+        self.slow_snapshots = Some(SlowSnapshots {
+            max_write: ms(rng.u64(100..500)),
+            bytes_per_second: rng.u64(2000..10_000) * scale,
+        });
+        self.think_time = ms(20);
+        self.keep_entries = 0;
+        self.compact_after_entries = rng.u64(2..8);
+        self.partial_partition = false;
+        self.gray_failure = None;
     }
 
     /// Sets the timeouts and limits of a node's member.
@@ -216,6 +270,8 @@ impl Parameters {
             ..config.clone()
         };
         if self.has_small_limits {
+            config.catch_up_timeout = Duration::from_millis(CATCH_UP_MS);
+            config.max_sample_age = Duration::from_millis(CATCH_UP_MS);
             draw_raft_limits(config);
             let rng = &mut Rng::with_seed(config.seed);
             config.max_sessions = draw_size(rng, 256) as u64;

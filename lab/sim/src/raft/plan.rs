@@ -45,6 +45,9 @@ impl Target for Raft {
             partial_partition: false,
             overlapping_changes: false,
             slow_installs: false,
+            slow_snapshots: None,
+            rebuild: None,
+            batch_delay: 0,
             request_timeout_ms: 600,
             // A plan writes far more than a random seed, and must not be throttled by tiny limits.
             compact_after_entries: spec.take("snapshots.compactAfterEntries")?.unwrap_or(200),

@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use quorate_raft::{CorrelationId, Index, MemberId};
+use quorate_store::{MapStore, MemFs, Position};
 
 use super::attempts::Attempts;
 use super::check_quorum::QuorumChecker;
 use super::oracle::SafetyChecker;
-use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters};
+use super::parameters::{GrayFailure, MAX_MEMBERS, Parameters, RebuildMethod};
 use super::raft_cluster::model::KvModel;
 use super::raft_cluster::state::{Client, Op};
 use super::rules::RuleChecker;
@@ -28,6 +29,9 @@ pub struct Raft {
     pub(super) nemesis: Nemesis,
     pub(super) gray_failure: Option<ActiveGrayFailure>,
     pub(super) partial_partition: Option<PartialPartition>,
+    pub(super) rebuild: Option<Rebuild>,
+    /// The files and the store of a survivor, until a new cluster has imported them.
+    pub(super) quarantined: Option<(MemFs, MapStore)>,
     pub(super) safety: SafetyChecker,
     pub(super) model: KvModel,
     pub(super) attempts: Attempts,
@@ -53,7 +57,7 @@ pub(super) struct Volume {
     pub tears: bool,
 }
 
-/// The steps of `Phase::Healing`, in order.
+/// The steps after the faults, in order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
     /// Links are cut, and nothing else fails.
@@ -62,6 +66,8 @@ pub(super) enum Stage {
     Recovery,
     /// A gray failure affects the leader or all members, and nothing else fails.
     GrayFailure,
+    /// In `Phase::Draining`: data is lost for good, and the group is rebuilt.
+    Rebuild,
 }
 
 /// An event of the Raft simulation.
@@ -79,6 +85,8 @@ pub enum Event {
     Write,
     /// The administrator checks the group.
     Admin,
+    /// The rebuild takes its next step.
+    Rebuild,
 }
 
 /// The sender of a request.
@@ -164,4 +172,47 @@ pub(super) struct PartialPartition {
     pub(super) last_led: Time,
     /// The wanted members to restore after the group has shrunk to one member.
     pub(super) restore_members: Option<BTreeSet<usize>>,
+}
+
+/// A rebuild in progress.
+#[derive(Clone, Debug)]
+pub(super) struct Rebuild {
+    pub method: RebuildMethod,
+    pub step: RebuildStep,
+    /// The nodes that keep their volumes.
+    pub survivors: Vec<usize>,
+    /// The committed entries up to this index must survive.
+    pub kept: Index,
+    /// A sole member's log is damaged only from this position on.
+    pub intact_until: Option<Position>,
+    /// How often a survivor may still lose power.
+    pub crashes_left: u8,
+    /// Whether the method was needed. A flipped bit may hit padding.
+    pub was_needed: bool,
+}
+
+/// The steps of a rebuild, in order.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum RebuildStep {
+    /// The leader gets this many more writes before the loss.
+    Writing(u8),
+    /// The survivors have no leader. The operator begins at this time.
+    Lost(Time),
+    /// The empty members join.
+    Growing,
+    Done,
+}
+
+impl Raft {
+    /// Whether committed entries may be lost. Only the checks of `rebuild` apply from then on.
+    pub(super) fn has_lost_data(&self) -> bool {
+        let rebuild = self.rebuild.as_ref();
+        rebuild.is_some_and(|it| !matches!(it.step, RebuildStep::Writing(_)))
+    }
+
+    /// Whether the group waits for its rebuild.
+    pub(super) fn awaits_rebuild(&self) -> bool {
+        let rebuild = self.rebuild.as_ref();
+        rebuild.is_some_and(|it| matches!(it.step, RebuildStep::Lost(_)))
+    }
 }

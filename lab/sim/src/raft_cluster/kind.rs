@@ -238,13 +238,12 @@ impl Kind for Mvcc {
         world.observe(at, event);
     }
 
-    /// The `raft` simulation finds the bugs of Raft by rules that this one lacks. Two of them show
-    /// that the checks here can fail too.
+    /// The `raft` simulation finds the bugs of Raft by rules that this one lacks. One of them shows
+    /// that the check of applied entries can fail too.
     fn bugs() -> Vec<Bug> {
-        let shared: Vec<Bug> = bugs_of!(quorate_raft, quorate_multi_raft_core);
-        let names = ["AckBeforeSync", "LogNotHeldWhileSnapshotIsWritten"];
+        let shared: Vec<Bug> = bugs_of!(quorate_raft);
         let mut bugs: Vec<Bug> = bugs_of!(quorate_raft_cluster_core);
-        bugs.extend(shared.into_iter().filter(|bug| names.contains(&&*bug.name)));
+        bugs.extend(shared.into_iter().filter(|bug| bug.name == "AckBeforeSync"));
         bugs
     }
 }

@@ -27,6 +27,16 @@ impl World {
 
     /// A member's revision. Its keys must equal the model's at that revision.
     fn checked_revision(&self, slot: usize) -> u64 {
+        let (revision, found) = self.stored_keys(slot);
+        assert!(
+            found == self.kind.model.state(revision),
+            "n-{slot} has keys that differ from those written"
+        );
+        revision
+    }
+
+    /// A member's revision, and the revision and value of each of its keys.
+    pub(in crate::raft) fn stored_keys(&self, slot: usize) -> (u64, BTreeMap<Bytes, (u64, Bytes)>) {
         let view = View::new(&self.nodes[slot].disk.raft.store, GROUP);
         let Ok(page) = view.page(&PageQuery {
             limit: usize::MAX,
@@ -35,15 +45,10 @@ impl World {
         }) else {
             panic!("{} cannot be read", self.nodes[slot].name)
         };
-        let found: BTreeMap<Bytes, (u64, Bytes)> = page
+        let keys = page
             .entries
             .into_iter()
-            .map(|entry| (entry.key, (entry.record.mod_revision, entry.record.value)))
-            .collect();
-        assert!(
-            found == self.kind.model.state(page.revision),
-            "n-{slot} has keys that differ from those written"
-        );
-        page.revision
+            .map(|entry| (entry.key, (entry.record.mod_revision, entry.record.value)));
+        (page.revision, keys.collect())
     }
 }

@@ -195,6 +195,13 @@ impl World {
         }
     }
 
+    /// Fault: writes follow each other so closely that commit notices wait for the next append.
+    pub(in crate::raft) fn write_steadily(&mut self, _: usize) {
+        for number in 0..24 {
+            self.after(ms(5 * number), Event::Write);
+        }
+    }
+
     pub(in crate::raft) fn write_new_key(&mut self) {
         let Some(leader) = self.group_leader() else {
             return;

@@ -215,7 +215,8 @@ impl KvModel {
         self.keys.iter().filter_map(latest).collect()
     }
 
-    fn revision_at(&self, index: Index) -> u64 {
+    /// The revision after the entry at `index`.
+    pub fn revision_at(&self, index: Index) -> u64 {
         let later = self.revisions.partition_point(|(at, _)| *at <= index);
         later.checked_sub(1).map_or(0, |at| self.revisions[at].1)
     }
