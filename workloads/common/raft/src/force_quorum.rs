@@ -63,8 +63,56 @@ impl Raft {
     pub(crate) fn log_forced_quorum(&mut self) {
         let is_due = self.is_quorum_forced();
         if let Some(forced) = self.forced.take().filter(|_| is_due) {
-            self.append(Payload::Configuration(self.configuration().clone()));
+            // The command comes first. If only a part of this log survives a crash, and that part
+            // had the configuration, no later leader would log the command.
             self.append(Payload::Command(forced.command));
+            self.append(Payload::Configuration(self.configuration().clone()));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{Config, Effect, Entry, Input, MemberAddress, Now, Restored};
+
+    /// The log of member 1 after it has started with `entries`, forced a quorum and been elected.
+    fn log_after_forcing(entries: &[Entry]) -> Vec<Entry> {
+        let id = MemberId(1);
+        let restored = Restored {
+            entries: entries.to_vec(),
+            ..Restored::default()
+        };
+        let mut raft = Raft::new(Config::new(id, 1), restored, Now::ZERO).unwrap();
+        assert!(raft.force_quorum(&[id].into(), "rebuilt".into()));
+        let mut effects = Vec::new();
+        raft.step(Input::Tick, Now::ZERO, &mut effects);
+        raft.flush(Now::ZERO, &mut effects);
+        for effect in effects {
+            if let Effect::Write(write) = effect {
+                raft.step(Input::Written(write.id), Now::ZERO, &mut Vec::new());
+            }
+        }
+        raft.entries()
+    }
+
+    #[test]
+    fn the_command_is_logged_whichever_part_of_an_earlier_attempt_survives() {
+        let ids = [1, 2, 3].map(MemberId);
+        let configuration = Configuration {
+            voters: ids.into(),
+            addresses: ids.map(|id| (id, MemberAddress::default())).into(),
+            ..Configuration::default()
+        };
+        let attempt = log_after_forcing(&[Entry {
+            index: 1,
+            term: 1,
+            payload: Payload::Configuration(configuration),
+        }]);
+        let is_command = |entry: &Entry| matches!(entry.payload, Payload::Command(_));
+        for length in 1..=attempt.len() {
+            let log = log_after_forcing(&attempt[..length]);
+            assert!(log.iter().any(is_command), "{log:?}");
         }
     }
 }
