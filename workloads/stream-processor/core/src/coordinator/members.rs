@@ -62,7 +62,11 @@ impl Members {
         } else {
             (report.sequence, report.busy_ms) <= (member.report.sequence, member.report.busy_ms)
         };
-        if is_outdated || planted!(BusyReportsIgnored) && report.busy_ms > 0 {
+        if is_outdated
+            || planted!(BusyReportsIgnored)
+                && report.sequence == member.report.sequence
+                && !has_restarted
+        {
             return false;
         }
         if has_restarted {
