@@ -29,6 +29,7 @@ mod offsets_topic;
 mod partition;
 mod planted;
 mod replica_manager;
+mod request_numbers;
 mod security;
 mod settings;
 mod standalone;

@@ -67,4 +67,28 @@ quorate_planted::bugs! {
     RepairSkipsManifest,
     /// TxnOffsetCommit accepts a member of an earlier generation.
     TxnCommitIgnoresGeneration,
+    /// Every process numbers its requests from 1, so it accepts the responses to its predecessor.
+    RequestNumbersRestart,
+    /// The controller applies a delayed copy of a request that it has answered.
+    RetriedRequestAppliedAgain,
+    /// A broker handles duplicate and reordered messages.
+    AcceptsOldMessages,
+    /// A follower begins a fetch with every progress report, so it is sent each batch many times.
+    FetchesWithoutWaiting,
+    /// A leader removes tombstones while a follower copies its log, which restarts the copy.
+    CompactionRestartsCopy,
+    /// A compaction that sorts on disk misses the superseded records that earlier ones have kept.
+    SortSkipsCleanedRange,
+    /// A broker that returns on a volume snapshot stays in the ISR.
+    StaleDiskIsTrusted,
+    /// A broker that returns without a topic's directory stays in the ISR.
+    MissingLogIsTrusted,
+    /// A declared replication factor below `min.insync.replicas` is applied.
+    FactorLowersMinIsr,
+    /// SCRAM users are stored at feature level 6, which older brokers cannot read.
+    StoresUsersBeforeUpgrade,
+    /// A new password of a stored user is acknowledged but not stored.
+    KeepsOldPassword,
+    /// A connection stays open after its stored password has changed.
+    RevokedSessionStaysOpen,
 }

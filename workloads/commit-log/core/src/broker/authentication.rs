@@ -9,6 +9,7 @@ use quorate_kafka::apis::*;
 use super::{BadRequest, Broker};
 use crate::Millis;
 use crate::clients::{ClientId, RequestContext, RequestId};
+use crate::planted::planted;
 use crate::security::{
     Access, BearerToken, Identity, Passwords, Policy, SaslStep, Session, Users, VerifiedToken,
 };
@@ -46,7 +47,7 @@ impl Broker {
 
     /// Closes the connections whose token or stored password has ended.
     pub(super) fn close_ended_sessions(&mut self, now: Millis) {
-        if self.policy.is_none() {
+        if self.policy.is_none() || planted!(RevokedSessionStaysOpen) {
             return;
         }
         let passwords = Passwords {

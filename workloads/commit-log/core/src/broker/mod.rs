@@ -120,7 +120,7 @@ impl Broker {
             quorum: None,
             users: Users::default(),
             token_logins: BTreeMap::new(),
-            channel: ClusterChannel::new(now),
+            channel: ClusterChannel::new(lifecycle.session(), now),
             replicas: ReplicaManager::open(
                 disk,
                 settings.clone(),
@@ -130,12 +130,12 @@ impl Broker {
                 now,
             )?,
             groups: GroupCoordinator::new(settings.clone(), rng.fork(), now),
+            verifications: verification::Verifications::new(lifecycle.session()),
             lifecycle,
             settings,
             rng,
             producer_ids: 0..0,
             transactions: Default::default(),
-            verifications: Default::default(),
             markers: Default::default(),
             awaiting_metadata: Vec::new(),
         })

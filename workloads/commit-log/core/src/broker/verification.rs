@@ -12,6 +12,7 @@ use crate::cluster::{Message, TransactionVerified, VerifyTransaction};
 use crate::internal_topics::transaction_partition;
 use crate::planted::planted;
 use crate::replica_manager::Verdict;
+use crate::request_numbers::RequestNumbers;
 use crate::{Millis, offsets_topic};
 
 /// After this long without a verdict the connection is closed. An error response would let pipelined batches overtake the retry.
@@ -31,13 +32,19 @@ struct Pending {
 }
 
 /// The writes that wait for a verdict, by request number.
-#[derive(Default)]
 pub struct Verifications {
     pending: BTreeMap<i64, Pending>,
-    last_number: i64,
+    numbers: RequestNumbers,
 }
 
 impl Verifications {
+    pub fn new(session: i64) -> Self {
+        Self {
+            pending: BTreeMap::new(),
+            numbers: RequestNumbers::new(session),
+        }
+    }
+
     pub fn delayed_requests(&self) -> impl Iterator<Item = RequestId> {
         self.pending.values().map(|one| one.call.request_id)
     }
@@ -51,10 +58,9 @@ impl Broker {
         call: &RequestContext,
         now: Millis,
     ) -> Option<Response> {
-        let number = self.verifications.last_number + 1;
+        let number = self.verifications.numbers.allocate();
         match self.question(&write, call, number) {
             Some(question) => {
-                self.verifications.last_number = number;
                 self.clients.set_blocked(call.request_id, true);
                 self.ask_coordinator(question.clone());
                 self.verifications.pending.insert(

@@ -13,6 +13,7 @@ use quorate_multi_raft_core::metadata;
 
 use super::machine::MetadataMachine;
 use super::message::{ControllerHint, ControllerRequest, ControllerResponse, Envelope, Message};
+use super::response_cache::{Requester, ResponseCache};
 use super::state::{BrokerSession, ClusterMetadata, Command, Outcome, level_of};
 use crate::tuning::Tuning;
 
@@ -34,9 +35,6 @@ const MAX_FENCING_DELAY: Duration = Duration::from_secs(20);
 pub type Input = metadata::Input<ClusterMetadata, Envelope>;
 /// An effect of the controller. Its outputs are messages with the destination broker's id.
 pub type Effect = metadata::Effect<(i32, Message)>;
-
-/// Identifies a request: broker id, session and request number.
-type Requester = (i32, i64, i64);
 
 /// The in-flight proposal, with each requester and its number of commands.
 #[derive(Debug, Default)]
@@ -69,6 +67,7 @@ pub struct Controller {
     /// By broker and session, so that a late message of a dead process cannot fence its successor.
     last_heartbeats: BTreeMap<(i32, i64), Duration>,
     waiting: BTreeMap<Requester, Vec<Command>>,
+    responses: ResponseCache,
     /// Commands that need no response.
     one_way_commands: Vec<Command>,
     proposal: Option<Proposal>,
@@ -138,6 +137,7 @@ impl Controller {
             stable_since: None,
             last_heartbeats: BTreeMap::new(),
             waiting: BTreeMap::new(),
+            responses: ResponseCache::default(),
             one_way_commands: Vec::new(),
             proposal: None,
             last_proposal_id: 0,
@@ -259,6 +259,10 @@ impl Controller {
             }
             Message::Request(ControllerRequest { number, commands }) => {
                 let requester = (from, session, number);
+                if let Some(outcomes) = self.responses.get(&requester).cloned() {
+                    let response = ControllerResponse { number, outcomes };
+                    return send(from, Message::Response(response), out);
+                }
                 let is_under_way = |proposal: &Proposal| {
                     let mut requesters = proposal.requesters.iter();
                     requesters.any(|(other, _)| *other == requester)
@@ -300,9 +304,10 @@ impl Controller {
             return;
         };
         let mut outcomes: Vec<Outcome> = MetadataMachine::outcomes(response);
-        for ((broker, _, number), many) in requesters {
+        for (requester @ (broker, _, number), many) in requesters {
             let rest = outcomes.split_off(many.min(outcomes.len()));
             let outcomes = std::mem::replace(&mut outcomes, rest);
+            self.responses.insert(requester, &outcomes);
             send(
                 broker,
                 Message::Response(ControllerResponse { number, outcomes }),
@@ -413,6 +418,7 @@ mod tests {
         now: Duration,
         /// The outcomes in the last response.
         outcomes: Vec<Outcome>,
+        last_request: i64,
     }
 
     impl World {
@@ -423,6 +429,7 @@ mod tests {
                 state: ClusterMetadata::default(),
                 now: Duration::ZERO,
                 outcomes: Vec::new(),
+                last_request: 0,
             };
             world.step(Input::Leader(Some("log-0".into())));
             world.request(0, Command::Bootstrap(ClusterMetadata::default()));
@@ -480,8 +487,9 @@ mod tests {
         /// Submits a command and returns its outcome.
         fn request(&mut self, from: i32, command: Command) -> Outcome {
             let commands = vec![command];
+            self.last_request += 1;
             let controller_request = ControllerRequest {
-                number: 1,
+                number: self.last_request,
                 commands,
             };
             self.receive(from, Message::Request(controller_request));
@@ -514,6 +522,19 @@ mod tests {
             world.heartbeat(0);
         }
         assert!(world.state.is_live(0) && !world.state.is_live(1));
+    }
+
+    #[test]
+    fn a_delayed_copy_of_a_request_gets_the_first_response_and_changes_nothing() {
+        let mut world = World::new();
+        let fenced = world.request(0, Command::Fence(presence(1)));
+        let number = world.last_request;
+        world.heartbeat(1);
+        let version = world.state.version;
+        let commands = vec![Command::Fence(presence(1))];
+        world.receive(0, Message::Request(ControllerRequest { number, commands }));
+        assert_eq!(world.outcomes, [fenced]);
+        assert_eq!(world.state.version, version);
     }
 
     #[test]

@@ -29,6 +29,7 @@ mod controller;
 mod controller_tests;
 mod machine;
 mod message;
+mod response_cache;
 mod state;
 mod transaction_message;
 pub(crate) mod wire;

@@ -7,6 +7,8 @@ use crate::Millis;
 use crate::cluster::{
     BrokerHeartbeat, ClusterMetadata, Command, ControllerRequest, Envelope, Message,
 };
+use crate::planted::planted;
+use crate::request_numbers::RequestNumbers;
 use crate::settings::Settings;
 
 /// How long a controller request is retried before it fails.
@@ -27,7 +29,7 @@ pub struct ClusterChannel<C> {
     /// When an active controller last responded.
     active_controller_seen_at: Millis,
     pending: BTreeMap<i64, PendingRequest<C>>,
-    last_request: i64,
+    requests: RequestNumbers,
     /// The last message number from each broker session.
     last_received: BTreeMap<(i32, i64), i64>,
     out: Vec<(i32, Message)>,
@@ -36,13 +38,13 @@ pub struct ClusterChannel<C> {
 
 impl<C> ClusterChannel<C> {
     /// The channel of a new process, which first tries the controller on broker 0.
-    pub fn new(now: Millis) -> Self {
+    pub fn new(session: i64, now: Millis) -> Self {
         Self {
             controller: 0,
             controller_seen_at: now,
             active_controller_seen_at: now,
             pending: BTreeMap::new(),
-            last_request: 0,
+            requests: RequestNumbers::new(session),
             last_received: BTreeMap::new(),
             out: Vec::new(),
             last_message: 0,
@@ -80,7 +82,7 @@ impl<C> ClusterChannel<C> {
             .or_default();
         let is_new = envelope.number > *last;
         *last = envelope.number.max(*last);
-        is_new
+        is_new || planted!(AcceptsOldMessages)
     }
 
     /// Drops the message numbers of sessions that are no longer registered.
@@ -125,15 +127,15 @@ impl<C> ClusterChannel<C> {
 
     /// Sends commands to the controller. They are retried until it responds or the request times out.
     pub fn call_controller(&mut self, commands: Vec<Command>, callback: C, now: Millis) {
-        self.last_request += 1;
-        self.send_request(self.last_request, commands.clone());
+        let number = self.requests.allocate();
+        self.send_request(number, commands.clone());
         let deadline = now + CONTROLLER_TIMEOUT;
         let pending = PendingRequest {
             commands,
             deadline,
             callback,
         };
-        self.pending.insert(self.last_request, pending);
+        self.pending.insert(number, pending);
     }
 
     /// Ends a request that the controller has answered. Returns its callback, unless it has ended before.

@@ -6,6 +6,7 @@ use std::path::Path;
 use quorate_store::Disk;
 
 use crate::document;
+use crate::planted::planted;
 
 const FILE: &str = "session";
 
@@ -32,7 +33,7 @@ impl LastSession {
         match self {
             Self::Unrecorded => false,
             Self::Unreadable => true,
-            Self::Recorded(session) => *session != registered,
+            Self::Recorded(session) => *session != registered && !planted!(StaleDiskIsTrusted),
         }
     }
 

@@ -213,7 +213,7 @@ impl BrokerLifecycle {
         let log_ends = log_ends();
         let mut is_unverified = self.shutdown_marker.may_have_lost_tails
             || known.is_some_and(|known| self.last_session.may_have_missed(known.session))
-            || self.lacks_a_log(&log_ends);
+            || self.lacks_a_log(&log_ends) && !planted!(MissingLogIsTrusted);
         if planted!(PowerLossStaysInIsr) {
             is_unverified = false;
         }

@@ -7,6 +7,7 @@ use super::Partition;
 use crate::Millis;
 use crate::error_log::Task;
 use crate::log::CleanJob;
+use crate::planted::planted;
 
 impl Partition {
     /// Whether its topic has `cleanup.policy=compact`.
@@ -42,6 +43,9 @@ impl Partition {
         job.keeps_tombstones = self
             .leader_state()
             .is_ok_and(|lead| lead.has_follower_behind(limit, now - max_lag));
+        if planted!(CompactionRestartsCopy) {
+            job.keeps_tombstones = false;
+        }
         Some(job)
     }
 

@@ -38,6 +38,7 @@ use crate::error_log::{ErrorLog, Errors, Task};
 use crate::executor::Executor;
 use crate::log::{Flush, Log};
 use crate::partition::{Acks, Partition, ResponseSlot};
+use crate::request_numbers::RequestNumbers;
 use crate::settings::Settings;
 use crate::tuning::Tuning;
 use crate::{Millis, Offset};
@@ -103,7 +104,7 @@ pub struct ReplicaManager {
     dirty: BTreeSet<PartitionId>,
     followers: BTreeMap<i32, replication::Follower>,
     leaders: BTreeMap<i32, replication::Leader>,
-    last_request: i64,
+    requests: RequestNumbers,
     resend_at: Millis,
     /// Until when the throttle pauses the copying of moving partitions.
     moves_resume_at: Option<Millis>,
@@ -177,7 +178,7 @@ impl ReplicaManager {
             dirty: BTreeSet::new(),
             followers: BTreeMap::new(),
             leaders: BTreeMap::new(),
-            last_request: 0,
+            requests: RequestNumbers::new(session),
             resend_at: now,
             moves_resume_at: None,
             repairing: BTreeSet::new(),

@@ -13,6 +13,7 @@ use crate::cluster::{
     ReplicaFetchResponse,
 };
 use crate::log::Log;
+use crate::planted::planted;
 
 /// The leader's state for one follower broker.
 #[derive(Debug, Default)]
@@ -118,6 +119,10 @@ impl ReplicaManager {
         response: ReplicaFetchResponse,
         now: Millis,
     ) {
+        // The leader chose that response for the log of an earlier process, which a stale disk lacks.
+        if response.request != 0 && !self.requests.contains(response.request) {
+            return;
+        }
         let leader = self.leaders.entry(from).or_default();
         // An announcement means that the leader has no pending fetch from this broker.
         if response.request == 0 || leader.request == response.request {
@@ -247,9 +252,9 @@ impl ReplicaManager {
                 continue;
             }
             let mut request = 0;
-            if leader.request == 0 {
-                self.last_request += 1;
-                (request, leader.request) = (self.last_request, self.last_request);
+            if leader.request == 0 || planted!(FetchesWithoutWaiting) {
+                request = self.requests.allocate();
+                leader.request = request;
             }
             let fetch = ReplicaFetch { request, positions };
             self.messages.push((*to, Message::ReplicaFetch(fetch)));

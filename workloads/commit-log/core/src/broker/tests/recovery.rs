@@ -1,9 +1,12 @@
 //! Tests that work which grows with the data or the partitions runs in steps and within its
 //! memory, and of the truncation of a corrupt log.
 
+use std::sync::mpsc;
+
 use super::*;
 use crate::cluster::{
-    Message, PartitionData, ReplicaAction, ReplicaFetch, ReplicaFetchResponse, ReplicaPosition,
+    AllocateProducerIds, Command, ControllerResponse, Envelope, Message, PartitionData,
+    ReplicaAction, ReplicaFetch, ReplicaFetchResponse, ReplicaPosition,
 };
 use crate::internal_apis::SalvageRequest;
 
@@ -193,6 +196,36 @@ fn a_full_copy_counts_once_its_first_batch_is_appended() {
         lab.broker.recovery_counters().full_copies
     });
     assert_eq!(copies, [0, 1, 1]);
+}
+
+#[test]
+fn a_restarted_broker_ignores_the_response_to_a_request_of_its_last_process() {
+    let submit = |lab: &mut Harness| {
+        let (sender, outcomes) = mpsc::channel();
+        let commands = vec![Command::AllocateProducerIds(AllocateProducerIds {})];
+        lab.broker
+            .submit(commands, lab.now, move |it| sender.send(it).unwrap());
+        let Message::Request(request) = lab.broker.take_messages().remove(0).1.message else {
+            panic!("it sends the request");
+        };
+        (request.number, outcomes)
+    };
+    let mut lab = Harness::new();
+    let (old, _) = submit(&mut lab);
+    let mut lab = lab.restart();
+    let (new, outcomes) = submit(&mut lab);
+    for (sequence, number, is_accepted) in [(1, old, false), (2, new, true)] {
+        let envelope = Envelope {
+            number: sequence,
+            message: Message::Response(ControllerResponse {
+                number,
+                outcomes: vec![Outcome::default()],
+            }),
+            ..Default::default()
+        };
+        lab.broker.handle_message(envelope, lab.now);
+        assert_eq!(outcomes.try_recv().is_ok(), is_accepted);
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use quorate_kafka::ErrorCode;
 
 use super::{AlterTopic, ClusterMetadata, Command, CreateTopic, Outcome};
 use crate::document::{FORMAT, LATEST_FORMAT, LEVEL_5_FORMAT, LEVEL_6_FORMAT};
+use crate::planted::planted;
 use crate::topic_configs::{APPEND_TIME, UNFLUSHED, needs_level_4};
 
 /// The highest feature level that this build knows.
@@ -49,6 +50,7 @@ impl Command {
             | Self::CreateAssigned(_)
             | Self::AddAssigned(_) => 5,
             Self::EnableMixedGroups(_) => 6,
+            Self::AlterScramUser(_) if planted!(StoresUsersBeforeUpgrade) => 6,
             Self::SetReplicationFactor(_) | Self::AlterScramUser(_) => 7,
         }
     }

@@ -6,6 +6,7 @@
 use super::placement::Loads;
 use super::rebalance::MAX_MOVES;
 use super::{ClusterMetadata, Command, PartitionState, Reassign, SetReplicationFactor, Topic};
+use crate::planted::planted;
 
 /// What separates a topic from a replication factor.
 #[derive(Debug)]
@@ -74,7 +75,7 @@ impl<'a> ReplicationPlanner<'a> {
         factor: usize,
     ) -> Result<Vec<Command>, String> {
         let min_isr = topic.target_min_isr;
-        if factor < min_isr as usize {
+        if factor < min_isr as usize && !planted!(FactorLowersMinIsr) {
             return Err(format!(
                 "it would fall below min.insync.replicas, which is {min_isr}. Add \
                  min.insync.replicas: \"{factor}\" to the declared configs to accept that"

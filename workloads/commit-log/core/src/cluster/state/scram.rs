@@ -8,6 +8,7 @@ use quorate_kafka::ErrorCode;
 
 use super::ClusterMetadata;
 use super::outcome::{Outcome, refuse};
+use crate::planted::planted;
 
 /// Every change of the metadata sends all of it to each broker.
 const MAX_USERS: usize = 2000;
@@ -53,7 +54,9 @@ impl ClusterMetadata {
             let reason = format!("at most {MAX_USERS} users can be stored; delete some first");
             return refuse(ErrorCode::POLICY_VIOLATION, reason);
         }
-        credentials.extend(change.upsertions);
+        if credentials.is_empty() || !planted!(KeepsOldPassword) {
+            credentials.extend(change.upsertions);
+        }
         let users = Arc::make_mut(&mut self.scram_users);
         if credentials.is_empty() {
             users.remove(&change.name);

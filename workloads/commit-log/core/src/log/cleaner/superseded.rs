@@ -99,7 +99,12 @@ impl CleanJob {
         // The merge of the first sort fills the second.
         let sorter = || Sorter::new(&self.disk, &path, self.max_offset_map_bytes / 2);
         let mut by_key = sorter().map_err(io)?;
-        self.scan_keys(0, &self.transactions.aborted, |key, offset| {
+        let from = if planted!(SortSkipsCleanedRange) {
+            self.first_dirty
+        } else {
+            0
+        };
+        self.scan_keys(from, &self.transactions.aborted, |key, offset| {
             proceed(by_key.push(key, offset))
         })?;
         let mut by_key = by_key.finish().map_err(io)?;
