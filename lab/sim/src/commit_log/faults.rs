@@ -1,4 +1,4 @@
-//! The faults specific to the CommitLog simulation: lost and damaged disks, and controlled shutdowns. Each is injected only in a
+//! The faults specific to the CommitLog simulation: full and damaged disks, and controlled shutdowns. Each is injected only in a
 //! state in which the cluster must survive it.
 
 use std::path::{Path, PathBuf};
@@ -16,7 +16,7 @@ use crate::harness::{ELECTION, Phase};
 use crate::queue::{Time, ms};
 
 /// After this long, no earlier fault has any effect in flight.
-const SETTLE_TIME: Time = ms(800);
+pub(super) const SETTLE_TIME: Time = ms(800);
 /// Long enough for the scrubber to start another pass over every log.
 const SCRUB_DURATION: Time = ms(250);
 
@@ -54,6 +54,9 @@ impl World {
                 true => self.replace_disk(at),
                 false => self.damage(at),
             };
+        }
+        if parameters.stale_disks && is_settled {
+            return self.make_disk_stale(at);
         }
         if parameters.damaged_tails && is_settled {
             // Without a stall, the damaged tail is usually an acknowledged one.
@@ -132,6 +135,23 @@ impl World {
     /// Whether a volume has no room for records.
     pub(super) fn is_full(&self, at: usize) -> bool {
         matches!(self.nodes[at].disk.fs.available(), Ok(0))
+    }
+
+    /// Fault: a broker restarts twice, and the administrator sends each new process a request. The
+    /// metadata group stalls, so that the response to the first request reaches the second process.
+    pub(super) fn restart_during_request(&mut self, at: usize) {
+        self.counters.add("restarts during a controller request");
+        self.restart_for_request(at);
+        let others = (0..self.nodes.len()).filter(|other| *other != at);
+        self.stall_for(ms(45), others);
+        self.after(ms(20), Event::RestartForRequest { at });
+    }
+
+    pub(super) fn restart_for_request(&mut self, at: usize) {
+        self.kill(at);
+        self.start_after(0, at);
+        // The broker needs metadata first.
+        self.after(ms(10), Event::AdminRequest { at });
     }
 
     /// A controlled shutdown, cut short by a kill after a random grace period.
@@ -237,43 +257,19 @@ impl World {
         })
     }
 
-    /// Records damage to the log with this file, or to all logs of a node.
-    fn mark_damaged(&mut self, at: usize, file: Option<&Path>) {
+    /// Records damage to the log with this file, to the logs in this directory, or to all logs of a node.
+    pub(super) fn mark_damaged(&mut self, at: usize, path: Option<&Path>) {
         for topic in self.kind.metadata.topics.values() {
             for index in 0..topic.partitions.len() as i32 {
                 let id = PartitionId {
                     topic: topic.id,
                     index,
                 };
-                if file.is_none_or(|file| file.starts_with(log_dir(id))) {
+                let log = log_dir(id);
+                if path.is_none_or(|path| path.starts_with(&log) || log.starts_with(path)) {
                     self.kind.faults.damaged.insert((at, id));
                 }
             }
-        }
-    }
-
-    /// Replaces a disk, with the logs and the Raft data on it.
-    fn replace_disk(&mut self, at: usize) {
-        let member = self.kind.metadata.brokers.get(&(at as i32));
-        self.kind.faults.replaced = member.map(|member| (at as i32, member.incarnation));
-        self.counters.add("disks replaced");
-        self.kill(at);
-        self.mark_damaged(at, None);
-        self.nodes[at].disk = Default::default();
-        self.start_after(ms(1), at);
-    }
-
-    /// Once a replaced disk is registered, nothing may depend on the old one. Half of the time a power loss tests that at once.
-    pub(super) fn check_replaced_disk(&mut self) {
-        let brokers = &self.kind.metadata.brokers;
-        let registered = self.kind.faults.replaced.take_if(|(broker, old)| {
-            brokers
-                .get(broker)
-                .is_some_and(|broker| broker.incarnation != *old)
-        });
-        if registered.is_some() && self.rng.bool() {
-            let (delay, at) = (self.rng.u64(..ms(1)), self.rng.usize(..self.nodes.len()));
-            self.after(delay, Event::PowerLoss { at });
         }
     }
 
@@ -399,8 +395,10 @@ impl World {
         self.trace.event(now, &[11, at as u64, byte], || {
             format!("{} is damaged at byte {byte}", file.display())
         });
+        let mut content = content(disk, &file).expect("it was durable");
+        content.truncate(length as usize);
         let damaged = Damaged {
-            content: content(disk, &file),
+            content,
             at,
             file,
             byte,
@@ -411,10 +409,12 @@ impl World {
         true
     }
 
-    /// Repairs the file if the broker has left it untouched.
+    /// Repairs the file unless the broker has truncated it. The broker may have appended to it,
+    /// because recovery does not scan what a summary covers.
     pub(super) fn restore(&mut self, damaged: &Damaged) {
         let disk = self.nodes[damaged.at].disk.fs.clone();
-        if content(&disk, &damaged.file) == damaged.content {
+        let now = content(&disk, &damaged.file).unwrap_or_default();
+        if now.starts_with(&damaged.content) {
             self.crash(damaged.at);
             disk.flip(&damaged.file, damaged.byte, 0);
         }

@@ -1,5 +1,6 @@
-//! Inspects the partition logs on a disk of the CommitLog simulation, whether or not a broker runs on it.
+//! Inspects and copies the partition logs on a disk of the CommitLog simulation, whether or not a broker runs on it.
 
+use std::io;
 use std::path::{Path, PathBuf};
 
 use quorate_commit_log_core::PartitionId;
@@ -13,9 +14,14 @@ pub fn log_dir(PartitionId { topic, index }: PartitionId) -> PathBuf {
     format!("topics/{topic:032x}/{index}").into()
 }
 
+/// The manifest of a partition's topic.
+pub fn manifest(id: PartitionId) -> PathBuf {
+    log_dir(id).with_file_name("kept")
+}
+
 /// Whether the manifest of a partition's topic lists it.
 pub fn is_in_manifest(disk: &MemFs, id: PartitionId) -> bool {
-    let manifest = atomic_file::read(disk, &log_dir(id).with_file_name("kept"));
+    let manifest = atomic_file::read(disk, &manifest(id));
     let manifest = manifest.expect("no fault damages a manifest");
     manifest.is_some_and(|(_, content)| decode_value::<Vec<i32>>(&content).contains(&id.index))
 }
@@ -25,6 +31,27 @@ pub fn content(disk: &MemFs, file: &Path) -> Option<Vec<u8>> {
     let file = disk.open(file).ok()?;
     let mut bytes = vec![0; file.len().ok()? as usize];
     file.read_at(0, &mut bytes).ok().map(|_| bytes)
+}
+
+/// A durable copy of all files, like a volume snapshot.
+pub fn copy(disk: &MemFs) -> MemFs {
+    let snapshot = MemFs::default();
+    copy_dir(disk, &snapshot, Path::new("")).expect("the new disk has no faults");
+    snapshot
+}
+
+fn copy_dir(from: &MemFs, to: &MemFs, dir: &Path) -> io::Result<()> {
+    for path in children(from, dir) {
+        if let Some(bytes) = content(from, &path) {
+            let mut file = to.create(&path)?;
+            file.write_at(0, &bytes)?;
+            file.sync()?;
+        } else {
+            to.create_dir_all(&path)?;
+            copy_dir(from, to, &path)?;
+        }
+    }
+    to.sync_dir(dir)
 }
 
 /// The last segment of every log, if it has a record, with its durable length.

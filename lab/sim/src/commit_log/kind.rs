@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use fastrand::Rng;
-use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine};
+use quorate_commit_log_core::cluster::{Envelope, Message, MetadataMachine, ReplicaAction};
 
 use super::classic_consumer::ClassicConsumer;
 use super::client::state::Client;
@@ -14,7 +14,7 @@ use super::state::{
     BACKUP, COMPACTION, CommitLog, Event, FaultState, ISR_CHANGE, LEADER_CHANGE, REBALANCE,
     RECORD_DELETION, REPLICA_COPY, TRANSACTION_END, TRUNCATION, World,
 };
-use super::{classic_group, groups, plan, transactions};
+use super::{classic_group, groups, plan, replays, transactions};
 use crate::harness::{
     Config, DataShape, ELECTION, GroupConfig, GroupEvent, Guarantee, Kind, Nemesis, Phase,
     draw_raft_limits, metered,
@@ -26,6 +26,9 @@ use crate::seeds::{Bug, bugs_of};
 const MAX_CLOCK_SKEW: Time = ms(7_200_000);
 /// By this time the metadata group has usually formed.
 const CLIENTS_START: Time = ms(250);
+/// How often a recovering broker may be sent all data. A deposed leader and a repeated fetch can
+/// each add a copy.
+const MAX_RECOVERY_COPIES: u64 = 3;
 
 impl Kind for CommitLog {
     const NAME: &str = "logs";
@@ -92,6 +95,27 @@ impl Kind for CommitLog {
         "transactional commits of a fenced member",
         "earlier batches sent again",
         "slow clusters",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "pauses longer than every timeout",
+        "replies replayed",
+        "lost volumes of Raft voters",
+        "disks checked after an exit",
+        "volumes lost during other faults",
+        "volume snapshots restored",
+        "topic directories deleted",
+        "manifests deleted",
+        "stale disks in an outage",
+        "cleaned ranges checked",
+        "user changes acknowledged",
+        "user changes refused before an upgrade",
+        "logins of stored users",
+        "logins refused",
+        "connections closed with their password",
+        "restarts during a controller request",
+        "declared replication factors reached",
+        "declared replication factors refused",
+        "declared replication factors without a move",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -268,6 +292,13 @@ impl Kind for CommitLog {
                     (2, parameters.one_way, World::delay_one_way),
                     (2, parameters.full_volumes, World::fill_volume),
                     (2, parameters.pauses, World::pause),
+                    (2, parameters.long_pauses, World::long_pause),
+                    (4, parameters.loses_volume, World::lose_volume_during_faults),
+                    (
+                        2,
+                        parameters.crashes && parameters.stored_users,
+                        World::restart_during_request,
+                    ),
                     (1, parameters.leader_changes, World::transfer_leadership),
                     (1, parameters.slow_disks, World::stall_disk),
                     (
@@ -276,7 +307,7 @@ impl Kind for CommitLog {
                         World::reassign,
                     ),
                     (4 * admin, parameters.brokers > 3, World::resize),
-                    (2 * admin, true, World::alter_topic),
+                    (2 * admin, !parameters.declares_factor, World::alter_topic),
                     (3 * admin, true, World::change_bulk_topic),
                     (3 * admin, true, World::clean_shutdown),
                 ],
@@ -286,13 +317,15 @@ impl Kind for CommitLog {
                 max_downtime: ms(900),
                 max_partition: ms(800),
                 max_pause: ms(700),
-                longest_timeout: ms(2000),
+                longest_timeout: parameters.longest_timeout(),
             },
             group: Some(GroupConfig {
-                // The upgrade enables mixed groups. No simulated client sends a command of level 7.
-                feature_level: 6,
+                feature_level: parameters.feature_level,
                 upgrade_at: parameters.upgrade_at,
                 network: parameters.raft_network,
+                counts_snapshots: true,
+                replays_replies: true,
+                delays_commit_notices: true,
                 ..GroupConfig::new(parameters.voters(), MetadataMachine)
             }),
             recovery_timeout: ms(15_000),
@@ -311,6 +344,11 @@ impl Kind for CommitLog {
             consumers: Default::default(),
             classic_group: Default::default(),
             transactions: Default::default(),
+            users: Default::default(),
+            declared_factor: None,
+            written_bytes: 0,
+            exited: Vec::new(),
+            heartbeats: Vec::new(),
             maintenance: None,
             skipped_ms: 0,
             parameters,
@@ -342,6 +380,15 @@ impl Kind for CommitLog {
             world.aim_at_workload();
             world.slow_down(world.kind.parameters.slowness);
             world.after(start, Event::Queries);
+        }
+        if let Some(rate) = world.kind.parameters.transfer_rate {
+            world.limit_transfer_rate(rate);
+        }
+        if world.kind.parameters.stored_users {
+            world.after(start, Event::Users);
+        }
+        if world.kind.parameters.declares_factor {
+            world.after(start, Event::Declarations);
         }
         if world.kind.parameters.backups {
             world.after(world.nemesis.start, Event::Backup);
@@ -448,6 +495,7 @@ impl Kind for CommitLog {
             | Event::TotalOutage { .. }
             | Event::PartialOutage { .. }
             | Event::IsrExpansion { .. }
+            | Event::RestartForRequest { .. }
                 if world.phase != Phase::Faults => {}
             Event::PowerLoss { at } => world.power_loss(at),
             Event::DamageTail { at } => world.damage_tail(at),
@@ -458,6 +506,10 @@ impl Kind for CommitLog {
             Event::Restore(damaged) => world.restore(&damaged),
             Event::Bulk => world.step_bulk_client(),
             Event::Queries => world.step_queries(),
+            Event::Users => world.step_users(),
+            Event::AdminRequest { at } => world.send_admin_request(at),
+            Event::RestartForRequest { at } => world.restart_for_request(at),
+            Event::Declarations => world.step_declarations(),
             Event::Backup => world.take_backup(),
             Event::Clean {
                 at,
@@ -484,7 +536,8 @@ impl Kind for CommitLog {
         }
     }
 
-    fn on_exit(world: &mut World, _: usize, _: Process) {
+    fn on_exit(world: &mut World, at: usize, _: Process) {
+        world.kind.exited.push(at);
         world.kind.faults.last_exit_at = world.now();
     }
 
@@ -527,6 +580,34 @@ impl Kind for CommitLog {
 
     fn lagging(world: &World) -> Option<String> {
         world.under_replicated()
+    }
+
+    fn check_promises(world: &mut World) {
+        world.check_grants();
+    }
+
+    fn is_reply(envelope: &Envelope) -> bool {
+        replays::is_reply(&envelope.message)
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, reply: &Envelope) -> String {
+        let process = world.nodes[at].process.as_ref().expect("it is running");
+        replays::state_for_replay(process, &reply.message)
+    }
+
+    fn transfer_bytes(envelope: &Envelope) -> u64 {
+        let Message::ReplicaFetchResponse(response) = &envelope.message else {
+            return 0;
+        };
+        let sizes = response.partitions.iter().map(|data| match &data.action {
+            ReplicaAction::Append(batches) => batches.len() as u64,
+            ReplicaAction::Truncate(_) | ReplicaAction::TruncateFully(_) => 0,
+        });
+        sizes.sum()
+    }
+
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        MAX_RECOVERY_COPIES * world.kind.written_bytes + world.max_snapshot_bytes()
     }
 
     fn audit(world: &mut World, at: usize) {

@@ -32,6 +32,7 @@ impl World {
                 .or_else(|| self.unrepaired_replica())
                 .or_else(|| self.unfinished_transactions())
                 .or_else(|| self.unfinished_scaling())
+                .or_else(|| self.unapplied_declaration())
                 .or_else(|| self.unsettled_groups())
                 .or_else(|| self.unsettled_classic_group()),
         }
@@ -80,9 +81,10 @@ impl World {
 
     /// With the smallest batches, a follower could never catch up under load.
     pub(super) fn restore_batch_sizes(&mut self) {
+        let max = self.kind.parameters.max_response_bytes();
         let tuning = &mut self.kind.parameters.tuning;
-        tuning.max_response_bytes = Tuning::default().max_response_bytes;
-        tuning.max_partition_bytes = Tuning::default().max_partition_bytes;
+        tuning.max_response_bytes = max;
+        tuning.max_partition_bytes = Tuning::default().max_partition_bytes.min(max);
         for process in self.nodes.iter_mut().flat_map(|it| &mut it.process) {
             process.broker.set_tuning(*tuning);
         }

@@ -63,7 +63,9 @@ impl World {
             return Some(Step::KeepIds(ids));
         }
         let factor = self.rng.usize(1..=2);
-        (self.nodes.len() >= 3).then(|| Step::Shrink(self.begin_move(factor)))
+        // A declaration would undo the moves.
+        (self.nodes.len() >= 3 && self.kind.declared_factor.is_none())
+            .then(|| Step::Shrink(self.begin_move(factor)))
     }
 
     fn next_maintenance_step(&mut self, done: &Step) -> Option<Step> {

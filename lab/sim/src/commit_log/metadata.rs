@@ -43,12 +43,17 @@ impl World {
         let mut state = ClusterMetadata::clone(&self.kind.metadata);
         let mut outcomes = Vec::new();
         for command in MetadataMachine::commands(applied.command.clone()).expect("it was applied") {
+            self.check_feature_level(&command);
             outcomes.push(state.apply(command.clone()));
             if state.version != self.kind.metadata.version {
                 let before = std::mem::replace(&mut self.kind.metadata, Arc::new(state.clone()));
                 self.check_preconditions(&command, &before);
                 self.check_partitions(&command, &before, &state);
                 self.check_placement(&before, &state);
+                self.check_declared_min_isr(&command, &before);
+                if let Command::AlterScramUser(change) = &command {
+                    self.commit_user_change(change);
+                }
             }
         }
         assert!(
@@ -64,7 +69,6 @@ impl World {
                     describe(&state)
                 )
             });
-        self.check_feature_level(&state);
         self.check_replaced_disk();
     }
 

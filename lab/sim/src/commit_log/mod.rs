@@ -17,13 +17,18 @@
 //! | `groups` | a KIP-848 consumer group, and the deletion of topics with committed offsets |
 //! | `classic_consumer` | the classic members of that group, when it is mixed |
 //! | `transactions` | transactional producers, their consumer and their invariants |
+//! | `users` | stored SCRAM users and their logins |
+//! | `declarations` | edits of a declared replication factor |
 //! | `faults` | disk damage and the other faults specific to the CommitLog |
+//! | `volumes` | lost, stale and incomplete volumes |
 //! | `admin` | scaling, changes of topics, and unclean elections |
 //! | `failover` | outages and delayed ISR expansions that aim at leader election |
 //! | `files` | inspects the logs on a disk |
 //! | `committed_log` | the model of each partition |
 //! | `oracle` | checks of what the clients observe |
 //! | `replicas` | checks of the replicas after every step |
+//! | `promises` | checks of stopped brokers' disks, producer ids and open logins after every event |
+//! | `replays` | the old replies that are delivered again |
 //! | `transitions`, `fencing` | checks of every metadata change, and of the session timeout |
 //! | `clock_skew` | the records that may expire early or late |
 //! | `liveness` | the recovery check after faults end |
@@ -38,6 +43,7 @@ mod client;
 mod clock_skew;
 mod codec;
 mod committed_log;
+mod declarations;
 mod failover;
 mod faults;
 mod fencing;
@@ -51,12 +57,16 @@ mod oracle;
 mod parameters;
 mod plan;
 mod process;
+mod promises;
 mod queries;
+mod replays;
 mod replicas;
 mod state;
 #[cfg(test)]
 mod tests;
 mod transactions;
 mod transitions;
+mod users;
+mod volumes;
 
 pub use state::CommitLog;

@@ -46,6 +46,11 @@ impl Oracle {
         );
     }
 
+    /// The highest producer id that was handed out.
+    pub fn highest_producer(&self) -> Option<i64> {
+        self.producers.last().map(|(id, _)| *id)
+    }
+
     /// Records the offsets that a producer got for a batch.
     pub fn acknowledged(
         &mut self,

@@ -3,9 +3,16 @@
 
 use fastrand::Rng;
 use quorate_commit_log_core::Tuning;
+use quorate_commit_log_core::cluster::FEATURE_LEVEL;
 
 use crate::harness::{DataShape, FaultMix, FaultRates, draw_run_length, draw_size};
 use crate::queue::{Time, ms};
+
+/// The longest of the fixed timeouts that only few seeds outlast: that of a transaction's
+/// verification. The others are those of controller requests, relayed requests and offset commits.
+const LONGEST_FIXED_TIMEOUT: Time = ms(15_000);
+/// The session timeout of the group members that restart. The clients' other timeouts are shorter.
+pub const MEMBER_SESSION_TIMEOUT: Time = ms(600);
 
 /// The parameters of one run: its sizes, timeouts and enabled faults.
 #[derive(Clone, Debug)]
@@ -47,12 +54,20 @@ pub struct Parameters {
     pub staggered_outages: bool,
     /// Processes are paused.
     pub pauses: bool,
+    /// Processes are paused for longer than [`Self::longest_timeout`].
+    pub long_pauses: bool,
+    /// Those pauses also outlast the brokers' fixed timeouts, which makes a run much longer.
+    pub outlasts_fixed_timeouts: bool,
     /// Disks stall.
     pub slow_disks: bool,
     /// The Raft leader transfers its leadership.
     pub leader_changes: bool,
     /// A broker restarts with an empty disk while all others are healthy.
     pub new_disks: bool,
+    /// A broker restarts on a volume snapshot or without some files while all others are healthy.
+    pub stale_disks: bool,
+    /// A broker loses its disk while other faults continue.
+    pub loses_volume: bool,
     /// A power loss also damages a synced log tail.
     pub damaged_tails: bool,
     /// The same on the only leader candidate. The file is repaired later.
@@ -79,10 +94,18 @@ pub struct Parameters {
     pub offsets_retention: Option<Time>,
     /// Retention deletes the records of transactions as early as it may.
     pub expires_transactions: bool,
-    /// When feature level 6 is enabled.
+    /// The feature level of the brokers.
+    pub feature_level: u32,
+    /// When it is enabled. Until then the cluster is one level lower.
     pub upgrade_at: Time,
     /// An administrator scales the cluster, changes topics and restarts brokers.
     pub administration: bool,
+    /// An administrator changes stored SCRAM users.
+    pub stored_users: bool,
+    /// The clients' topic has a declared replication factor, which changes.
+    pub declares_factor: bool,
+    /// The record bytes that a link carries per second, if that is limited.
+    pub transfer_rate: Option<u64>,
     /// A client without a group membership commits offsets.
     pub commits_offsets: bool,
     pub backups: bool,
@@ -119,6 +142,43 @@ impl Parameters {
         }
     }
 
+    /// The longest timeout of the brokers and their clients.
+    pub fn longest_timeout(&self) -> Time {
+        let timeouts = [
+            self.session_timeout,
+            self.max_replica_lag,
+            self.transaction_timeout,
+            self.offsets_retention.unwrap_or(0),
+            self.delete_retention,
+            ms(self.tuning.resend_interval as u64),
+            MEMBER_SESSION_TIMEOUT,
+            LONGEST_FIXED_TIMEOUT * Time::from(self.outlasts_fixed_timeouts),
+        ];
+        timeouts.into_iter().fold(0, Time::max)
+    }
+
+    /// Whether faults cost a replica acknowledged records.
+    pub fn damages_replicas(&self) -> bool {
+        self.new_disks || self.stale_disks || self.loses_volume || self.damaged_tails
+    }
+
+    /// The size of a replica fetch response. Heartbeats wait behind it, so on a slow link it must
+    /// take only a part of the session timeout.
+    pub fn max_response_bytes(&self) -> usize {
+        self.transfer_rate
+            .map_or(Tuning::default().max_response_bytes, |rate| {
+                (rate * self.session_timeout / ms(1000) / 10) as usize
+            })
+    }
+
+    /// About how many bytes the clients write per second, at most.
+    fn write_rate(&self, shape: DataShape) -> u64 {
+        let producers = self.producers as u64 * 130 * ms(1000) / self.think_time;
+        let bulk = if shape.is_large { 30_000 } else { 5000 };
+        let others = u64::from(self.transactions) * 15_000 + 5000;
+        producers + u64::from(self.bulk_client) * bulk + others
+    }
+
     /// Draws random parameters.
     pub fn draw(shape: DataShape, rng: &mut Rng) -> Self {
         let brokers = [1, 2, 3, 3, 3, 3, 3, 4, 4, 5][rng.usize(..10)];
@@ -134,9 +194,11 @@ impl Parameters {
         let damaged_tails = brokers > 2 && variant == 2;
         let is_unflushed = brokers > 2 && variant == 3;
         let delayed_isr_expansions = brokers > 2 && (4..7).contains(&variant);
-        let waits = new_disks || damaged_tails;
+        let stale_disks = brokers > 2 && variant == 8;
+        let loses_volume = brokers > 2 && variant == 9;
+        let waits = new_disks || stale_disks || damaged_tails;
         // While a disk is replaced, no other broker may be fenced or removed from an ISR.
-        let is_calm = new_disks || is_slow;
+        let is_calm = new_disks || stale_disks || is_slow;
         let delays = if is_calm { FaultMix::NONE } else { mix };
         let (loss, delay) = if is_calm { (0, 0) } else { (10, 30) };
         let duplicate = if is_slow { 0 } else { 60 };
@@ -169,15 +231,32 @@ impl Parameters {
         } else {
             2400 * ms(1) / think_time
         };
-        Parameters {
+        let pauses = delays.enables(rng);
+        let upgrades = rng.u8(..5) == 0;
+        // Level 6 enables mixed groups, and level 7 stored users and declared replication factors.
+        let feature_level = if upgrades && group == Some(GroupProtocol::Mixed) {
+            6
+        } else {
+            FEATURE_LEVEL
+        };
+        let one_in = if upgrades { 3 } else { 8 };
+        let stored_users = rng.u8(..one_in) == 0;
+        let declares_factor = feature_level > 6 && brokers > 1 && !is_slow && rng.u8(..one_in) == 0;
+        // A snapshot is restored only after the cluster has settled again.
+        let settle_time = if stale_disks { ms(1000) } else { 0 };
+        let mut parameters = Parameters {
             brokers,
             partitions: rng.i32(1..=3) + i32::from(group.is_some()),
-            min_isr: if is_unflushed { 2 } else { rng.i32(1..=2) },
+            min_isr: if is_unflushed || loses_volume {
+                2
+            } else {
+                rng.i32(1..=2)
+            },
             segment_bytes: min_segment_bytes.max(128 * draw_size(rng, 32) as u64),
             session_timeout: ms(if is_calm { 400 } else { rng.u64(150..=400) }),
             producers: rng.usize(1..=3),
 
-            fault_duration: draw_run_length(rng, ms(1000)),
+            fault_duration: draw_run_length(rng, ms(1000)) + settle_time,
             fault_interval: ms(rng.u64(60..400)),
             think_time,
             network: FaultRates::draw(rng, loss, duplicate, delay),
@@ -188,10 +267,14 @@ impl Parameters {
             power_losses,
             outages: !is_unflushed && delays.enables(rng) && rng.bool(),
             staggered_outages: !waits && !is_unflushed && mix.enables(rng) && rng.bool(),
-            pauses: delays.enables(rng),
+            pauses,
+            long_pauses: pauses && rng.bool(),
+            outlasts_fixed_timeouts: rng.u8(..40) == 0,
             slow_disks: delays.enables(rng),
             leader_changes: mix.enables(rng),
             new_disks,
+            stale_disks,
+            loses_volume,
             damaged_tails,
             damaged_sole_replica: variant == 7 || brokers <= 2 && variant < 4,
             compacts: focus == 9 || rng.u8(..4) == 0,
@@ -201,17 +284,17 @@ impl Parameters {
             transactions,
             bulk_client: shape.is_large || administration || focus == 7,
             // A coordinator on a full volume continues without storing its groups.
-            full_volumes: !waits && group.is_none() && mix.enables(rng),
+            full_volumes: !waits && !loses_volume && group.is_none() && mix.enables(rng),
             group,
             member_restarts: rng.u8(..4) > 0,
             offsets_retention: (!transactions && rng.bool()).then(|| ms(rng.u64(100..500))),
             expires_transactions: transactions && rng.u8(..5) == 0,
-            upgrade_at: if rng.u8(..5) == 0 {
-                ms(rng.u64(500..1200))
-            } else {
-                0
-            },
+            feature_level,
+            upgrade_at: if upgrades { ms(rng.u64(500..1200)) } else { 0 },
             administration,
+            stored_users,
+            declares_factor,
+            transfer_rate: None,
             // This client also creates the offsets topic.
             commits_offsets: group.is_some() || focus == 8,
             backups: focus == 0 || rng.u8(..12) == 0,
@@ -232,7 +315,15 @@ impl Parameters {
                 draw_tuning(rng)
             },
             small_raft_limits: !is_calm && rng.bool(),
+        };
+        if !is_calm && rng.u8(..if loses_volume { 2 } else { 6 }) == 0 {
+            parameters.transfer_rate = Some(parameters.write_rate(shape) * rng.u64(2..=4));
+            let max = parameters.max_response_bytes();
+            let tuning = &mut parameters.tuning;
+            tuning.max_response_bytes = tuning.max_response_bytes.min(max);
+            tuning.max_partition_bytes = tuning.max_partition_bytes.min(max);
         }
+        parameters
     }
 }
 

@@ -3,6 +3,7 @@
 use anyhow::Result;
 use bytes::Bytes;
 use fastrand::Rng;
+use quorate_commit_log_core::cluster::FEATURE_LEVEL;
 use quorate_kafka::apis::*;
 use quorate_kafka::{Batch, ErrorCode, NewRecord, ProducerStamp, build_batch};
 use quorate_lab_plan::{FaultAction, Plan, Workload, WorkloadName, Writes};
@@ -53,6 +54,8 @@ impl Target for CommitLog {
                 .actions()
                 .iter()
                 .any(|it| matches!(it, FaultAction::DiskCorrupt { .. })),
+            stale_disks: false,
+            loses_volume: false,
             damaged_tails: false,
             damaged_sole_replica: false,
             compacts: false,
@@ -74,7 +77,11 @@ impl Target for CommitLog {
             small_raft_limits: false,
             offsets_retention: None,
             expires_transactions: false,
+            feature_level: FEATURE_LEVEL,
             upgrade_at: 0,
+            stored_users: false,
+            declares_factor: false,
+            transfer_rate: None,
             administration: false,
             ..kind.parameters
         };
@@ -84,6 +91,7 @@ impl Target for CommitLog {
             .as_mut()
             .expect("the brokers have a Raft group");
         (group.members, group.upgrade_at) = (kind.parameters.voters(), 0);
+        group.feature_level = FEATURE_LEVEL;
         Ok(Setup {
             kind,
             config,

@@ -16,11 +16,12 @@ use quorate_kafka::Batch;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_store::LogError;
 
-use super::bulk;
 use super::state::{
     COMPACTION, ControllerHistory, Event, ISR_CHANGE, QUERY_CONNECTION, REPLICA_COPY, ReplicaView,
     TRANSACTION_END, TRUNCATION, World,
 };
+use super::users::state::Login;
+use super::{bulk, users};
 use crate::harness::{Phase, metered};
 use crate::queue::{Time, ms};
 
@@ -31,6 +32,10 @@ pub struct Process {
     pub controller: Option<Driver<Controller>>,
     /// The connection of each simulated client.
     pub clients: BTreeMap<usize, ClientId>,
+    /// The open connections of stored users.
+    pub logins: Vec<Login>,
+    /// The number of its responses to clients.
+    pub responses_sent: usize,
     /// Whether a flush round is in flight.
     is_flushing: bool,
     is_cleaning: bool,
@@ -106,10 +111,15 @@ impl World {
         controller.tuning = parameters.tuning;
         let mut broker = opened.unwrap_or_else(|error| panic!("broker {at} cannot start: {error}"));
         broker.set_tuning(parameters.tuning);
+        if parameters.stored_users {
+            users::require_authentication(&mut broker);
+        }
         Process {
             broker,
             controller: (at < parameters.voters()).then(|| Driver::new(controller)),
             clients: BTreeMap::new(),
+            logins: Vec::new(),
+            responses_sent: 0,
             is_flushing: false,
             is_cleaning: false,
             views: Vec::new(),
@@ -214,6 +224,7 @@ impl World {
         } else if let Some(process) = &mut self.nodes[at].process {
             process.is_cleaning = false;
             self.check_records(at, id);
+            self.check_cleaned_range(at, id);
             self.counters.add("partitions compacted");
         }
     }
@@ -240,6 +251,11 @@ impl World {
         };
         let messages = process.broker.take_messages();
         let responses = process.broker.take_responses();
+        process.responses_sent += responses.len();
+        let is_heartbeat = |(_, it): &(i32, Envelope)| matches!(it.message, Message::Heartbeat(_));
+        if !process.logins.is_empty() && messages.iter().any(is_heartbeat) {
+            self.kind.heartbeats.push((at, process.broker.version()));
+        }
         let reads: Vec<_> = std::iter::from_fn(|| process.broker.begin_read(now)).collect();
         let begins_flush = process.broker.is_dirty() && !process.is_flushing;
         process.is_flushing |= begins_flush;
@@ -257,6 +273,10 @@ impl World {
             }
             if client == bulk::CONNECTION {
                 self.on_bulk_response(at, frame);
+                continue;
+            }
+            if client == users::CONNECTION {
+                self.on_admin_response(frame);
                 continue;
             }
             let delay = self.rng.u64(100..1000);

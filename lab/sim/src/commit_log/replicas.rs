@@ -1,9 +1,11 @@
 //! Compares the replicas with the committed logs after every step of a broker. These are the
 //! invariants of the core's `cluster` and `partition` modules.
 
+use std::collections::BTreeSet;
+
 use quorate_commit_log_core::log::Log;
 use quorate_commit_log_core::{Offset, PartitionId};
-use quorate_kafka::Batch;
+use quorate_kafka::{AbortedFilter, Batch};
 
 use super::committed_log::LogSlice;
 use super::files::{durable_end, is_in_manifest, log_dir};
@@ -46,11 +48,15 @@ impl World {
                 committed: committed.end,
                 flushed: log.flushed(),
                 end: log.end_offset(),
+                bytes: log.bytes(),
                 led,
             };
             if *last != Some(view) {
-                let is_new = last.replace(view).is_none_or(|it| it.id != *id);
-                changed.push((view, is_new));
+                let before = last.replace(view).filter(|it| it.id == *id);
+                if let (Some(before), Ok(_)) = (before, partition.epoch()) {
+                    self.kind.written_bytes += view.bytes.saturating_sub(before.bytes);
+                }
+                changed.push((view, before));
             }
         }
         for (id, led) in offline {
@@ -58,9 +64,15 @@ impl World {
                 self.commit_offline(at, id, led);
             }
         }
-        for (view, is_new) in changed {
-            if is_new {
-                self.check_manifest(at, view.id);
+        for (view, before) in changed {
+            match before {
+                None => self.check_manifest(at, view.id),
+                // The replica has given up all that it had, and copies the log from its start.
+                Some(before) if view.end < before.end && view.end == view.start => {
+                    let item = view.id.topic as u64 ^ view.id.index as u64;
+                    self.count_transfer(at, "the log with hash", item);
+                }
+                Some(_) => {}
             }
             if self
                 .kind
@@ -298,6 +310,27 @@ impl World {
                 committed.topic, id.index
             )
         });
+    }
+
+    /// The range that compactions have cleaned has at most one record of each key.
+    pub(super) fn check_cleaned_range(&mut self, at: usize, id: PartitionId) -> Option<()> {
+        // A compaction skips the segments that it would have merged with a deleted one.
+        let log = self.log(at, id).filter(|it| it.start_offset() == 0)?;
+        let slice = LogSlice::read(log, 0..log.cleaned())?;
+        let mut aborted = AbortedFilter::new(slice.aborted);
+        let mut keys = BTreeSet::new();
+        for batch in Batch::all(&slice.batches).filter(|it| aborted.is_visible(it)) {
+            for record in batch.records().flatten() {
+                assert!(
+                    record.key.is_none_or(|key| keys.insert(key)),
+                    "compaction: broker {at} has cleaned {id:?} up to {}, but keeps a record that offset {} supersedes",
+                    slice.offsets.end,
+                    record.offset
+                );
+            }
+        }
+        self.counters.add("cleaned ranges checked");
+        Some(())
     }
 
     /// In a seed with compaction, the commit time up to which tombstones may have been removed.

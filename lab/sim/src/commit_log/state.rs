@@ -9,7 +9,7 @@ use quorate_commit_log_core::backup::BackupIndex;
 use quorate_commit_log_core::cluster::{ClusterMetadata, Envelope};
 use quorate_commit_log_core::{CleanJob, Flushes, Offset, PartitionId, ReadJob};
 use quorate_kafka::apis::TopicIdPartitions;
-use quorate_store::LogError;
+use quorate_store::{LogError, MemFs};
 
 use super::classic_consumer::ClassicConsumer;
 use super::classic_group::state::ClassicGroup;
@@ -18,6 +18,7 @@ use super::committed_log::CommittedLogs;
 use super::oracle::Oracle;
 use super::parameters::Parameters;
 use super::transactions::state::Transactions;
+use super::users::state::StoredUsers;
 use crate::queue::Time;
 
 pub(super) const REBALANCE: &str = "faults aimed at a rebalance";
@@ -50,6 +51,15 @@ pub struct CommitLog {
     pub(super) consumers: Consumers,
     pub(super) classic_group: ClassicGroup,
     pub(super) transactions: Transactions,
+    pub(super) users: StoredUsers,
+    /// The declared replication factor of the clients' topic.
+    pub(super) declared_factor: Option<i32>,
+    /// The bytes that all leaders have appended.
+    pub(super) written_bytes: u64,
+    /// The nodes whose process has exited in the current event.
+    pub(super) exited: Vec<usize>,
+    /// The brokers with logins that have sent a heartbeat in it, with their metadata versions.
+    pub(super) heartbeats: Vec<(usize, i64)>,
     pub(super) maintenance: Option<Maintenance>,
     /// How far all brokers' clocks were moved forward, in milliseconds.
     pub(super) skipped_ms: i64,
@@ -114,6 +124,14 @@ pub(crate) enum Event {
     GroupClients,
     /// A leader is asked for something that the committed log determines.
     Queries,
+    /// A stored user is changed or logs in.
+    Users,
+    /// The administrator sends a request to this broker at once.
+    AdminRequest { at: usize },
+    /// A broker restarts, and then gets such a request.
+    RestartForRequest { at: usize },
+    /// A broker compares the declarations with its metadata.
+    Declarations,
     /// A backup begins.
     Backup,
     /// A compaction step runs, or its result is applied.
@@ -136,8 +154,10 @@ pub struct FaultState {
     pub last_exit_at: Time,
     /// When the metadata last gained a partition.
     pub partition_added_at: Time,
-    /// The broker whose new disk is not registered yet, and the old incarnation.
+    /// The broker whose new or stale disk is not registered yet, and its old session.
     pub(super) replaced: Option<(i32, i64)>,
+    /// A node, and an earlier copy of its files.
+    pub(super) snapshot: Option<(usize, MemFs)>,
     /// No new fault is injected before this time.
     pub repaired_at: Time,
     /// The nodes whose volume has lost even its reserve.
@@ -174,12 +194,12 @@ impl ControllerHistory {
     }
 }
 
-/// A file with a corrupted tail, and its contents after the corruption.
+/// A file with a corrupted tail, and its contents up to the corrupt byte.
 pub struct Damaged {
     pub(super) at: usize,
     pub(super) file: PathBuf,
     pub(super) byte: u64,
-    pub(super) content: Option<Vec<u8>>,
+    pub(super) content: Vec<u8>,
 }
 
 /// A leader whose fetch responses do not reach a follower.
@@ -244,6 +264,7 @@ pub struct ReplicaView {
     pub committed: Offset,
     pub flushed: Offset,
     pub end: Offset,
+    pub bytes: u64,
     /// The epoch and the high watermark of a leader that has established one.
     pub led: Option<(i32, Offset)>,
 }

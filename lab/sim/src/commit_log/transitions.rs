@@ -241,14 +241,19 @@ impl World {
     }
 
     /// Checks that the previous version could read the metadata until the upgrade is complete.
-    pub(super) fn check_feature_level(&mut self, metadata: &ClusterMetadata) {
-        if self.now() < self.kind.parameters.upgrade_at {
-            assert!(
-                !metadata.allows_mixed_groups,
-                "upgrade: the metadata uses a feature level that is not enabled"
-            );
-            self.counters.add("metadata checked before an upgrade");
-        }
+    pub(super) fn check_feature_level(&mut self, command: &Command) {
+        let needed = match command {
+            Command::EnableMixedGroups(_) => 6,
+            Command::AlterScramUser(_) | Command::SetReplicationFactor(_) => 7,
+            _ => 0,
+        };
+        let is_upgrading = self.now() < self.kind.parameters.upgrade_at;
+        assert!(
+            needed <= self.kind.parameters.feature_level - u32::from(is_upgrading),
+            "upgrade: the metadata uses a feature level that is not enabled: {command:?}"
+        );
+        self.counters
+            .add_if("metadata checked before an upgrade", is_upgrading);
     }
 
     /// Checks that the partitions of new topics span as many zones as the live brokers allow.

@@ -13,6 +13,7 @@ use quorate_kafka::apis::*;
 use super::codec::encode;
 use super::groups;
 use super::parameters::GroupProtocol;
+use super::parameters::MEMBER_SESSION_TIMEOUT;
 use super::state::{REBALANCE, World};
 use super::transactions::group_member::GroupMember;
 use crate::harness::Phase;
@@ -69,7 +70,11 @@ impl World {
             GROUP,
             None,
             (client > 0).then(|| client.to_string()),
-            if restarts { 600 } else { 60_000 },
+            if restarts {
+                (MEMBER_SESSION_TIMEOUT / ms(1)) as i32
+            } else {
+                60_000
+            },
         );
         self.trace.event(now, &[16, client as u64], || {
             format!("n-{at} <- member {client}: {member:?}")

@@ -7,6 +7,7 @@ mod responses;
 pub(super) mod state;
 
 use bytes::Bytes;
+use quorate_commit_log_core::BadRequest;
 use quorate_kafka::Request;
 
 use super::codec::{encode, read};
@@ -90,8 +91,11 @@ impl World {
         let broker = &mut process.broker;
         let known = process.clients.entry(client);
         let id = *known.or_insert_with(|| broker.connect());
-        let taken = process.broker.request(id, frame, now);
-        taken.unwrap_or_else(|error| panic!("protocol: {error}"));
+        match process.broker.request(id, frame, now) {
+            Ok(()) => {}
+            Err(BadRequest::Starting) => self.disconnect(client, at),
+            Err(error) => panic!("protocol: {error}"),
+        }
         self.drain_output(at);
     }
 
@@ -137,7 +141,7 @@ impl World {
         self.schedule_client(client);
     }
 
-    fn disconnect(&mut self, client: usize, at: usize) {
+    pub(super) fn disconnect(&mut self, client: usize, at: usize) {
         if let Some(process) = &mut self.nodes[at].process
             && let Some(id) = process.clients.remove(&client)
         {

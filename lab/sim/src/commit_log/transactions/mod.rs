@@ -157,6 +157,12 @@ impl World {
         (ids.any(|it| !it.record.is_idle())
             || processes.any(|it| it.broker.open_transactions() > 0))
         .then(|| "a transaction hangs".into())
+        .or_else(|| {
+            // The final check reads the offsets of all coordinators.
+            let mut processes = self.nodes.iter().flat_map(|node| &node.process);
+            let loading = processes.find(|it| it.broker.is_replaying())?;
+            Some(format!("broker {} loads a partition", loading.broker.id()))
+        })
         .or_else(|| self.unexpired_records())
     }
 
