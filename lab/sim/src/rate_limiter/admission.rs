@@ -114,7 +114,7 @@ impl World {
             )
         });
         self.counters.add_if("permits expired", expired > 0);
-        self.send_admission(at, sent);
+        self.send_admission(at, sent, Frame::AdmissionReport);
         self.after_on(TICK, at, Event::AdmissionTick { at });
     }
 
@@ -123,16 +123,17 @@ impl World {
         let sent = self.step_admission(at, |member, topology, now| {
             member.service.on_message(message, topology, now)
         });
-        self.send_admission(at, sent);
+        self.send_admission(at, sent, Frame::AdmissionGrant);
     }
 
-    fn send_admission(&mut self, at: usize, sent: Option<(String, PeerMessage)>) {
+    fn send_admission(
+        &mut self,
+        at: usize,
+        sent: Option<(String, PeerMessage)>,
+        frame: fn(Vec<u8>) -> Frame,
+    ) {
         if let Some((to, message)) = sent {
-            self.send(
-                at,
-                self.member_named(&to),
-                Frame::Admission(message.to_frame()),
-            );
+            self.send(at, self.member_named(&to), frame(message.to_frame()));
         }
     }
 

@@ -16,13 +16,13 @@ pub fn is_approximate(op: &CounterOp) -> bool {
     op.quota.algorithm != Algorithm::SlidingLog && !is_replicated_key(op.key)
 }
 
-/// The most hits that a counter may allow in any period of one window's length.
+/// The most hits that a counter may allow in any period of one window's length, after this many recent handovers.
 pub fn max_hits(op: &CounterOp, limit: u32, handovers: u32) -> u32 {
     match op.quota.algorithm {
         _ if !is_approximate(op) => limit,
-        Algorithm::TokenBucket | Algorithm::LeakyBucket => 2 * limit,
-        // Each owner's clock puts the boundaries of the windows elsewhere.
-        _ => (2 + handovers) * limit,
+        // Each owner's clock puts the boundaries of the calendar's windows elsewhere.
+        Algorithm::FixedWindow => (2 + handovers) * limit,
+        _ => 2 * limit,
     }
 }
 

@@ -6,12 +6,17 @@ use std::collections::BTreeSet;
 use quorate_multi_raft_core::metadata::proposal;
 use quorate_rate_limiter_core::Sharing;
 use quorate_rate_limiter_core::ring::controller::Event as ControllerEvent;
-use quorate_rate_limiter_core::ring::{Command, Machine};
+use quorate_rate_limiter_core::ring::{Command, HANDOVER_CONNECT_TIMEOUT, Machine, TAKEOVER_DELAY};
+use quorate_store::MemFs;
 
 use super::parameters::Parameters;
 use super::state::{BEGIN, Event, RateLimiter, World};
 use crate::harness::{Nemesis, Phase};
-use crate::queue::ms;
+use crate::queue::{Time, ms};
+
+/// How long a joining member waits for a handover. Evictions, leases, gossip's batches and two short windows take less.
+const LONGEST_TIMEOUT: Time =
+    (TAKEOVER_DELAY.as_micros() + HANDOVER_CONNECT_TIMEOUT.as_micros()) as Time;
 
 pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
     // A small table overflows only in a handover.
@@ -39,6 +44,10 @@ pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
             (2, parameters.pauses, |world, at| {
                 world.lossy(World::pause_once, at)
             }),
+            (1, parameters.long_pauses, |world, at| {
+                world.lossy(World::long_pause_once, at)
+            }),
+            (1, parameters.lost_volumes, World::lose_volume),
             (shutdown_weight, parameters.restarts, World::shut_down),
             (2, parameters.false_evictions, |world, at| {
                 let isolates = world.kind.parameters.partitions && world.rng.bool();
@@ -59,7 +68,7 @@ pub(super) fn nemesis(parameters: &Parameters) -> Nemesis<RateLimiter> {
         max_downtime: ms(5000),
         max_partition: ms(6000),
         max_pause: ms(3000),
-        longest_timeout: ms(2000),
+        longest_timeout: LONGEST_TIMEOUT,
     }
 }
 
@@ -83,6 +92,25 @@ impl World {
         if !self.nodes[at].is_paused() {
             self.pause(at);
         }
+    }
+
+    fn long_pause_once(&mut self, at: usize) {
+        if !self.nodes[at].is_paused() {
+            self.long_pause(at);
+            self.kind.oracle.allow_delay(LONGEST_TIMEOUT * 3 / 2);
+        }
+    }
+
+    /// A member crashes and restarts without its checkpoint. It loses its Raft data too, unless the
+    /// group would then need a rebuild.
+    pub(super) fn lose_volume(&mut self, at: usize) {
+        self.counters.add("checkpoints lost with their volume");
+        self.kind.oracle.losses.allow_loss();
+        self.kind.oracle.on_volume_lost(&self.nodes[at].name);
+        if !self.lose_member_volume(at) {
+            self.crash(at);
+        }
+        self.nodes[at].disk.fs = MemFs::default();
     }
 
     fn shut_down(&mut self, at: usize) {

@@ -1,5 +1,5 @@
-//! The last phase of some RateLimiter seeds: all members are stopped or killed at once, and their checkpoints must preserve the
-//! long-window counters. Clients have stopped by then, so no new usage hides a loss.
+//! The last phase of some RateLimiter seeds: all members are stopped or killed at once, one loses its volume, or one is scaled
+//! in. The long-window counters must lose nothing. Clients have stopped by then, so no new usage hides a loss.
 
 use std::sync::Arc;
 
@@ -7,18 +7,50 @@ use quorate_rate_limiter_core::{Checkpoint, DecisionMode, Sharing};
 
 use super::state::{Event, World};
 use crate::harness::Phase;
-use crate::queue::ms;
+use crate::queue::{Time, ms};
+
+/// A long-window counter may lose the usage of this period with its owner, and no older usage.
+const MAX_REPLICATION_LAG: Time = ms(2000);
 
 impl World {
     pub(super) fn begin_full_restart(&mut self) {
         // Leased hits count as used only until they are returned.
         if self.kind.parameters.sharing == Sharing::Lease
             || self.kind.full_restart.ops.is_empty()
-            || self.rng.bool()
+            || self.rng.u8(..3) == 0
         {
             return;
         }
         self.kind.full_restart.remaining = self.remaining_hits();
+        match self.rng.u8(..4) {
+            0 => self.scale_in(),
+            1 => {
+                let restart = &mut self.kind.full_restart;
+                (restart.cause, restart.is_pending) = ("a volume was lost", true);
+                let at = self.rng.usize(..self.nodes.len());
+                self.after(MAX_REPLICATION_LAG, Event::LoseReplicatedVolume { at });
+            }
+            _ => self.restart_all(),
+        }
+    }
+
+    /// The last member leaves for good, with usage that it has not replicated yet.
+    fn scale_in(&mut self) {
+        self.kind.full_restart.cause = "a member was scaled in";
+        self.counters.add("members scaled in");
+        let at = self.nodes.len() - 1;
+        self.nodes[at].is_wanted = false;
+        self.after_on(0, at, Event::Leave { at });
+    }
+
+    pub(super) fn lose_replicated_volume(&mut self, at: usize) {
+        self.counters.add("volumes lost after replication");
+        (self.kind.full_restart.is_pending, self.phase_since) = (false, self.now());
+        self.lose_volume(at);
+    }
+
+    fn restart_all(&mut self) {
+        self.kind.full_restart.cause = "all members restarted";
         let is_graceful = self.rng.bool();
         self.counters.add(if is_graceful {
             "all members stopped"
@@ -48,7 +80,8 @@ impl World {
             .zip(remaining)
             .find(|(before, after)| after.is_none() || after > before)?;
         Some(format!(
-            "a counter had {before:?} hits left before all members restarted, and has {after:?}"
+            "a counter had {before:?} hits left before {}, and has {after:?}",
+            self.kind.full_restart.cause
         ))
     }
 

@@ -1,5 +1,7 @@
 //! Connects the RateLimiter to the simulation harness: its events, its clients, and the check that it recovers after the faults.
 
+use std::collections::BTreeMap;
+
 use fastrand::Rng;
 use quorate_multi_raft_core::metadata;
 use quorate_rate_limiter_core::admission::PeerMessage;
@@ -15,6 +17,7 @@ use super::faults::nemesis;
 use super::oracle::{Oracle, UsageInFlight};
 use super::parameters::{MAX_DRIFT, Parameters};
 use super::process::{Process, Request};
+use super::replays;
 use super::state::{
     BEGIN, Event, Frame, FullRestart, HANDOVER, LEASE, RESERVATION, RateLimiter, World,
 };
@@ -81,6 +84,18 @@ impl Kind for RateLimiter {
         "slow ring reads",
         "ring reads of non-voters",
         "Raft leader changes",
+        "pauses longer than every timeout",
+        "checkpoints lost with their volume",
+        "lost volumes of Raft voters",
+        "volumes lost after replication",
+        "members scaled in",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "handovers continued after a batch",
+        "chunks not queued",
+        "handovers not confirmed",
+        "confirmed copies dropped",
+        "replies replayed",
     ];
     const OPERATIONS: &[&str] = &[ELECTION, HANDOVER, LEASE, RESERVATION];
     const GUARANTEES: &[Guarantee] = &[
@@ -107,12 +122,12 @@ impl Kind for RateLimiter {
         ),
         (
             "All members are stopped",
-            "before all members restarted",
+            "hits left before",
             "all members stopped",
         ),
         (
             "All members are killed",
-            "before all members restarted",
+            "hits left before",
             "all members killed",
         ),
         ("`Deny`", "bound: all owners together", "refused in doubt"),
@@ -145,9 +160,12 @@ impl Kind for RateLimiter {
             nemesis,
             group: Some(GroupConfig {
                 network: parameters.raft_network,
+                replays_replies: true,
+                delays_commit_notices: true,
                 ..GroupConfig::new(parameters.voters, Machine)
             }),
-            recovery_timeout: RECOVERY_TIMEOUT,
+            // Each member may still have to leave and join, with a slow handover each time.
+            recovery_timeout: RECOVERY_TIMEOUT * parameters.transfer_rate.map_or(1, |_| 4),
             description: format!("{parameters:?} {admission:?}"),
         };
         let limiters = Self {
@@ -156,6 +174,9 @@ impl Kind for RateLimiter {
             ring: Ring::default(),
             old_rings: Vec::new(),
             oracle: Oracle::new(true, parameters.has_room()),
+            lent_quota: Vec::new(),
+            link_busy_until: BTreeMap::new(),
+            requested_hits: BTreeMap::new(),
             last_number: 0,
             plan_limits: Vec::new(),
             full_restart: FullRestart::default(),
@@ -181,6 +202,11 @@ impl Kind for RateLimiter {
     fn begin(world: &mut World) {
         if !world.is_scripted() {
             world.slow_down(world.kind.parameters.latency);
+            if let Some(rate) = world.kind.parameters.transfer_rate {
+                world.limit_transfer_rate(rate);
+                // A new owner rightly doubts a counter whose handover outlasts the takeover delay.
+                world.kind.oracle.losses.allow_loss();
+            }
             world.after(BEGIN, Event::StartClients);
         }
     }
@@ -193,12 +219,13 @@ impl Kind for RateLimiter {
             name: world.nodes[at].name.to_string(),
             incarnation: world.rng.u64(1..),
         };
-        let has_usage = world.kind.oracle.on_start(&id);
+        let now = world.now();
+        let has_usage = world.kind.oracle.on_start(&id, now);
         world.counters.add_if(
             "checkpoints restored under load",
             has_usage && world.phase < Phase::Draining,
         );
-        let wall = world.nodes[at].clock.wall(world.now());
+        let wall = world.nodes[at].clock.wall(now);
         Process {
             admission: world.start_admission(at, &id),
             ..Process::new(
@@ -232,7 +259,18 @@ impl Kind for RateLimiter {
     fn receive(world: &mut World, at: usize, from: usize, frame: Frame) {
         match frame {
             Frame::Message(bytes, carried) => world.on_message(at, from, &bytes, carried),
-            Frame::Admission(bytes) => world.on_admission_frame(at, &bytes),
+            Frame::Chunk {
+                bytes,
+                usage,
+                handover,
+            } => world.on_chunk([at, from], &bytes, usage, handover),
+            Frame::Confirm { number, connection } => {
+                world.on_confirm([at, from], number, connection)
+            }
+            Frame::Confirmed { number } => world.on_confirmed([at, from], number),
+            Frame::AdmissionReport(bytes) | Frame::AdmissionGrant(bytes) => {
+                world.on_admission_frame(at, &bytes)
+            }
             Frame::Response(bytes) => world.on_response(at, from, &bytes),
             Frame::ForwardedRequest(number, bytes) => {
                 world.on_forwarded_request(at, (from, number), &bytes)
@@ -254,10 +292,10 @@ impl Kind for RateLimiter {
             Event::RetryRound { at, request } => world.run_round(at, request),
             Event::Timeout { at, number } => world.on_timeout(at, number),
             Event::ForwardTimeout { at, number } => world.on_forwarded_response(at, number, None),
-            Event::HandOver { at } => {
-                world.hand_over(at);
-                world.write_checkpoint(at);
-            }
+            Event::HandOver { at } => world.begin_handover(at),
+            Event::ScanBatch { at } => world.scan_batch(at),
+            Event::ConfirmTimeout { at, number } => world.finish_handover(at, number),
+            Event::LoseReplicatedVolume { at } => world.lose_replicated_volume(at),
             Event::Replicate { at } => {
                 world.replicate(at);
                 if world.rng.bool() {
@@ -289,9 +327,12 @@ impl Kind for RateLimiter {
         if world.phase == Phase::Draining && !world.kind.full_restart.has_begun() {
             return None;
         }
-        let is_settled = |at: usize| {
-            let process = world.nodes[at].process.as_ref();
-            process.is_some_and(|it| it.ownership().is_settled(world.clock(at)))
+        if world.kind.full_restart.is_pending {
+            return Some("the last step has not begun".into());
+        }
+        let is_settled = |at: usize| match &world.nodes[at].process {
+            Some(process) => process.ownership().is_settled(world.clock(at)),
+            None => !world.nodes[at].is_wanted,
         };
         let waiting = (0..world.nodes.len()).find(|at| !is_settled(*at));
         let quiet = world.now() - world.kind.last_fallback_at.max(world.phase_since);
@@ -315,8 +356,13 @@ impl Kind for RateLimiter {
 
     fn describe(frame: &Frame) -> String {
         match frame {
-            Frame::Message(bytes, _) => format!("{:?}", Message::decode(bytes)),
-            Frame::Admission(bytes) => format!("{:?}", PeerMessage::from_frame(bytes)),
+            Frame::Message(bytes, _) | Frame::Chunk { bytes, .. } => {
+                format!("{:?}", Message::decode(bytes))
+            }
+            Frame::Confirm { .. } | Frame::Confirmed { .. } => format!("{frame:?}"),
+            Frame::AdmissionReport(bytes) | Frame::AdmissionGrant(bytes) => {
+                format!("{:?}", PeerMessage::from_frame(bytes))
+            }
             Frame::Response(bytes) => format!("{:?}", DecideResponse::decode(bytes)),
             Frame::ForwardedRequest(_, bytes) => String::from_utf8_lossy(bytes).into(),
             Frame::ForwardedResponse(_, response) => format!("{response:?}"),
@@ -330,8 +376,32 @@ impl Kind for RateLimiter {
             }
             // Members leave one by one, so a shutdown can outlast the faults.
             let is_leaving = world.nodes[at].process.as_ref()?.is_leaving;
-            is_leaving.then(|| format!("n-{at} does not finish its shutdown"))
+            let shutdown = is_leaving.then(|| format!("n-{at} does not finish its shutdown"));
+            shutdown.or_else(|| world.unfinished_transfer(at))
         })
+    }
+
+    fn transfer_bytes(frame: &Frame) -> u64 {
+        match frame {
+            Frame::Chunk { bytes, .. } => bytes.len() as u64,
+            _ => 0,
+        }
+    }
+
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_recovery_bytes()
+    }
+
+    fn check_promises(world: &mut World) {
+        world.check_lent_quota();
+    }
+
+    fn is_reply(frame: &Frame) -> bool {
+        replays::is_reply(frame)
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, reply: &Frame) -> String {
+        world.state_for_replay(at, reply)
     }
 
     fn audit(world: &mut World, at: usize) {
@@ -378,6 +448,8 @@ impl World {
         for op in &mut ops {
             let slot = op.shard_key % u64::from(SLOTS);
             op.shard_key -= slot - slot % u64::from(self.kind.parameters.slots);
+            let hits = self.kind.requested_hits.entry(op.key).or_default();
+            *hits += u64::from(*hits < op.quota.limit.into());
         }
         for op in ops.iter().filter(|op| is_replicated_key(op.key)) {
             self.kind.full_restart.ops.insert(op.key, op.clone());

@@ -14,7 +14,7 @@ use quorate_rate_limiter_core::{
 
 use super::oracle::UsageInFlight;
 use super::process::Request;
-use super::state::{Event, Frame, HANDOVER, LEASE, RESERVATION, World};
+use super::state::{Event, Frame, LEASE, RESERVATION, World};
 use crate::harness::metered;
 use crate::queue::{Time, ms};
 
@@ -23,8 +23,6 @@ pub(super) const REQUEST_TIMEOUT: Time = ms(100);
 pub(super) const RETRY_INTERVAL: Time = ms(5);
 /// How often members gossip and return expired quota leases.
 const TICK_INTERVAL: Time = ms(100);
-/// How often long-window counters (window over an hour) are replicated.
-const REPLICATION_INTERVAL: Time = ms(1000);
 
 impl World {
     /// Handles a client request at a member.
@@ -273,93 +271,6 @@ impl World {
         found
     }
 
-    /// Hands over the counters that moved, then acknowledges the new ring.
-    pub(super) fn hand_over(&mut self, at: usize) {
-        let clock = self.clock(at);
-        let time = self.time(at);
-        let Some(process) = self.nodes[at].process.as_mut() else {
-            return;
-        };
-        let Some(change) = process.membership.next_change() else {
-            return;
-        };
-        let id = process.id().clone();
-        process.counters.close_leases(&change, time);
-        let chunks = metered(|| process.counters.hand_over(0..usize::MAX, &change, time));
-        // The server drops copies later, once their recipients have confirmed them.
-        let recipients = change.after().members.keys().cloned().collect();
-        process
-            .counters
-            .drop_handed_over(0..usize::MAX, &change, &recipients);
-        let mut given = process.losses.completion_notices(&change, clock);
-        if !process.counters.is_complete() {
-            given.clear();
-            self.kind.oracle.losses.allow_loss();
-        }
-        process.handed_over_version = change.after().version;
-        self.kind.oracle.losses.allow_doubt(&id, |shard_key| {
-            change.after().owner(shard_key) != Some(id.name.as_str())
-        });
-        let must_read = process.membership.on_handover_done(&change);
-        self.counters
-            .add_many("counters handed over", chunks.len() as u32);
-        let mut carried = self.kind.oracle.on_handover(&id, &change);
-        for (recipient, chunk) in chunks {
-            let moved = Notification::Handover(chunk).encode();
-            let carried = carried.remove(&recipient).unwrap_or_default();
-            let to = self.member_named(&recipient);
-            self.in_progress(HANDOVER, [at, to]);
-            for (key, _) in &carried {
-                self.count_copy(to, "counter", *key as u64);
-            }
-            self.audit_soon(at);
-            self.send_to(at, &recipient, Frame::Message(moved, carried));
-        }
-        let version = change.after().version;
-        let others = change.after().members.keys();
-        for name in others.filter(|name| **name != id.name) {
-            let completion = given.remove(name).unwrap_or_default();
-            let follows = Notification::RingAck(id.clone(), version, completion).encode();
-            let carried = carried.remove(name).unwrap_or_default();
-            self.send_to(at, name, Frame::Message(follows, carried));
-        }
-        if must_read {
-            self.controller_event(at, ControllerEvent::ReadNow);
-        }
-    }
-
-    /// Replicates long-window counters to their backup members.
-    pub(super) fn replicate(&mut self, at: usize) {
-        let time = self.time(at);
-        self.after_on(REPLICATION_INTERVAL, at, Event::Replicate { at });
-        let is_cut = (0..self.nodes.len()).any(|other| self.network.is_cut(at, other));
-        let Some(process) = self.nodes[at].process.as_mut() else {
-            return;
-        };
-        let Some(ring) = process.ownership().ring().cloned().filter(|_| !is_cut) else {
-            return;
-        };
-        let id = process.id().clone();
-        let recipient = |shard_key| ring.backup(&id.name, shard_key);
-        let is_again =
-            std::mem::replace(&mut process.replicated_version, ring.version) != ring.version;
-        let chunks = process
-            .counters
-            .replicate(0..usize::MAX, recipient, is_again, time);
-        let mut carried = self.kind.oracle.on_replication(&id, &ring, is_again);
-        for (recipient, chunk) in chunks {
-            self.counters.add("counters replicated");
-            let carried = carried.remove(&recipient).unwrap_or_default();
-            let moved = Notification::Handover(chunk).encode();
-            self.send_to(at, &recipient, Frame::Message(moved, carried));
-        }
-        assert!(
-            carried.is_empty(),
-            "replication: {} did not send {carried:?}",
-            id.name
-        );
-    }
-
     /// Periodic work: returns expired quota leases and gossips.
     pub(super) fn tick(&mut self, at: usize) {
         let time = self.time(at);
@@ -398,9 +309,13 @@ impl World {
             panic!("codec: {message:?}")
         };
         let keys: Vec<u128> = carried.iter().map(|(key, _)| *key).collect();
+        if let Some(running) = &mut process.handover {
+            // They may be stored in a part of the table that the scan has passed.
+            running.unscanned.retain(|key| !keys.contains(key));
+        }
         self.kind
             .oracle
-            .on_received(process.ownership().id(), carried);
+            .on_received(process.ownership().id(), carried, now);
         match message {
             Message::Request(DecideRequest {
                 number,
@@ -429,6 +344,7 @@ impl World {
                     "lease: a holder reports other hits than it spent"
                 );
                 process.counters.return_lease(number, spent, time);
+                self.kind.lent_quota.retain(|it| it.number != number);
                 self.kind
                     .oracle
                     .on_lease_returned(process.id(), number, spent, now);
@@ -451,15 +367,14 @@ impl World {
                 if let Some(leased) = process.counters.grant_lease(number, &wanted, members, time) {
                     self.counters.add("leases granted");
                     let key = wanted.key;
-                    self.kind.oracle.on_lease_granted(
-                        process.ownership().id(),
-                        number,
-                        &Usage {
-                            count: leased.count,
-                            ..wanted
-                        },
-                        now,
-                    );
+                    let granted = Usage {
+                        count: leased.count,
+                        ..wanted
+                    };
+                    let oracle = &mut self.kind.oracle;
+                    if oracle.on_lease_granted(process.id(), number, &granted, now) {
+                        self.promise_lease(at, number, granted);
+                    }
                     self.in_progress(LEASE, [at, self.member_named(&from)]);
                     self.send_lossy(
                         at,

@@ -9,13 +9,17 @@
 //! | `process` | a member's state |
 //! | `member` | request handling and peer messages |
 //! | `membership` | the membership controller's outputs, ring updates and graceful shutdown |
+//! | `handover` | the steps of a handover |
+//! | `transfers` | replication, and the bounds on bulk transfers |
 //! | `two_phase` | requests whose counters have several owners |
 //! | `faults` | the faults, and which of them can lose usage |
 //! | `oracle` | checks each member's decisions against the usage it knows of |
 //! | `ownership` | checks that a counter has one active owner |
 //! | `reservations` | checks two-phase reservations |
 //! | `losses` | checks the limit across successive owners |
-//! | `full_restart` | checks that checkpoints survive a restart of all members |
+//! | `full_restart` | checks that long-window counters survive a restart of all members, a lost volume and a scale-in |
+//! | `promises` | checks that lent quota stays withheld |
+//! | `replays` | the old replies that must change nothing |
 //! | `algorithms` | the bounds of short windows with other algorithms than `SlidingLog` |
 //! | `admission`, `admission_state` | admission control and its bounds, in a quarter of the seeds |
 
@@ -24,6 +28,7 @@ mod admission_state;
 mod algorithms;
 mod faults;
 mod full_restart;
+mod handover;
 mod kind;
 mod losses;
 mod member;
@@ -33,10 +38,13 @@ mod ownership;
 mod parameters;
 mod plan;
 mod process;
+mod promises;
+mod replays;
 mod reservations;
 mod state;
 #[cfg(test)]
 mod tests;
+mod transfers;
 mod two_phase;
 
 pub use state::RateLimiter;

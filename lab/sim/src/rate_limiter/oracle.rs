@@ -20,6 +20,7 @@ use crate::counters::Counters;
 use crate::queue::{Time, ms};
 
 /// Handed-over usage is dated from its arrival, which a delayed link and then a paused process postpone by up to this long.
+/// Long pauses and slow transfers add to it: see [`Oracle::allow_delay`].
 const MAX_HANDOVER_DELAY: Time = ms(6500);
 
 /// The usage of one counter that a member knows of.
@@ -32,8 +33,8 @@ pub struct KnownUsage {
     leases: BTreeSet<u64>,
     /// Whether some usage came from another member.
     is_inherited: bool,
-    /// How many handovers have contributed to it.
-    handovers: u32,
+    /// When each handover that has contributed to it arrived.
+    handovers: Vec<Time>,
     /// Whether two separately counted copies were merged. Their leases together may exceed the limit.
     is_merged: bool,
     /// The two copies of each such merge, as they were before it.
@@ -43,6 +44,11 @@ pub struct KnownUsage {
 }
 
 impl KnownUsage {
+    /// The hits that owners have counted, without those spent from leases.
+    pub fn counted(&self) -> u32 {
+        self.taken.values().map(|(_, cost)| cost).sum()
+    }
+
     /// The requests and the leases alone.
     fn hits(&self) -> Self {
         Self {
@@ -81,6 +87,8 @@ pub type UsageInFlight = Vec<(u128, KnownUsage)>;
 pub struct Oracle {
     is_exact: bool,
     has_room: bool,
+    /// How long a handover can have been delayed so far.
+    max_handover_delay: Time,
     /// The counters that were handed to a table that overflowed. Their usage may be gone.
     overflowed: BTreeSet<u128>,
     /// By member and counter: the last hit that may have postponed earlier ones in a full log.
@@ -129,8 +137,14 @@ impl Oracle {
         Self {
             is_exact,
             has_room,
+            max_handover_delay: MAX_HANDOVER_DELAY,
             ..Self::default()
         }
+    }
+
+    /// A long pause or a slow transfer may delay handovers by this much more.
+    pub fn allow_delay(&mut self, delay: Time) {
+        self.max_handover_delay += delay;
     }
 
     /// Whether hits can outlast their window: a full sliding log keeps postponing its last entry.
@@ -162,7 +176,10 @@ impl Oracle {
     /// The most hits in the window that ends now.
     fn max_hits(&self, known: &KnownUsage, op: &CounterOp, now: Time) -> u32 {
         let limit = op.quota.limit;
-        let bound = max_hits(op, limit, known.handovers);
+        // The window after the inherited one is shorter, and its hits count for one window more.
+        let is_recent = |at: &&Time| now < **at + 2 * windows(op).1;
+        let handovers = known.handovers.iter().filter(is_recent).count();
+        let bound = max_hits(op, limit, handovers as u32);
         if !is_approximate(op) {
             return bound;
         }
@@ -211,7 +228,7 @@ impl Oracle {
             let (shortest, longest) = windows(op);
             // Hits of the previous window can still count against an approximate limit.
             let longest = longest * (1 + u64::from(is_approximate(op)));
-            let oldest = longest + MAX_HANDOVER_DELAY;
+            let oldest = longest + self.max_handover_delay;
             known
                 .taken
                 .retain(|_, (at, _)| may_postpone || *at + oldest > now);
@@ -324,7 +341,7 @@ impl Oracle {
         let late = if self.may_postpone(op) && is_postponed {
             now
         } else if known.is_inherited {
-            MAX_HANDOVER_DELAY
+            self.max_handover_delay
         } else {
             0
         };
@@ -332,7 +349,7 @@ impl Oracle {
         // A paused owner counts an expired lease only when it resumes.
         let lent = grants
             .iter()
-            .filter(|it| now < it.at + LEASE_EXPIRY + MAX_HANDOVER_DELAY + length);
+            .filter(|it| now < it.at + LEASE_EXPIRY + self.max_handover_delay + length);
         let count = sum(known.taken.values(), now, length)
             + lent.map(|it| it.count).sum::<u32>()
             + self.reservations.reserved(id.incarnation, op.key, now);
@@ -399,8 +416,15 @@ impl Oracle {
         self.reservations.released(id.incarnation, request);
     }
 
-    /// An owner granted a lease.
-    pub fn on_lease_granted(&mut self, id: &ProcessId, number: u64, granted: &Usage, now: Time) {
+    /// An owner granted a lease. Returns false if the lease was granted before.
+    pub fn on_lease_granted(
+        &mut self,
+        id: &ProcessId,
+        number: u64,
+        granted: &Usage,
+        now: Time,
+    ) -> bool {
+        let is_first = !self.granted.contains_key(&number);
         let count = self.granted.entry(number).or_default();
         *count = granted.count.max(*count);
         self.granted_at.entry(number).or_insert(now);
@@ -414,6 +438,7 @@ impl Oracle {
         let known = self.known.entry((id.incarnation, granted.key)).or_default();
         known.shard_key = granted.shard_key;
         known.leases.insert(number);
+        is_first
     }
 
     /// The hits that a holder has spent from a lease.
@@ -453,16 +478,38 @@ impl Oracle {
         }
     }
 
-    /// A member hands counters over. Returns the usage that each recipient should receive.
+    /// The counters of which a member knows.
+    pub fn known_keys(&self, id: &ProcessId) -> BTreeSet<u128> {
+        let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
+        self.known.range(own).map(|((_, key), _)| *key).collect()
+    }
+
+    /// A member drops its copy of a long-window counter, of which the new owner has received `delivered` hits.
+    pub fn on_dropped(&mut self, id: &ProcessId, key: u128, delivered: u32) {
+        let known = self.known.remove(&(id.incarnation, key));
+        let counted = known.map_or(0, |known| known.counted());
+        assert!(
+            counted <= delivered,
+            "promise: {} drops a copy with {counted} hits, of which its owner has received {delivered}",
+            id.name
+        );
+    }
+
+    /// A member's handover scans these counters. Returns the usage that each recipient should receive.
     pub fn on_handover(
         &mut self,
         id: &ProcessId,
         change: &RingChange,
+        keys: &BTreeSet<u128>,
     ) -> BTreeMap<String, UsageInFlight> {
         let own = (id.incarnation, 0)..=(id.incarnation, u128::MAX);
         let mut carried = BTreeMap::<String, UsageInFlight>::new();
         let mut given = Vec::new();
-        for ((_, key), known) in self.known.range(own) {
+        for ((_, key), known) in self
+            .known
+            .range(own)
+            .filter(|((_, key), _)| keys.contains(key))
+        {
             // A counter that overflowed the table was refused here, and cannot be passed on.
             let may_be_gone = known.is_inherited && self.overflowed.contains(key);
             for recipient in change.recipients(*key, known.shard_key) {
@@ -487,8 +534,7 @@ impl Oracle {
         self.reservations
             .moved(id.incarnation, &given.iter().copied().collect());
         for key in given {
-            let known = self.known.get(&(id.incarnation, key));
-            if !known.is_some_and(|it| is_replicated_key(key) && change.keeps_copy(it.shard_key)) {
+            if !is_replicated_key(key) {
                 self.known.remove(&(id.incarnation, key));
             }
             self.handed_over
@@ -536,16 +582,21 @@ impl Oracle {
         );
     }
 
+    /// A member's volume is replaced by an empty one.
+    pub fn on_volume_lost(&mut self, name: &str) {
+        self.checkpoints.remove(name);
+    }
+
     /// A member starts from its checkpoint. Returns whether that has any usage.
-    pub fn on_start(&mut self, id: &ProcessId) -> bool {
+    pub fn on_start(&mut self, id: &ProcessId, now: Time) -> bool {
         let saved = self.checkpoints.get(&id.name).cloned().unwrap_or_default();
         let has_usage = !saved.is_empty();
-        self.on_received(id, saved);
+        self.on_received(id, saved, now);
         has_usage
     }
 
     /// Usage arrived at a member. Of two copies of a replicated counter, the one with more usage wins.
-    pub fn on_received(&mut self, id: &ProcessId, carried: UsageInFlight) {
+    pub fn on_received(&mut self, id: &ProcessId, carried: UsageInFlight, now: Time) {
         let keys = carried.iter().map(|(key, _)| *key).collect();
         self.reservations.moved(id.incarnation, &keys);
         for (key, more) in carried {
@@ -572,7 +623,8 @@ impl Oracle {
             known.taken.extend(more.taken);
             known.leases.extend(more.leases);
             known.is_inherited = true;
-            known.handovers += more.handovers + 1;
+            known.handovers.extend(more.handovers);
+            known.handovers.push(now);
         }
     }
 

@@ -11,6 +11,8 @@ use crate::queue::{Time, ms};
 
 /// How much faster or slower than true time a clock may run, in millionths.
 pub const MAX_DRIFT: u64 = 24_000;
+/// More entries than any table has.
+pub const HANDOVER_BATCH_WITHOUT_PAUSE: usize = 1 << 20;
 /// The rule domains. Each request uses one.
 const DOMAINS: [&str; 4] = ["days", "tenants", "gossip", "pairs"];
 const ALGORITHMS: [Algorithm; 5] = [
@@ -36,10 +38,16 @@ pub struct Parameters {
     pub latency: Time,
     /// Whether the disk fills up during some checkpoints.
     pub full_disks: bool,
+    /// Whether some chunks time out in the queue of their connection, which then works again.
+    pub full_queues: bool,
     /// The capacity of each member's counter table.
     pub max_counters: usize,
     /// The entries that one sweep of the table visits.
     pub sweep_batch: usize,
+    /// The entries that one step of a handover visits.
+    pub handover_batch: usize,
+    /// The bytes of handovers and full syncs that a link carries per second, if that is limited.
+    pub transfer_rate: Option<u64>,
     /// The number of distinct values of each descriptor key.
     pub tenants: u32,
     pub users: u32,
@@ -70,6 +78,8 @@ pub struct Parameters {
     pub crashes: bool,
     pub restarts: bool,
     pub pauses: bool,
+    pub long_pauses: bool,
+    pub lost_volumes: bool,
     /// Whether healthy members are evicted.
     pub false_evictions: bool,
     /// Whether slow disks and leadership transfers delay the Raft group.
@@ -114,6 +124,8 @@ impl Parameters {
             1
         };
         let user = scale * rng.u32(1..20);
+        let has_slow_transfers = !is_slow && rng.u8(..5) == 0;
+        let data_scale = if shape.is_large { 16 } else { 1 };
         Self {
             members,
             voters,
@@ -121,8 +133,16 @@ impl Parameters {
             domains,
             latency: if is_slow { ms(rng.u64(5..30)) } else { 0 },
             full_disks: mix.enables(rng),
+            full_queues: mix.enables(&mut Rng::with_seed(!rng.get_seed())) && !is_small,
             max_counters: if is_small { rng.usize(1..12) } else { 10_000 },
             sweep_batch: draw_size(&mut Rng::with_seed(!rng.get_seed()), 4096),
+            handover_batch: if has_slow_transfers {
+                data_scale * draw_size(rng, 8)
+            } else {
+                HANDOVER_BATCH_WITHOUT_PAUSE
+            },
+            transfer_rate: has_slow_transfers
+                .then(|| (500 * data_scale * draw_size(rng, 16)) as u64),
             tenants: if shape.is_large && !is_small {
                 300
             } else if is_small || has_churn {
@@ -149,8 +169,15 @@ impl Parameters {
             partitions: mix.enables(rng),
             one_way: mix.enables(rng),
             crashes: mix.enables(rng),
-            restarts: mix.enables(rng) || is_small || is_slow || rng.u8(..4) == 0,
+            restarts: mix.enables(rng)
+                || is_small
+                || is_slow
+                || has_slow_transfers
+                || rng.u8(..4) == 0,
             pauses: mix.enables(rng),
+            // Such a seed runs for much longer.
+            long_pauses: mix.enables(rng) && rng.bool(),
+            lost_volumes: mix.enables(rng),
             false_evictions: mix.enables(rng),
             slow_group: mix.enables(rng),
             skew: rng.bool(),

@@ -14,6 +14,7 @@ use quorate_wire::rate_limiter::VOTERS;
 use serde_json::{Value, json};
 
 use super::oracle::Oracle;
+use super::parameters::HANDOVER_BATCH_WITHOUT_PAUSE;
 use super::process::Request;
 use super::state::{Event, RateLimiter, World};
 use crate::harness::{Call, DataShape, Kind, Response};
@@ -43,6 +44,9 @@ impl Target for RateLimiter {
         kind.parameters.slots = SLOTS;
         kind.parameters.latency = 0;
         kind.parameters.full_disks = false;
+        kind.parameters.full_queues = false;
+        kind.parameters.transfer_rate = None;
+        kind.parameters.handover_batch = HANDOVER_BATCH_WITHOUT_PAUSE;
         kind.parameters.max_counters = 10_000;
         // The check for early refusals assumes the small limits and short pauses of random seeds.
         kind.oracle = Oracle::new(false, true);

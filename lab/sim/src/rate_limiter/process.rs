@@ -1,13 +1,15 @@
 //! The in-memory state of a simulated RateLimiter member, which a crash or restart discards.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_rate_limiter_core::gossip::Gossip;
 use quorate_rate_limiter_core::lease::LeaseCache;
 use quorate_rate_limiter_core::ring::controller::Controller;
-use quorate_rate_limiter_core::ring::{LossTracker, Membership, OwnershipLease, ProcessId};
+use quorate_rate_limiter_core::ring::{
+    BackupSync, Handover, LossTracker, Membership, OwnershipLease, ProcessId, RingChange,
+};
 use quorate_rate_limiter_core::{Checkpoint, CounterOp, Counters, Micros, TwoPhaseReservation};
 
 use super::admission_state::AdmissionMember;
@@ -44,6 +46,23 @@ pub struct OpGroup {
     pub indexes: Vec<usize>,
 }
 
+/// A handover that scans the table, or waits for confirmations.
+pub struct RunningHandover {
+    /// Unique in the run.
+    pub number: u64,
+    pub change: RingChange,
+    pub delivery: Handover,
+    /// The next index of the counter table.
+    pub cursor: usize,
+    /// The counters that the oracle knew of at the start, and that no batch has had.
+    pub unscanned: BTreeSet<u128>,
+    /// The hits of each counter that have reached its new owner.
+    pub delivered: BTreeMap<u128, u32>,
+    /// The recipients that have not confirmed their chunks yet, and those that have.
+    pub awaited: BTreeSet<String>,
+    pub confirmed: BTreeSet<String>,
+}
+
 /// One incarnation of a member. Its state is lost when it exits.
 pub struct Process {
     /// The wall clock at startup, minus the monotonic clock then.
@@ -56,8 +75,8 @@ pub struct Process {
     pub leases: LeaseCache,
     pub gossip: Gossip,
     pub admission: Option<AdmissionMember>,
-    /// The ring version of the last replication pass.
-    pub replicated_version: u64,
+    pub backups: BackupSync,
+    pub handover: Option<RunningHandover>,
     /// The ring version of the last handover.
     pub handed_over_version: u64,
     /// When its own latest read of the ring started.
@@ -110,7 +129,8 @@ impl Process {
             leases: LeaseCache::new(id.incarnation << 20),
             gossip: Gossip::new(id),
             admission: None,
-            replicated_version: 0,
+            backups: BackupSync::default(),
+            handover: None,
             handed_over_version: 0,
             read_started: clock,
             last_read: Duration::ZERO,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use quorate_rate_limiter_core::admission::Outcome;
 use quorate_rate_limiter_core::ring::{ForwardedResponse, Ring};
-use quorate_rate_limiter_core::{CounterOp, Rule, Rules};
+use quorate_rate_limiter_core::{CounterOp, Rule, Rules, Usage};
 
 use super::admission_state::Admission;
 use super::oracle::{Oracle, UsageInFlight};
@@ -34,6 +34,11 @@ pub struct RateLimiter {
     pub(super) old_rings: Vec<(Ring, Time)>,
     pub(super) oracle: Oracle,
     pub(super) full_restart: FullRestart,
+    pub(super) lent_quota: Vec<LentQuota>,
+    /// By sender and recipient: when the chunks that were sent so far have left.
+    pub(super) link_busy_until: BTreeMap<(usize, usize), Time>,
+    /// By counter: the requests for it, up to its highest limit.
+    pub(super) requested_hits: BTreeMap<u128, u64>,
     pub(super) last_number: u64,
     /// When a member last used local fallback.
     pub(super) last_fallback_at: Time,
@@ -41,6 +46,16 @@ pub struct RateLimiter {
     pub(super) evict_during_read: Option<usize>,
     /// The node to shut down soon after it has rejoined the ring.
     pub(super) leave_after_join: Option<usize>,
+}
+
+/// A quota lease that its holder may still spend.
+pub(super) struct LentQuota {
+    /// The node and the generation of the process that has granted it.
+    pub owner: usize,
+    pub generation: u64,
+    pub number: u64,
+    pub usage: Usage,
+    pub until: Time,
 }
 
 /// A scheduled event. `at` is the node.
@@ -72,6 +87,19 @@ pub(crate) enum Event {
     },
     /// A member hands over the counters of a ring change.
     HandOver {
+        at: usize,
+    },
+    /// A handover continues with the next part of the table.
+    ScanBatch {
+        at: usize,
+    },
+    /// A handover stops waiting for confirmations.
+    ConfirmTimeout {
+        at: usize,
+        number: u64,
+    },
+    /// A member loses its volume, after the clients have stopped and their usage is replicated.
+    LoseReplicatedVolume {
         at: usize,
     },
     /// A member replicates its long-window counters (window over an hour).
@@ -119,8 +147,24 @@ pub(crate) enum Event {
 pub(crate) enum Frame {
     /// An encoded request or notification, with the oracle's record of the usage that it carries.
     Message(Vec<u8>, UsageInFlight),
+    /// An encoded chunk of the handover with this number, or of a full sync.
+    Chunk {
+        bytes: Vec<u8>,
+        usage: UsageInFlight,
+        handover: Option<u64>,
+    },
+    /// The empty request that follows a handover's chunks on their connection, and its response.
+    Confirm {
+        number: u64,
+        connection: u64,
+    },
+    Confirmed {
+        number: u64,
+    },
     Response(Vec<u8>),
-    Admission(Vec<u8>),
+    /// A member's report to the coordinator of the protected service, and the response.
+    AdmissionReport(Vec<u8>),
+    AdmissionGrant(Vec<u8>),
     /// A non-voter's encoded request, and the response. The number stands for the connection.
     ForwardedRequest(u64, Vec<u8>),
     ForwardedResponse(u64, Option<ForwardedResponse>),
@@ -132,6 +176,10 @@ pub struct FullRestart {
     pub ops: BTreeMap<u128, CounterOp>,
     /// The hits that those had left before the restart. Empty in a seed without one.
     pub(super) remaining: Vec<Option<u32>>,
+    /// What the counters must survive, for the message of a failure.
+    pub(super) cause: &'static str,
+    /// Whether that is still to come.
+    pub(super) is_pending: bool,
 }
 
 impl FullRestart {

@@ -74,6 +74,8 @@ pub struct Counters {
     reservations: Reservations,
     /// Entries that changed since they were last replicated.
     unreplicated: BitSet,
+    /// Long-window entries that have not changed since a handover sent them.
+    handed_over: BitSet,
     overflow: Overflow,
     /// The latest time seen. It never goes back.
     now: Micros,
@@ -95,6 +97,7 @@ impl Counters {
             leases: Leases::default(),
             reservations: Reservations::default(),
             unreplicated: BitSet::default(),
+            handed_over: BitSet::default(),
             overflow: Overflow::default(),
             now: 0,
         }
@@ -244,10 +247,11 @@ impl Counters {
     fn mark_changed(&mut self, slot: usize) {
         let entry = &self.entries[slot];
         let is_long = is_replicated_key(entry.key) && entry.shard_key != 0;
-        if planted!(NoReplication) {
-            return;
-        }
         if is_long {
+            self.handed_over.remove(slot);
+            if planted!(NoReplication) {
+                return;
+            }
             self.unreplicated.insert(slot);
         }
     }

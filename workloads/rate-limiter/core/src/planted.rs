@@ -59,4 +59,18 @@ quorate_planted::bugs! {
     AbandonedRequestStaysQueued,
     /// A permit outlives its lease.
     PermitNeverExpires,
+    /// A handover is declared complete although one of its chunks was lost.
+    CompletesAfterLostChunk,
+    /// A long-window counter is dropped although its new owner has not confirmed it.
+    DropsUnconfirmedCopy,
+    /// A long-window counter that arrived after the handover's scan is dropped with the others.
+    DropsUnsentCopy,
+    /// A backup member does not send its copy to an owner that has restarted.
+    BackupNotReturned,
+    /// Every replication pass sends all counters.
+    FullSyncRepeats,
+    /// An owner ends a quota lease while its holder may still spend it.
+    LeaseEndsEarly,
+    /// A grant is accepted again after a newer one.
+    AcceptsOldShareGrant,
 }

@@ -63,6 +63,9 @@ impl ShareLease {
     }
 
     pub fn on_grant(&mut self, grant: Grant, spec: &ProtectedService, now: Micros) {
+        if planted!(AcceptsOldShareGrant) {
+            self.applied = 0;
+        }
         if grant.sent_at <= self.applied || grant.sent_at + SHARE_LEASE <= now {
             return;
         }

@@ -1,4 +1,4 @@
-//! A growable bit set. The RateLimiter's counter table uses it to mark entries that still have to be replicated.
+//! A growable bit set. The RateLimiter's counter table uses it to mark entries for replication and handover.
 
 use std::ops::Range;
 
@@ -13,6 +13,17 @@ impl BitSet {
             self.0.resize(word + 1, 0);
         }
         self.0[word] |= 1 << (index % 64);
+    }
+
+    /// Returns whether the index was in the set.
+    pub fn remove(&mut self, index: usize) -> bool {
+        let Some(word) = self.0.get_mut(index / 64) else {
+            return false;
+        };
+        let bit = 1 << (index % 64);
+        let was_set = *word & bit != 0;
+        *word &= !bit;
+        was_set
     }
 
     /// Removes and returns the indexes within a range.

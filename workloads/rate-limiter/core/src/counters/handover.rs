@@ -51,10 +51,29 @@ impl Counters {
         self.end_leases_of(|amount| !change.recipients(amount.key, amount.shard_key).is_empty());
     }
 
+    /// Closes the leases that outgoing entries have inherited since [`Self::close_leases`].
+    fn close_late_leases(&mut self, indexes: Range<usize>, change: &RingChange) {
+        let entries = self.entries.get(indexes).unwrap_or_default().iter();
+        let leased = entries.filter(|entry| self.leases.leased(entry.key) > 0);
+        let outgoing =
+            leased.filter(|entry| !change.recipients(entry.key, entry.shard_key).is_empty());
+        let keys = BTreeSet::from_iter(outgoing.map(|entry| entry.key));
+        if !keys.is_empty() {
+            self.end_leases_of(|lease| keys.contains(&lease.key));
+        }
+    }
+
     /// Whether every live counter that was handed to this member found room. One that did not cannot be passed on.
     #[must_use]
     pub fn is_complete(&self) -> bool {
         self.overflow.is_expired(self.now)
+    }
+
+    /// The keys of the live counters in `indexes`, for simulations.
+    pub fn live_keys(&self, indexes: Range<usize>, now: Micros) -> impl Iterator<Item = u128> {
+        let entries = self.entries.iter().take(indexes.end).skip(indexes.start);
+        let live = entries.filter(move |entry| entry.expires_at > now);
+        live.map(|entry| entry.key)
     }
 
     /// Encodes the entries in `indexes` that move to other members. Returns recipients and chunks for [`Counters::take_over`].
@@ -67,7 +86,9 @@ impl Counters {
         self.advance(now);
         let (now, mut chunks) = (self.now, Chunks::default());
         let indexes = indexes.start..indexes.end.min(self.entries.len());
-        for entry in self.entries.get_mut(indexes).unwrap_or_default() {
+        self.close_late_leases(indexes.clone(), change);
+        for at in indexes {
+            let entry = &mut self.entries[at];
             if entry.shard_key == 0 || entry.expires_at <= now {
                 continue;
             }
@@ -78,8 +99,12 @@ impl Counters {
                 }
                 chunks.put(recipient, |chunk| entry.put(now, chunk));
             }
-            if !recipients.is_empty() && !is_gossip_key(entry.key) && !is_replicated_key(entry.key)
-            {
+            if recipients.is_empty() || is_gossip_key(entry.key) {
+                continue;
+            }
+            if is_replicated_key(entry.key) {
+                self.handed_over.insert(at);
+            } else {
                 entry.state.release(&mut self.sliding_log_capacity);
                 entry.expires_at = 0;
             }
@@ -93,7 +118,8 @@ impl Counters {
     }
 
     /// Drops the long-window counters in the given index range that [`Counters::hand_over`] sent and this member no longer needs.
-    /// Those whose owner has not `confirmed` its chunks stay until the next change of owner.
+    /// Those whose owner has not `confirmed` its chunks stay until the next change of owner. So do those that arrived or
+    /// changed after they were scanned, because the owner has not been sent that usage.
     pub fn drop_handed_over(
         &mut self,
         indexes: Range<usize>,
@@ -101,16 +127,24 @@ impl Counters {
         confirmed: &BTreeSet<String>,
     ) {
         let indexes = indexes.start..indexes.end.min(self.entries.len());
-        for entry in self.entries.get_mut(indexes).unwrap_or_default() {
+        for at in indexes {
+            let entry = &mut self.entries[at];
             if entry.shard_key == 0 || entry.expires_at <= self.now || !is_replicated_key(entry.key)
             {
                 continue;
             }
             let recipients = change.recipients(entry.key, entry.shard_key);
-            let has_arrived = recipients
+            let mut was_sent = self.handed_over.remove(at) && self.leases.leased(entry.key) == 0;
+            if planted!(DropsUnsentCopy) {
+                was_sent = true;
+            }
+            let mut is_confirmed = recipients
                 .iter()
                 .any(|recipient| confirmed.contains(*recipient));
-            if has_arrived && !change.keeps_copy(entry.shard_key) {
+            if planted!(DropsUnconfirmedCopy) {
+                is_confirmed = !recipients.is_empty();
+            }
+            if was_sent && is_confirmed && !change.keeps_copy(entry.shard_key) {
                 entry.state.release(&mut self.sliding_log_capacity);
                 entry.expires_at = 0;
             }
@@ -474,6 +508,29 @@ mod tests {
         );
     }
 
+    #[test]
+    fn a_copy_that_arrives_after_the_scan_is_not_dropped() {
+        let before = ring(4, &[("a-0", 1), ("a-1", 1)]);
+        let after = ring(6, &[("a-0", 1), ("a-1", 1), ("a-2", 1), ("a-3", 1)]);
+        let change = RingChange::new(&before.id("a-0").unwrap(), &before, &after);
+        let is_spare =
+            |key: &u64| !change.keeps_copy(*key) && change.recipients(2, *key) == ["a-2"];
+        let (mut sender, _) = used_up((1..).find(is_spare).unwrap());
+        let copy = sender.snapshot(0..9, NOW);
+        for (arrives_before, arrives_after) in [(true, false), (false, true), (true, true)] {
+            let mut holder = Counters::new(9);
+            if arrives_before {
+                holder.take_over(&copy, NOW).unwrap();
+            }
+            holder.hand_over(0..9, &change, NOW);
+            if arrives_after {
+                holder.take_over(&copy, NOW).unwrap();
+            }
+            holder.drop_handed_over(0..9, &change, &["a-2".to_owned()].into());
+            assert_eq!(!holder.snapshot(0..9, NOW).is_empty(), arrives_after);
+        }
+    }
+
     /// A counter handed to a full table is refused until its usage has expired, even if room appears earlier.
     #[test]
     fn overflowed_counter_is_refused_until_it_expires() {
@@ -542,6 +599,24 @@ mod tests {
             assert_eq!(left_after(1_700_000), left);
             assert_eq!(left_after(3_000_000), 100);
         }
+    }
+
+    #[test]
+    fn a_lease_that_arrives_during_the_scan_moves_with_its_counter() {
+        let op = op(Algorithm::SlidingLog, 100, 1, 1);
+        let lease = Usage {
+            key: op.key,
+            shard_key: op.shard_key,
+            quota: op.quota,
+            count: 8,
+        };
+        let (mut holder, mut next) = (Counters::new(9), Counters::new(9));
+        holder.close_leases(&ring_change(), NOW);
+        holder.inherit_lease(7, lease);
+        for (_, chunk) in holder.hand_over(0..9, &ring_change(), NOW) {
+            next.take_over(&chunk, NOW).unwrap();
+        }
+        assert_eq!((holder.lent(7), next.lent(7)), (None, Some(8)));
     }
 
     #[test]

@@ -7,6 +7,7 @@ use hashbrown::HashMap;
 
 use super::operation::Usage;
 use crate::Micros;
+use crate::planted::planted;
 
 /// How long the holder may spend a lease, from the time it requested it.
 pub const LEASE_DURATION: Micros = 800_000;
@@ -52,6 +53,9 @@ impl Leases {
         amount.count = amount.count.min(u32::MAX - *leased);
         *leased += amount.count;
         self.by_number.insert(number, amount);
+        if planted!(LeaseEndsEarly) {
+            return self.expiries.push_back((now + LEASE_DURATION / 2, number));
+        }
         self.expiries.push_back((now + LEASE_EXPIRY, number));
     }
 

@@ -75,6 +75,13 @@ impl Counters {
         self.end_lease(number, spent);
     }
 
+    /// The hits that are withheld for an open lease, for simulations.
+    #[must_use]
+    pub fn lent(&self, number: u64) -> Option<u32> {
+        let lease = self.leases.by_number.get(&number)?;
+        self.find(lease.key).map(|_| lease.count)
+    }
+
     /// Takes over a lease that the previous owner granted. Up to `MAX_LEASES` fit in addition to this member's own.
     pub(super) fn inherit_lease(&mut self, number: u64, lease: Usage) {
         if self.leases.by_number.contains_key(&number)
@@ -104,7 +111,7 @@ impl Counters {
         for (number, _) in &ending {
             self.end_lease(*number, u32::MAX);
         }
-        self.leases.to_hand_over = ending;
+        self.leases.to_hand_over.extend(ending);
     }
 
     pub(super) fn audit_leases(&self) {

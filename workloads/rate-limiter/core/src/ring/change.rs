@@ -1,6 +1,7 @@
 //! Works out which counters a RateLimiter member sends to which other members when the hash ring (the member list) changes.
 
 use super::{ProcessId, Ring};
+use crate::planted::planted;
 
 /// Whether every member keeps its own copy of the counter. This is the key's lowest bit.
 #[must_use]
@@ -95,6 +96,9 @@ impl RingChange {
         }
         let next = self.after.owner(shard_key).filter(|next| *next != self.own);
         let owner = |ring: &Ring| ring.owner(shard_key).and_then(|name| ring.id(name));
+        if planted!(BackupNotReturned) {
+            return next.filter(|_| is_own(&self.before)).into_iter().collect();
+        }
         let copy_moves = || is_replicated_key(key) && owner(&self.before) != owner(&self.after);
         let recipient = next.filter(|_| is_own(&self.before) || copy_moves());
         recipient.into_iter().collect()

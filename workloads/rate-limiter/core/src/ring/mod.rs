@@ -20,9 +20,11 @@
 //! The new owner need not wait if the old one acknowledges the new ring. The acknowledgement follows the handed-over counters,
 //! so the new owner continues from their state.
 
+mod backup_sync;
 mod change;
 pub mod controller;
 mod forward;
+mod handover;
 mod loss_tracker;
 mod machine;
 mod membership;
@@ -40,8 +42,10 @@ use siphasher::sip128::Hasher128;
 
 pub use crate::codec::Malformed;
 use crate::overrides::Change;
+pub use backup_sync::BackupSync;
 pub use change::{RingChange, is_gossip_key, is_replicated_key};
 pub use forward::{FORWARD_TIMEOUT, ForwardedRequest, ForwardedResponse, is_voter};
+pub use handover::Handover;
 pub use loss_tracker::{HANDOVER_CONNECT_TIMEOUT, HandoverComplete, LossTracker};
 pub use machine::{Machine, Metadata};
 pub use membership::Membership;

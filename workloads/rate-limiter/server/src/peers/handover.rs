@@ -1,12 +1,12 @@
 //! Sends a RateLimiter member's counters to their new owners when the hash ring (the member list) changes. On shutdown a member
 //! first leaves the ring, so that the handover completes before it exits.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use futures::future::join_all;
 use quorate_rate_limiter_core::notification::Notification;
-use quorate_rate_limiter_core::ring::{HANDOVER_CONNECT_TIMEOUT, RingChange};
+use quorate_rate_limiter_core::ring::{HANDOVER_CONNECT_TIMEOUT, Handover, RingChange};
 use quorate_wire::RecoveryProgress;
 use tokio::task::yield_now;
 use tokio::time::timeout;
@@ -82,36 +82,34 @@ impl Peers {
             let found = join_all(new.map(|line| line.opened(line.generation())));
             let _ = timeout(HANDOVER_CONNECT_TIMEOUT, found).await;
         }
-        let generations: BTreeMap<_, _> = lines
+        let generations = lines
             .iter()
-            .map(|(name, line)| (name, line.generation()))
-            .collect();
+            .map(|(name, line)| (name.clone(), line.generation()));
+        let mut handover = Handover::new(generations.collect());
         self.store.close_leases(change);
-        let (mut next, mut unreached) = (Some(0), BTreeSet::new());
-        let mut recipients = BTreeSet::new();
+        let mut next = Some(0);
         while let Some((chunks, cursor)) = next.and_then(|at| self.store.hand_over(at, change)) {
             next = Some(cursor);
-            recipients.extend(chunks.iter().map(|(recipient, _)| recipient.clone()));
-            self.send_chunks(chunks, &mut unreached).await;
+            handover.add_recipients(&chunks);
+            self.send_chunks(chunks, &mut handover.unreached).await;
             *lock(&self.handover_cursor) = next;
         }
         *lock(&self.handover_cursor) = None;
-        if !unreached.is_empty() {
+        if !handover.unreached.is_empty() {
             Operation::Handover.count_error();
             tracing::warn!(
-                ?unreached,
+                unreached = ?handover.unreached,
                 "counters cannot be handed over to these members: they use onPartition for one window"
             );
         }
         let mut completions = lock(&self.losses).completion_notices(change, self.now());
         let has_all = self.store.is_complete();
-        completions.retain(|recipient, _| has_all && !unreached.contains(recipient));
-        let sends = lines.iter().map(|(name, line)| {
-            // If the connection was replaced, chunks may have been lost, so no completion notice is sent.
+        let sends = handover.peers().map(|name| {
+            let line = &lines[name];
             let connection = line.generation();
             let completion = completions
                 .remove(name)
-                .filter(|_| connection == generations[name]);
+                .filter(|_| has_all && handover.has_reached(name, connection));
             let notice = Notification::RingAck(id.clone(), version, completion.unwrap_or_default());
             async move { line.deliver(connection, &notice).await }
         });
@@ -121,8 +119,8 @@ impl Peers {
         }
         // A member that has left keeps all its copies, and must not delay its exit.
         if change.after().has(&id) {
-            let sent = recipients.difference(&unreached);
-            let sent = sent.filter_map(|name| Some((name, lines.get(name)?, generations[name])));
+            let sent = handover.recipients_to_confirm();
+            let sent = sent.map(|(name, generation)| (name, &lines[name], generation));
             let sent = sent.collect();
             self.drop_confirmed(change, sent).await;
         }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use quorate_rate_limiter_core::ring::Ring;
+use quorate_rate_limiter_core::ring::{BackupSync, Ring};
 use tokio::time::sleep;
 
 use super::{Peers, lock};
@@ -15,14 +15,13 @@ const REPLICATION_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Replicates periodically, forever.
 pub async fn replicate(peers: Arc<Peers>) {
-    // A new ring has other backup members, which need a full sync.
-    let mut synced_version = None;
+    let mut backups = BackupSync::default();
     loop {
         let ring = lock(&peers.membership).lease().ring().cloned();
         if let Some(ring) = ring {
-            let is_full_sync = synced_version != Some(ring.version);
+            let is_full_sync = backups.needs_full_sync(&ring);
             let is_synced = peers.replicate_once(&ring, is_full_sync).await;
-            synced_version = is_synced.then_some(ring.version);
+            backups.on_pass(&ring, is_synced);
         }
         sleep(REPLICATION_INTERVAL).await;
     }
