@@ -22,6 +22,10 @@ impl Archive {
         self.jobs.contains_key(&id)
     }
 
+    pub fn job_count(&self) -> usize {
+        self.jobs.len()
+    }
+
     /// Returns the ID of a job whose record is deleted.
     pub fn on_write(
         &mut self,

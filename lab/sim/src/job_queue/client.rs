@@ -73,6 +73,10 @@ impl World {
         if self.phase >= Phase::Draining {
             return self.release_holds();
         }
+        self.maybe_upload();
+        if self.kind.load == Load::Mixed && self.rng.bool() {
+            self.read_random_job();
+        }
         if self.kind.load != Load::Mixed {
             let cpu = self.rng.u32(1..=3);
             let replicas = match self.kind.load {
@@ -89,6 +93,8 @@ impl World {
             }
         } else if has_room && self.rng.u8(..3) > 0 {
             self.submit_random();
+        } else if self.rng.u8(..12) == 0 {
+            self.cancel_latest();
         } else if self.rng.bool() {
             self.change_random_job();
         }
@@ -178,6 +184,9 @@ impl World {
         let rng = &mut self.rng;
         if rng.u8(..5) > 0 {
             let mut job = random_job(index, "first", rng);
+            if after != json!([]) && rng.bool() {
+                job["deadlineSeconds"] = json!(rng.u64(1..=3));
+            }
             job["after"] = after;
             let spec = from_value(job).expect("the spec is valid");
             return self.add_submission(tenant, Request::SubmitJob(spec, Some(key)));
@@ -216,6 +225,15 @@ impl World {
             is_acknowledged: false,
         });
         self.submit(self.kind.submissions.len() - 1);
+    }
+
+    /// Cancels the latest jobs and workflows in one request. They may wait for each other.
+    fn cancel_latest(&mut self) {
+        let jobs = self.kind.oracle.jobs.values().rev();
+        let mut ids = Vec::from_iter(jobs.take(4).map(|job| submission_id(job)));
+        ids.dedup();
+        self.rng.shuffle(&mut ids);
+        self.cancel(ids.clone(), Caller::Admin(None), Request::Cancel(ids));
     }
 
     fn change_random_job(&mut self) {

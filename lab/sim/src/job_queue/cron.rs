@@ -1,6 +1,7 @@
 //! A cron job whose runs call a webhook. Across failovers, no scheduled time is used twice, runs do
 //! not overlap, the schedule continues, and every finished run is reported. A repeated backfill
-//! runs once for each of its times, in order.
+//! runs once for each of its times, in order, unless it is cancelled. From feature level 4, every
+//! scheduled time has a run or is recorded as skipped.
 
 use quorate_job_queue_core::api::{Caller, Request};
 use quorate_job_queue_core::controller::Call;
@@ -10,7 +11,7 @@ use serde_json::{Value, from_value, json};
 
 use super::committed::number;
 use super::oracle::CRON;
-use super::state::{CronClient, ReplyTo, World};
+use super::state::{CronClient, CronProgress, ReplyTo, World};
 use crate::harness::Phase;
 
 /// The times of the backfill, in Unix seconds.
@@ -46,9 +47,32 @@ impl World {
             .filter(|job| !BACKFILL.contains(&scheduled_time(job)))
     }
 
+    fn unfinished_backfill_runs(&self) -> impl Iterator<Item = &Job> {
+        self.cron_runs()
+            .filter(|job| BACKFILL.contains(&scheduled_time(job)) && !job.state.is_finished())
+    }
+
+    /// Sometimes cancels the backfill. Its runs are marked unless it began below feature level 4.
+    fn maybe_cancel_backfill(&mut self) {
+        let rows = &self.kind.oracle.job_rows;
+        let ids = self.unfinished_backfill_runs().map(|job| job.id);
+        let ids = Vec::from_iter(ids.filter(|id| rows[id]["backfillOf"] == CRON));
+        if !ids.is_empty() && self.rng.u8(..6) == 0 {
+            self.counters.add("backfills cancelled");
+            self.cancel(
+                ids,
+                Caller::Tenant("a".into()),
+                Request::CancelBackfill(CRON.into()),
+            );
+        }
+    }
+
     /// Applies the cron job again and again, and deletes it once it has run after the faults.
     pub(super) fn step_cron(&mut self) {
         let runs = self.scheduled_runs().count();
+        self.maybe_cancel_backfill();
+        let row = self.kind.oracle.cron_row.as_ref();
+        let is_paused = row.is_some_and(|row| row["spec"]["paused"] == true);
         let Some(cron) = &mut self.kind.cron else {
             return;
         };
@@ -57,6 +81,10 @@ impl World {
         }
         let request = if runs > cron.runs_during_faults {
             Request::DeleteCron(CRON.into())
+        } else if is_paused && (self.phase != Phase::Faults || self.rng.u8(..4) == 0) {
+            Request::PauseCron(CRON.into(), false)
+        } else if self.phase == Phase::Faults && cron.progress.is_some() && self.rng.u8(..8) == 0 {
+            Request::PauseCron(CRON.into(), true)
         } else if self.phase == Phase::Faults && self.rng.u8(..4) == 0 {
             let period = json!({ "from": "1970-01-02T00:00:00Z", "to": "1970-01-02T00:00:01Z" });
             Request::BackfillCron(
@@ -114,12 +142,14 @@ impl World {
         let has_backfill = self.scheduled_runs().count() < self.cron_runs().count();
         let order = |old: &&Job, new: &&Job| {
             // Only a backfill makes runs queue.
-            let is_queued = has_backfill && new.state == JobState::Waiting;
+            let is_waiting = matches!(new.state, JobState::Waiting | JobState::Cancelled);
+            let is_queued = has_backfill && is_waiting && new.attempt == 0;
             (old.state.is_finished() || is_queued) && scheduled_time(old) < scheduled_time(new)
         };
         assert!(
             active.count() <= 1 && self.scheduled_runs().is_sorted_by(order),
-            "cron: two runs overlap, or have the same scheduled time"
+            "cron: two runs overlap, or have the same scheduled time: {:?}",
+            Vec::from_iter(self.cron_runs().map(|job| (scheduled_time(job), job.state)))
         );
         for job in self.scheduled_runs() {
             let second = number(&self.kind.oracle.job_rows[&job.id], "submittedAt") / 1000;
@@ -140,6 +170,43 @@ impl World {
             "cron: a backfill runs for {times:?}"
         );
         self.counters.add_if("backfills checked", !times.is_empty());
+        self.check_skipped_times();
+    }
+
+    /// Each second that the schedule passes gets a run or a record, and a backfill makes it skip none.
+    fn check_skipped_times(&mut self) {
+        // After the faults, the cron job may be deleted and created again.
+        let is_checked = self.kind.oracle.is_level_4 && self.phase == Phase::Faults;
+        let Some(row) = self.kind.oracle.cron_row.as_ref().filter(|_| is_checked) else {
+            return;
+        };
+        let new = CronProgress {
+            next: number(row, "nextAt").max(number(row, "pausedFrom")) / 1000,
+            runs: self.scheduled_runs().count() as u64,
+            skipped: number(&row["skipped"]["total"], "times"),
+            has_unfinished_backfill: self.unfinished_backfill_runs().next().is_some(),
+        };
+        let cron = self.kind.cron.as_mut().expect("it has created the row");
+        let Some(old) = cron.progress.replace(new) else {
+            return;
+        };
+        assert_eq!(
+            new.next - new.runs - new.skipped,
+            old.next - old.runs - old.skipped,
+            "cron: a time is lost or counted twice between {old:?} and {new:?}"
+        );
+        if new.skipped > old.skipped {
+            self.counters.add("skipped times checked");
+            let gap = row["skipped"]["gaps"]
+                .as_array()
+                .and_then(|gaps| gaps.last());
+            let reason = gap.and_then(|gap| gap["reason"].as_str());
+            assert!(
+                !(old.has_unfinished_backfill && new.has_unfinished_backfill)
+                    || reason.is_some_and(|it| !it.contains("had not finished")),
+                "cron: a time is skipped during a backfill, because {reason:?}"
+            );
+        }
     }
 
     /// The liveness condition.

@@ -16,16 +16,21 @@ use serde_json::{Value, json};
 use super::oracle::{CRON, LeaderClock, Oracle};
 use super::spec_changes::attempts;
 use super::state::{
-    Event, GANG_TENANT, JobQueue, Load, Message, PARTIAL_BATCH, Process, ReplyTo, SINGLE_TENANT,
-    START, STOP, TAKEOVER, World,
+    Event, Files, GANG_TENANT, JobQueue, Load, Message, PARTIAL_BATCH, Process, ReplyTo,
+    SINGLE_TENANT, START, STOP, TAKEOVER, World,
 };
 use crate::harness::{
     Config, DataShape, ELECTION, FaultMix, FaultRates, GROUP, GroupConfig, GroupEvent, Guarantee,
     Kind, MetadataKind, Nemesis, Phase, SNAPSHOT_TRANSFER, draw_raft_limits, draw_run_length,
     draw_size,
 };
-use crate::queue::ms;
+use crate::queue::{Time, ms};
 use crate::seeds::{Bug, bugs_of};
+
+/// The time that a worker gets to catch up after an outage. The longest lease with its margins is 4.7 s.
+const LONGEST_TIMEOUT: Time = ms(5000);
+/// What a step may allocate for each job that it archives.
+const ARCHIVED_JOB_BYTES: usize = 24 << 10;
 
 fn random_policy(workers: usize, load: Load, rng: &mut Rng) -> Value {
     let mut share = |name| json!({ "name": name, "weight": rng.u32(1..4), "quota": { "cpu": rng.u32(0..4) }, "borrowingLimit": { "cpu": rng.u32(4..8) } });
@@ -97,6 +102,19 @@ impl Kind for JobQueue {
         "jobs archived",
         "listings checked",
         "leases renewed during a takeover",
+        "pauses longer than every timeout",
+        "lost volumes of Raft voters",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "replies replayed",
+        "results read again from the archive",
+        "sets of jobs cancelled",
+        "backfills cancelled",
+        "skipped times checked",
+        "files uploaded",
+        "files repaired",
+        "removals refused for files",
+        "schedulers removed with their files",
     ];
     const OPERATIONS: &[&str] = &[
         ELECTION,
@@ -169,6 +187,7 @@ impl Kind for JobQueue {
         // The checks of guaranteed quotas assume that a batch commits quickly.
         let max_part_bytes =
             (load == Load::Mixed && rng.u8(..4) == 0).then(|| 256 * draw_size(rng, 8));
+        let has_files = load == Load::Mixed && level > 1 && schedulers > 1 && rng.bool();
         let mix = FaultMix::draw(rng);
         let nemesis = Nemesis {
             faults: vec![
@@ -179,6 +198,14 @@ impl Kind for JobQueue {
                 (2, mix.enables(rng), World::cut_one_way),
                 (2, mix.enables(rng), World::delay_one_way),
                 (2, mix.enables(rng), World::pause),
+                // A longer run costs little only with a small backlog.
+                (
+                    1,
+                    load == Load::Mixed && mix.enables(rng),
+                    World::long_pause,
+                ),
+                (2, mix.enables(rng), World::lose_volume),
+                (8, has_files, World::begin_scale_in),
                 (1, mix.enables(rng), World::stall_disk),
                 (1, mix.enables(rng), World::stall_group_leader),
                 (2, mix.enables(rng), World::transfer_leadership),
@@ -205,7 +232,7 @@ impl Kind for JobQueue {
             max_downtime: ms(3000),
             max_partition: ms(5000),
             max_pause: ms(4000),
-            longest_timeout: ms(2000),
+            longest_timeout: LONGEST_TIMEOUT,
             ..Nemesis::default()
         };
         let config = Config {
@@ -217,6 +244,14 @@ impl Kind for JobQueue {
             group: Some(GroupConfig {
                 feature_level: level,
                 upgrade_at,
+                max_snapshot_write: if load == Load::Mixed && rng.u8(..4) == 0 {
+                    ms(300)
+                } else {
+                    0
+                },
+                counts_snapshots: true,
+                replays_replies: true,
+                delays_commit_notices: true,
                 ..GroupConfig::new(schedulers, JobMachine)
             }),
             recovery_timeout: ms(120_000),
@@ -231,6 +266,11 @@ impl Kind for JobQueue {
                 latest_policy: Arc::clone(&policy),
                 loaded_policies: BTreeMap::new(),
                 cron: None,
+                files: has_files.then(|| Files::new(schedulers)),
+                // The checks of guaranteed quotas assume that a batch commits quickly.
+                transfer_rate: (load == Load::Mixed && rng.u8(..3) == 0)
+                    .then(|| (32 << 10) * draw_size(rng, 16) as u64),
+                returned_results: BTreeMap::new(),
                 removal: None,
                 policy,
                 submissions: Vec::new(),
@@ -262,6 +302,12 @@ impl Kind for JobQueue {
     fn begin(world: &mut World) {
         if !world.is_scripted() {
             world.after(ms(200), Event::ClientStep);
+            if let Some(rate) = world.kind.transfer_rate {
+                world.limit_transfer_rate(rate);
+            }
+            if world.kind.load == Load::Mixed && world.kind.level > 3 && world.rng.u8(..3) == 0 {
+                world.start_cron(0);
+            }
             if world.kind.load == Load::Mixed
                 && world.kind.max_part_bytes.is_none()
                 && world.rng.u8(..5) == 0
@@ -283,6 +329,9 @@ impl Kind for JobQueue {
     fn start(world: &mut World, at: usize) -> Process {
         if at >= world.kind.schedulers {
             return Process::Worker(Box::new(world.new_worker(at)));
+        }
+        if world.kind.files.is_some() {
+            world.after_on(ms(100), at, Event::Sweep(at));
         }
         let (node, now) = (&world.nodes[at], world.clock(at));
         let wall_clock = node.clock.wall(world.now()).as_millis() as u64;
@@ -334,7 +383,13 @@ impl Kind for JobQueue {
             {
                 world.on_sync_response(at, sequence, response)
             }
-            Message::Response(..) => {}
+            Message::FileCopy {
+                index, uploader, ..
+            } => world.store_copy([at, from], index, uploader),
+            Message::FileStored(generation, index) if world.is_running(at, generation) => {
+                world.on_copy_stored(at, index)
+            }
+            Message::Response(..) | Message::FileStored(..) => {}
         }
     }
 
@@ -351,6 +406,8 @@ impl Kind for JobQueue {
             Event::DrainTimeout(at) => world.restart_worker(at),
             Event::FailStart(at, id) => world.fail_start(at, id),
             Event::Repair(at) => world.repair_worker(at),
+            Event::Sweep(at) => world.sweep(at),
+            Event::FileReply(at, step, reply) => world.on_file_reply(at, step, *reply),
             Event::LoadPolicy(at) => world.load_policy(at),
             Event::Loaded(at, epoch, state) => world.finish_load(at, epoch, state),
             Event::Propose(at, id, request) => world.group_request(at, id, *request),
@@ -403,8 +460,45 @@ impl Kind for JobQueue {
     }
 
     fn lagging(world: &World) -> Option<String> {
-        let at = (0..world.nodes.len()).find(|at| world.lacks_lease(*at))?;
-        Some(format!("the worker on n-{at} gets no lease"))
+        let at = (0..world.nodes.len()).find(|at| world.lacks_lease(*at));
+        at.map(|at| format!("the worker on n-{at} gets no lease"))
+            .or_else(|| world.kind.files.as_ref()?.lagging())
+    }
+
+    fn transfer_bytes(message: &Message) -> u64 {
+        match message {
+            Message::FileCopy { bytes, .. } => *bytes,
+            _ => 0,
+        }
+    }
+
+    /// A file may arrive from its upload, and from a repair that has overtaken that.
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_snapshot_bytes() + 2 * world.kind.files.as_ref().map_or(0, Files::total_bytes)
+    }
+
+    fn check_promises(world: &mut World) {
+        world.check_granted_leases();
+        if let Some(files) = &mut world.kind.files {
+            files.check_copies();
+        }
+    }
+
+    fn is_reply(message: &Message) -> bool {
+        matches!(message, Message::Response(_, Some(_)))
+    }
+
+    /// A timer that is due may also kill a process or send a call, so those are left out.
+    fn state_for_replay(world: &mut World, at: usize, _: &Message) -> String {
+        let Some(Process::Worker(worker)) = &world.nodes[at].process else {
+            unreachable!("only workers get responses");
+        };
+        let assigned = worker.agent.process_count();
+        format!(
+            "{:?} {assigned} {:?}",
+            worker.lease_until,
+            worker.processes.keys()
+        )
     }
 
     fn audit(world: &mut World, at: usize) {
@@ -427,8 +521,11 @@ impl Kind for JobQueue {
         }
     }
 
+    /// A step of archiving moves up to 1,000 jobs, which is more than a run has in memory.
     fn max_step_bytes(&self) -> usize {
-        512 << 10
+        let archives = self.level > 3 && self.max_recent_bytes < usize::MAX;
+        let in_memory = self.oracle.jobs.len() - self.oracle.archive.job_count();
+        (512 << 10) + usize::from(archives) * in_memory * ARCHIVED_JOB_BYTES
     }
 
     fn bugs() -> Vec<Bug> {
@@ -437,6 +534,16 @@ impl Kind for JobQueue {
 }
 
 impl World {
+    /// Fault: a scheduler loses its Raft data and its files. A worker stores nothing.
+    fn lose_volume(&mut self, _: usize) {
+        let at = self.rng.usize(..self.kind.schedulers);
+        if self.lose_member_volume(at)
+            && let Some(files) = &mut self.kind.files
+        {
+            files.lose_volume(at);
+        }
+    }
+
     fn finish_load(&mut self, at: usize, epoch: u64, state: Option<Box<State>>) {
         if let Some(state) = &state {
             self.counters.add("takeovers");
@@ -493,6 +600,21 @@ impl MetadataKind for JobQueue {
             Output::Reply(ReplyTo::Submission(index), result) => {
                 world.on_submission_reply(index, result)
             }
+            Output::Reply(
+                ReplyTo::Read {
+                    job,
+                    submission,
+                    reruns,
+                    is_repeated,
+                },
+                result,
+            ) => world.on_read_reply([job, submission], reruns, is_repeated, result),
+            Output::Reply(ReplyTo::Cancellation(ids, reruns), Ok(_)) => {
+                world.on_cancelled(&ids, reruns)
+            }
+            Output::Reply(ReplyTo::Files(to, generation, step), result) => {
+                world.forward_file_reply((to, generation), step, result)
+            }
             Output::Reply(ReplyTo::Plan(id), result) => world.on_plan_reply(id, result),
             Output::Load(loader) => {
                 world.in_progress(TAKEOVER, [at, at]);
@@ -525,7 +647,11 @@ impl MetadataKind for JobQueue {
                 }
             }
             Output::Reply(ReplyTo::WebhookSender, Ok(Reply::Api(due))) => world.call_webhooks(&due),
-            Output::Reply(ReplyTo::Ignored | ReplyTo::WebhookSender, _) | Output::Report(_) => {}
+            Output::Reply(
+                ReplyTo::Ignored | ReplyTo::WebhookSender | ReplyTo::Cancellation(..),
+                _,
+            )
+            | Output::Report(_) => {}
         }
     }
 }

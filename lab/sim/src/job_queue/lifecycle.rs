@@ -47,6 +47,16 @@ pub(super) fn check(change: &JobChange<'_>, jobs: &Jobs, policy: &Policy) {
     }
 }
 
+/// Below feature level 4, the end of a wait for `after` may change it too.
+pub(super) fn check_submission_time(change: &JobChange<'_>) {
+    let JobChange { old_row, row, .. } = *change;
+    assert!(
+        old_row.is_null() || change.is_rerun() || old_row["submittedAt"] == row["submittedAt"],
+        "promise: a job that was submitted at {} becomes {row}",
+        old_row["submittedAt"]
+    );
+}
+
 fn deadline(change: &JobChange<'_>) -> u64 {
     let seconds = change.new.spec.deadline_seconds;
     seconds.map_or(u64::MAX, |seconds| {

@@ -9,6 +9,8 @@
 //! | `client` | tenants that submit, retry, cancel, suspend and rerun |
 //! | `spec_changes` | edits of the policy, and rollouts of workers |
 //! | `cron` | a cron job, and the webhook calls of its runs |
+//! | `files` | uploads, the copies on the schedulers' volumes, and scale-in |
+//! | `promises` | the checks that leases, results and cancellations stay true |
 //! | `oracle` | the checks on every committed batch |
 //! | `limits` | its checks on cordons, drains, lost attempts and parallelism |
 //! | `committed` | its view of the rows |
@@ -23,6 +25,7 @@ mod client;
 mod committed;
 mod cron;
 mod dependencies;
+mod files;
 mod guarantees;
 mod kind;
 mod leases;
@@ -31,6 +34,7 @@ mod lifecycle;
 mod limits;
 mod oracle;
 mod plan;
+mod promises;
 mod removals;
 mod spec_changes;
 mod state;

@@ -69,6 +69,11 @@ pub(super) struct Oracle {
     pub job_rows: BTreeMap<u64, Value>,
     workflows: BTreeMap<u64, Value>,
     pub workers: BTreeMap<String, Value>,
+    pub cron_row: Option<Value>,
+    /// Whether all further batches are computed at feature level 4.
+    pub is_level_4: bool,
+    /// The job or workflow of each rerun so far.
+    reruns: Vec<u64>,
     /// Until when each process may run by its agent's lease, unless its exit was reported.
     pub lease_ends: BTreeMap<ProcessId, Time>,
     /// The jobs that were deleted since the limit on finished jobs was lowered, if it was.
@@ -124,8 +129,14 @@ impl Oracle {
                 _ => {}
             }
         }
+        self.reruns.extend(&written.reruns);
         self.delete_jobs(&written);
         self.check_batch(written, policy, now, counters);
+    }
+
+    /// How often these jobs and workflows have been rerun.
+    pub fn reruns_of(&self, ids: &[u64]) -> usize {
+        self.reruns.iter().filter(|id| ids.contains(id)).count()
     }
 
     /// Forgets the removed jobs, except those that have moved into the archive or out of it.
@@ -225,6 +236,7 @@ impl Oracle {
                 written.workflows.insert(id());
             }
             ("worker", Some((_, row))) => _ = self.workers.insert(name.into(), row),
+            ("cron", row) => self.cron_row = row.map(|(_, row)| row),
             ("worker", None) => _ = self.workers.remove(name),
             _ => {}
         }
@@ -264,6 +276,9 @@ impl Oracle {
                 clock: self.clock.at(now),
             };
             lifecycle::check(&change, &self.jobs, policy);
+            if self.is_level_4 {
+                lifecycle::check_submission_time(&change);
+            }
             self.dependencies.check_job(&change, &self.jobs, counters);
             self.check_ended_ranks(&change, now, counters);
             written

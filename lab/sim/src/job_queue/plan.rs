@@ -48,12 +48,14 @@ impl Target for JobQueue {
         (kind.schedulers, kind.load, kind.upgrade_at) = (schedulers, Load::Mixed, 0);
         kind.level = FORMAT;
         kind.max_part_bytes = None;
+        kind.files = None;
         kind.draws_raft_limits = false;
         let group = config
             .group
             .as_mut()
             .expect("the schedulers have a Raft group");
         (group.members, group.feature_level, group.upgrade_at) = (schedulers, FORMAT, 0);
+        group.max_snapshot_write = 0;
         Ok(Setup {
             kind,
             config,

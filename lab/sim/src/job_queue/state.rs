@@ -7,11 +7,14 @@ use std::time::Duration;
 use quorate_job_queue_core::agent::Agent;
 use quorate_job_queue_core::controller::{Call, JobController};
 use quorate_job_queue_core::delivery::DeliveryResult;
+use quorate_job_queue_core::file_copies::Listing;
+use quorate_job_queue_core::files::{FileReply, Upload};
 use quorate_job_queue_core::proto::{ProcessId, SyncRequest, SyncResponse, Version};
 use quorate_job_queue_core::state::State;
 use quorate_multi_raft_core::Request;
 use quorate_multi_raft_core::metadata::Driver;
 use quorate_wire::job_queue::Policy;
+use serde_json::Value;
 
 use super::oracle::{LeaderClock, Oracle};
 use crate::queue::Time;
@@ -36,6 +39,11 @@ pub struct JobQueue {
     /// By scheduler: its policy, and the attempts that it did not start under that.
     pub(super) loaded_policies: BTreeMap<usize, (Arc<Policy>, Attempts)>,
     pub(super) cron: Option<CronClient>,
+    pub(super) files: Option<Files>,
+    /// The bytes of snapshots and files that a link carries per second, if that is limited.
+    pub(super) transfer_rate: Option<u64>,
+    /// The document of each job that was read as finished, and the number of its reruns before that.
+    pub(super) returned_results: BTreeMap<u64, (usize, Value)>,
     pub(super) removal: Option<RemovalStep>,
     pub(super) submissions: Vec<Submission>,
     pub(super) oracle: Oracle,
@@ -88,6 +96,59 @@ pub(super) struct CronClient {
     pub reported: BTreeSet<u64>,
     /// The results that the leader has not been sent yet.
     pub results: Vec<DeliveryResult>,
+    /// As of the previous commit, if that was at feature level 4.
+    pub progress: Option<CronProgress>,
+}
+
+/// How far a cron job's schedule has come.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct CronProgress {
+    /// The first scheduled time that has neither a run nor a record, in Unix seconds.
+    pub next: u64,
+    pub runs: u64,
+    pub skipped: u64,
+    pub has_unfinished_backfill: bool,
+}
+
+/// The files of a seed that uploads some.
+pub(super) struct Files {
+    pub uploads: Vec<StoredFile>,
+    /// By scheduler: the names of its objects.
+    pub volumes: Vec<BTreeSet<String>>,
+    /// By scheduler: when its latest repair has ended or failed.
+    pub repairing_until: Vec<Time>,
+    /// Whether an object was deleted or an upload acknowledged since the last check.
+    pub is_changed: bool,
+}
+
+pub(super) struct StoredFile {
+    pub upload: Upload,
+    /// Empty until the leader has admitted it.
+    pub name: String,
+    /// The schedulers that have stored it on their present volume.
+    pub holders: BTreeSet<usize>,
+    /// The copies that were confirmed to the uploading scheduler.
+    pub votes: usize,
+    pub is_acknowledged: bool,
+}
+
+/// Why a scheduler calls the leader about files.
+#[derive(Debug)]
+pub(crate) enum FileStep {
+    /// With the index of the upload.
+    Begin(usize),
+    Commit(usize),
+    /// With the listing of the caller's volume.
+    Sweep(Vec<String>),
+    Removal(Vec<String>, LeavingScheduler),
+}
+
+#[derive(Debug)]
+pub(crate) struct LeavingScheduler {
+    pub(super) at: usize,
+    pub(super) listing: Listing,
+    /// The acknowledged files that it really had then.
+    pub(super) files: Vec<String>,
 }
 
 /// What the tenants of a seed submit.
@@ -136,6 +197,18 @@ pub(crate) enum ReplyTo {
     /// With the latest committed epoch when the call arrived.
     Agent(usize, CallId, u64),
     Submission(usize),
+    /// `reruns` counts those of the job's submission before the call.
+    Read {
+        job: u64,
+        submission: u64,
+        reruns: usize,
+        /// Whether it was returned as finished before the call, and not rerun since.
+        is_repeated: bool,
+    },
+    /// With the jobs and workflows, and the number of their reruns before the call.
+    Cancellation(Vec<u64>, usize),
+    /// With the calling scheduler and its generation.
+    Files(usize, u64, FileStep),
     Plan(u64),
     Ignored,
     WebhookSender,
@@ -145,6 +218,14 @@ pub(crate) enum ReplyTo {
 pub(crate) enum Message {
     Request(CallId, SyncRequest),
     Response(CallId, Option<SyncResponse>),
+    /// `uploader` is the generation of the sender, unless this is a repair.
+    FileCopy {
+        index: usize,
+        bytes: u64,
+        uploader: Option<u64>,
+    },
+    /// With the generation of the uploader, and the index of the upload.
+    FileStored(u64, usize),
 }
 
 pub(crate) enum Event {
@@ -158,6 +239,8 @@ pub(crate) enum Event {
     FailStart(usize, ProcessId),
     Repair(usize),
     LoadPolicy(usize),
+    Sweep(usize),
+    FileReply(usize, FileStep, Box<FileReply>),
     /// The end of the load for an epoch.
     Loaded(usize, u64, Option<Box<State>>),
     Propose(usize, u64, Box<Request>),

@@ -171,6 +171,10 @@ impl Agent {
             {
                 self.on_response(response, now, out)
             }
+            Input::Response(_, Some(response)) if planted!(AppliesOldResponse) => {
+                let is_assigned = |id| response.assignments.iter().any(|it| it.id == Some(id));
+                self.processes.retain(|id, _| is_assigned(*id));
+            }
             Input::Tick | Input::Response(..) => {}
             Input::Log(id, bytes) => self.change(id, |process| process.log.push(&bytes)),
             Input::ErrorLog(id, bytes) => self.change(id, |process| {

@@ -18,6 +18,7 @@ mod charges;
 pub mod controller;
 pub mod delivery;
 pub mod error;
+pub mod file_copies;
 pub mod files;
 pub mod job;
 pub mod log_buffer;

@@ -25,4 +25,18 @@ quorate_planted::bugs! {
     ReservationBlocksGuaranteedJob,
     /// Other tenants' guaranteed jobs can overtake a guaranteed gang for ever.
     GuaranteedGangStarves,
+    /// An agent applies the assignments of a response to an earlier call.
+    AppliesOldResponse,
+    /// The end of a wait for `after` changes a job's submission time.
+    MovesSubmissionTime,
+    /// A time that falls due during a backfill is skipped.
+    BackfillSkipsScheduledRun,
+    /// The scheduled times of a pause are not recorded as skipped.
+    PauseNotRecorded,
+    /// Cancelling a backfill leaves its waiting runs.
+    CancelLeavesWaitingRuns,
+    /// A sweep deletes the object of an upload that is not committed yet.
+    SweepsUnfinishedUpload,
+    /// A scheduler that does not answer is removed as if it had no files.
+    SilentSchedulerHasNoFiles,
 }

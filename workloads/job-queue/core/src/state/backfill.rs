@@ -10,6 +10,7 @@ use super::graph::Size;
 use super::jobs::Submission;
 use super::workflow_rows::Workflow;
 use crate::error::{Error, Result, require};
+use crate::planted::planted;
 use crate::scheduler::Millis;
 use crate::spec::{Backfill, ConcurrencyPolicy, CronSpec};
 
@@ -105,6 +106,9 @@ impl State {
         });
         let mut ids = Vec::from_iter(jobs.map(|(id, _)| *id).chain(workflows.map(|(id, _)| *id)));
         ids.sort_unstable();
+        if planted!(CancelLeavesWaitingRuns) {
+            ids.truncate(1);
+        }
         if ids.is_empty()
             && let Some(last) = self.cron(tenant, name)?.last_backfill
             && self.is_unmarked_and_unfinished(last)

@@ -12,6 +12,7 @@ use super::skipped_times::{MAX_COUNTED_TIMES, SkippedTimes};
 use super::workflow_rows::Cron;
 use crate::error::{Error, Result, require};
 use crate::job::{Idempotency, Job};
+use crate::planted::planted;
 use crate::scheduler::Millis;
 use crate::spec::{
     ConcurrencyPolicy, Condition, CronSpec, Parameters, Predecessor, Trigger, WorkflowSpec,
@@ -162,7 +163,8 @@ impl State {
             let is_resumed = was_paused && !is_paused;
             let has_same_times = old.spec.schedule == cron.spec.schedule
                 && old.spec.time_zone == cron.spec.time_zone;
-            if has_same_times && !is_resumed {
+            // This leader's clock may be behind that of the one which started the last run.
+            if has_same_times && (!is_resumed || self.now < due_at) {
                 next_at = Some(due_at);
             } else if self.is_level_4() {
                 let reason = if was_paused {
@@ -174,6 +176,9 @@ impl State {
                 cron.skipped
                     .add(&schedule, due_at..=self.now, reason, MAX_COUNTED_TIMES);
             }
+        }
+        if planted!(PauseNotRecorded) {
+            cron.skipped = old.map(|old| old.skipped.clone()).unwrap_or_default();
         }
         cron.next_at = next_at.filter(|_| !is_paused);
         cron.paused_from = next_at.filter(|_| is_paused && self.is_level_4());
@@ -254,10 +259,13 @@ impl State {
         // A backfill must not open a new gap, so runs queue until it and the runs that it delayed
         // have finished. They do not queue until the schedule has caught up: if a run takes longer
         // than the schedule's interval, that never happens.
-        let is_queueing = [cron.last_backfill, cron.last_delayed]
+        let mut is_queueing = [cron.last_backfill, cron.last_delayed]
             .into_iter()
             .flatten()
             .any(|id| self.queue_behind(id).is_some());
+        if planted!(BackfillSkipsScheduledRun) {
+            is_queueing = false;
+        }
         if is_queueing || cron.spec.concurrency_policy == ConcurrencyPolicy::Allow {
             return None;
         }

@@ -151,7 +151,8 @@ impl State {
         &self.policy
     }
 
-    pub(crate) fn level(&self) -> u32 {
+    /// The feature level for which it writes its rows.
+    pub fn level(&self) -> u32 {
         self.level
     }
 

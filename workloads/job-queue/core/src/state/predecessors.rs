@@ -11,6 +11,7 @@ use super::State;
 use super::task_release::NotRun;
 use crate::error::{Result, require};
 use crate::job::JobState;
+use crate::planted::planted;
 use crate::scheduler::{Blocker, Explanation};
 use crate::spec::{Condition, MAX_DEPENDENCIES, Predecessor};
 
@@ -156,6 +157,9 @@ impl State {
         let job = self.job(id);
         if job.spec.deadline_seconds.is_none() || job.state.is_finished() {
             return;
+        }
+        if planted!(MovesSubmissionTime) {
+            self.update(id, |job| job.submitted_at = now);
         }
         if self.is_level_4() {
             self.update(id, |job| job.deadline_from = Some(now));

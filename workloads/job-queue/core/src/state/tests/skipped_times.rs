@@ -139,6 +139,20 @@ fn each_reason_is_recorded_and_outlasts_later_runs_updates_and_leaders() {
 }
 
 #[test]
+fn a_resumption_on_an_earlier_clock_repeats_no_time() {
+    let mut fixture = Fixture::new();
+    let pause = |is_paused| Request::PauseCron("c".into(), is_paused);
+    fixture.call(put("c", "* * * * *", "Allow")).unwrap();
+    fixture.wait(MINUTE);
+    fixture.call(pause(true)).unwrap();
+    fixture.state.set_time(MINUTE - 1000);
+    assert_fields(
+        &fixture.call(pause(false)).unwrap(),
+        json!({ "nextAt": time(120), "lastJob": 1 }),
+    );
+}
+
+#[test]
 fn the_total_includes_the_gaps_that_are_no_longer_listed() {
     let mut fixture = Fixture::new();
     fixture.call(put("c", "* * * * *", "Forbid")).unwrap();

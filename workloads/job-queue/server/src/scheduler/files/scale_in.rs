@@ -7,6 +7,7 @@ use std::time::Duration;
 use axum::extract::{Request, State};
 use axum::middleware::Next;
 use axum::response::Response;
+use quorate_job_queue_core::file_copies::Listing;
 use quorate_wire::{ConfiguredMember, Suffrage};
 
 use super::responses::{Result, unavailable};
@@ -30,23 +31,6 @@ pub(in crate::scheduler) async fn guard_removal(
         require_copies(&store, &member).await?;
     }
     Ok(next.run(request).await)
-}
-
-/// What a leaving scheduler has said about its files.
-enum Listing {
-    Answered(Vec<String>),
-    /// It may only be slow, and may have any file.
-    Silent,
-}
-
-impl Listing {
-    /// How many of the `missing` files may be lost with the scheduler.
-    fn at_risk(&self, missing: &BTreeSet<String>) -> usize {
-        match self {
-            Self::Answered(names) => names.iter().filter(|it| missing.contains(*it)).count(),
-            Self::Silent => missing.len(),
-        }
-    }
 }
 
 async fn require_copies(store: &FileStore, member: &ConfiguredMember) -> Result<()> {
@@ -78,20 +62,4 @@ async fn require_copies(store: &FileStore, member: &ConfiguredMember) -> Result<
              bring it back, or delete its volume claim and its pod to give them up"
         ),
     }))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_silent_scheduler_may_have_every_file_that_the_leader_lacks() {
-        let missing = ["a", "b"].map(String::from).into();
-        let answered = |names: [&str; 2]| Listing::Answered(names.map(String::from).into());
-        assert_eq!(Listing::Silent.at_risk(&missing), 2);
-        assert_eq!(answered(["b", "c"]).at_risk(&missing), 1);
-        assert_eq!(answered(["c", "d"]).at_risk(&missing), 0);
-        // A scheduler that has failed remains replaceable.
-        assert_eq!(Listing::Silent.at_risk(&BTreeSet::new()), 0);
-    }
 }

@@ -1,13 +1,11 @@
 //! Deletes the objects that the leader no longer lists, and fetches the copies that are missing.
-//!
-//! The store is listed before the leader is asked. A row precedes its object and its name is never
-//! reused, so a listed object without a row is garbage, whatever the clocks say.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::{FutureExt, TryStreamExt, stream};
+use quorate_job_queue_core::file_copies::{Comparison, Difference};
 use quorate_job_queue_core::files::{FileCall, FileReply, Object, UploadClass};
 use quorate_job_queue_files::BackgroundTask;
 use quorate_job_queue_files::chunks;
@@ -25,13 +23,6 @@ const SHARED_SWEEP_INTERVAL: Duration = Duration::from_secs(600);
 const CONCURRENT_DELETIONS: usize = 8;
 /// Concurrent uploads may take the space that an eviction has freed.
 const MAX_EVICTIONS: usize = 3;
-
-/// How a store differs from the leader's rows.
-struct Difference {
-    garbage: Vec<String>,
-    /// Sizes by name. An unfinished upload has none.
-    missing: BTreeMap<String, Option<u64>>,
-}
 
 impl FileStore {
     /// Sweeps and repairs until the process exits.
@@ -184,12 +175,8 @@ impl FileStore {
         Ok(difference.missing)
     }
 
-    async fn compare(&self, mut names: Vec<String>, volume: Volume) -> Result<Difference> {
-        // A listing may repeat a name while the folder changes.
-        names.sort_unstable();
-        names.dedup();
-        let mut has_row = vec![false; names.len()];
-        let mut missing = BTreeMap::new();
+    async fn compare(&self, names: Vec<String>, volume: Volume) -> Result<Difference> {
+        let mut comparison = Comparison::new(names);
         let mut page = Some(String::new());
         while let Some(from) = page {
             let FileReply::Objects { objects, next } =
@@ -197,24 +184,15 @@ impl FileStore {
             else {
                 return Err(unexpected_reply());
             };
-            for (name, size) in objects {
-                match names.binary_search(&name) {
-                    Ok(index) => has_row[index] = true,
-                    Err(_) => _ = missing.insert(name, size),
-                }
-            }
+            comparison.add_page(objects);
             page = next;
         }
-        let mut has_row = has_row.into_iter();
-        names.retain(|_| has_row.next() == Some(false));
-        names.retain(|name| match volume {
+        let mut difference = comparison.finish();
+        difference.garbage.retain(|name| match volume {
             Volume::WithRaftLog => Object::parse(name, 0).is_some(),
             Volume::Shared => name.starts_with(&self.prefix),
         });
-        Ok(Difference {
-            garbage: names,
-            missing,
-        })
+        Ok(difference)
     }
 
     /// Reserves space. On a full volume it deletes garbage, and then has the leader evict files.
