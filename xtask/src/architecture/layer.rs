@@ -62,13 +62,13 @@ pub enum Layer {
     Sans(String),
     /// `workloads/common/*`, with a runtime, sockets or RocksDB.
     Shell(String),
-    /// `workloads/KIND/core`, and its stream operators if it has any
+    /// `workloads/KIND/core`, and its stream operators or DynamoDB API if it has them
     Core(String),
     /// `workloads/KIND/formats`: the types that its core and the CLI share
     Formats(String),
     /// `workloads/KIND/files`: the file transfers that its server and the CLI share
     Files(String),
-    /// `workloads/KIND/server`, and its Kubernetes backend or DynamoDB front end if it has one
+    /// `workloads/KIND/server`, and its Kubernetes backend if it has one
     Server(String),
     /// `net/policy`
     NetPolicy,
@@ -147,10 +147,10 @@ impl Layer {
             ["workloads", "common", name] if SANS_IO.contains(&name) => Sans(name.into()),
             ["workloads", "common", name] if SHELLS.contains(&name) => Shell(name.into()),
             ["workloads", "common", _] => return None,
-            ["workloads", kind, "core" | "operators"] => Core(kind.into()),
+            ["workloads", kind, "core" | "operators" | "dynamodb"] => Core(kind.into()),
             ["workloads", kind, "formats"] => Formats(kind.into()),
             ["workloads", kind, "files"] => Files(kind.into()),
-            ["workloads", kind, "server" | "kubernetes" | "dynamodb"] => Server(kind.into()),
+            ["workloads", kind, "server" | "kubernetes"] => Server(kind.into()),
             ["net", "policy"] => NetPolicy,
             ["net", "agent"] => NetAgent,
             ["tests", "requirements"] => Requirements,

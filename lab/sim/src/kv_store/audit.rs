@@ -94,7 +94,7 @@ impl World {
     }
 
     /// After convergence, every replica has every acknowledged write or one that supersedes it.
-    pub(super) fn check_final_state(&mut self) {
+    pub(super) fn check_final_state(&self) {
         let oracle = &self.kind.oracle;
         // A lost member that does not return may take the only copy of a write with it.
         let all_returned = self.kind.lost_member.is_none() && self.kind.size.generation == 1;
@@ -125,12 +125,6 @@ impl World {
                     "divergence: n-{at} has other records in g{group}"
                 );
             }
-        }
-        if let Some(stream) = &mut self.kind.stream {
-            let records = first_replicas.into_values().flatten();
-            let items =
-                records.filter_map(|(key, record)| Some((key.clone(), record.into_item(key)?)));
-            stream.check(&items.collect(), &mut self.counters);
         }
     }
 }

@@ -10,6 +10,7 @@ use quorate_lab_plan::{Workload, WorkloadName};
 use serde_json::Value;
 
 use super::calls::{Next, OpenCall, Table, open_accounts};
+use super::dynamodb::executor::Origin;
 use super::oracle::Floors;
 use super::state::{Event, OpenRequest, RecordedWorkload, Requester, World};
 use crate::harness::Phase;
@@ -75,7 +76,8 @@ impl World {
     }
 
     pub(super) fn run_client(&mut self, client: usize) {
-        if self.phase >= Phase::Draining {
+        let has_stopped = self.phase >= Phase::Draining;
+        if has_stopped && self.kind.dynamodb.is_none() {
             return;
         }
         // Slow transactions are known to starve at the first feature level.
@@ -85,16 +87,8 @@ impl World {
         let Some(at) = self.pick_server().filter(|_| !must_wait) else {
             return self.schedule_client(client);
         };
-        let process = self.nodes[at]
-            .process
-            .as_ref()
-            .expect("the member is ready");
-        if process.node.context().level >= level::STREAMS
-            && let Some(stream) = &mut self.kind.stream
-            && self.rng.u8(..3) > 0
-        {
-            let (step, request) = stream.begin(&mut self.rng);
-            return self.send_request(at, Requester::Stream { client, step }, request);
+        if self.kind.dynamodb.is_some() && (has_stopped || self.rng.u8(..3) > 0) {
+            return self.call_dynamodb(client, at);
         }
         let (now, workload) = (self.now(), self.rng.usize(..=self.kind.workloads.len()));
         let Some(RecordedWorkload {
@@ -130,7 +124,7 @@ impl World {
             format!("n-{at} <- client {token}: {request:?}")
         });
         let floors = match requester {
-            Requester::Stream { .. } => Floors::new(),
+            Requester::DynamoDb(..) => Floors::new(),
             _ => self.kind.oracle.on_request(&request),
         };
         self.push_node_input(
@@ -180,7 +174,9 @@ impl World {
             requester, request, ..
         } = open;
         let is_served = matches!(result, Ok(_) | Err(Error::ConditionFailed { .. }));
-        if is_served {
+        if matches!(requester, Requester::DynamoDb(_, Origin::Background)) {
+            // Its local reads succeed even while no client is served.
+        } else if is_served {
             self.kind.served_in_a_row += 1;
         } else if !matches!(result, Err(Error::Busy(_))) {
             self.kind.served_in_a_row = 0;
@@ -202,14 +198,9 @@ impl World {
                     None => self.schedule_client(client),
                 };
             }
-            Requester::Stream { client, step } => {
-                let stream = self.kind.stream.as_mut().expect("the seed has a stream");
-                return match stream.on_result(step, result, &mut self.rng, &mut self.counters) {
-                    Some((step, request)) => {
-                        self.send_request(at, Requester::Stream { client, step }, request)
-                    }
-                    None => self.schedule_client(client),
-                };
+            Requester::DynamoDb(sender, _) => {
+                sender.send(result);
+                return self.poll_dynamodb(at);
             }
             Requester::Call(open, place) => (open, place),
             #[cfg(test)]
@@ -262,7 +253,7 @@ impl World {
             }
             self.check_durability(write, *stamp);
         }
-        if !matches!(open.requester, Requester::Stream { .. }) {
+        if !matches!(open.requester, Requester::DynamoDb(..)) {
             self.kind
                 .oracle
                 .on_result(request, &open.floors, result, &mut self.counters);

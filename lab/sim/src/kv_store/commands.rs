@@ -2,13 +2,12 @@
 
 use prost::Message as _;
 use quorate_kv_store_core::api::Request;
-use quorate_kv_store_core::keys::is_in_changelog;
+use quorate_kv_store_core::keys::{Class, is_in_changelog};
 use quorate_kv_store_core::range::{Command, Op, Outcome, Prepare, Responses};
 use quorate_multi_raft_core::{GroupId, ReplicaChange};
 
 use super::parameters::COMMIT_STEPS;
 use super::state::{Event, FOLD, MERGE, SPLIT, TRANSACTION, World};
-use super::stream;
 use crate::harness::{Applied, GROUP, Phase};
 use crate::trace::fingerprint;
 
@@ -59,11 +58,15 @@ impl World {
 
     fn update_model(&mut self, group: GroupId, now_ms: u64, op: &Op, outcome: &Outcome) {
         let mut writes = self.kind.model.apply(group, now_ms, op, outcome);
+        self.on_dynamodb_commit(&writes);
         writes.retain(|it| !is_in_changelog(&it.key));
         if !writes.is_empty() {
             self.kind.timeline.push(&writes);
         }
-        for write in writes.into_iter().filter(|it| !stream::owns(&it.key)) {
+        for write in writes
+            .into_iter()
+            .filter(|it| Class::of(&it.key) != Some(Class::DynamoDb))
+        {
             self.kind.oracle.on_commit(write);
         }
         if matches!(op, Op::Merge(_) | Op::Purge(_)) {

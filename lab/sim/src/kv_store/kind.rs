@@ -7,6 +7,7 @@ use fastrand::Rng;
 use prost::Message as _;
 use quorate_kv_store_core::node::{Frame, Input};
 
+use super::dynamodb::workload::Workload;
 use super::parameters::{COMMIT_STEPS, Parameters};
 use super::state::{BACKUP, Event, FOLD, KvStore, MERGE, Process, SPLIT, TRANSACTION, World};
 use crate::harness::{
@@ -47,6 +48,17 @@ impl Kind for KvStore {
         "pages of scans",
         "reads right after an own write",
         "slow clusters",
+        "DynamoDB reads",
+        "DynamoDB writes",
+        "DynamoDB conditions that failed",
+        "DynamoDB transactions retried",
+        "DynamoDB writes with an unknown outcome",
+        "DynamoDB writes slower than a backfill's delay",
+        "DynamoDB items expired",
+        "indexes checked",
+        "indexes backfilled",
+        "trims of a stream",
+        "consumers overtaken by a trim",
         "shards read to their end",
         "merges with changelogs",
         "expiries",
@@ -125,7 +137,9 @@ impl Kind for KvStore {
         }
         if world.kind.parameters.has_strong_requests {
             world.draw_workloads();
-            world.kind.stream = world.kind.parameters.has_stream.then(Default::default);
+            world.kind.dynamodb = world.kind.parameters.dynamodb.map(Workload::new);
+            // The DynamoDB API draws its IDs from the generator of the thread.
+            fastrand::seed(world.rng.u64(..));
         }
         (0..world.nodes.len()).for_each(|at| world.step_clock(at));
         (0..world.kind.parameters.clients).for_each(|client| world.schedule_client(client));
@@ -153,6 +167,12 @@ impl Kind for KvStore {
             Event::Input(at, input) => world.push_node_input(at, input),
             Event::Raft(at, group, id, request) => world.replica_request(at, group, id, request),
             Event::Sync { at, store, id } => world.sync_store(at, store, id),
+            Event::PollDynamoDb(at, sleep) => {
+                if let Some(sleep) = sleep {
+                    sleep.send(());
+                }
+                world.poll_dynamodb(at);
+            }
             Event::Crash(at) => world.crash(at),
             Event::Pause(at) => world.pause(at),
             Event::FreeSpace(at) => world.set_disk_full(at, false),
@@ -201,9 +221,14 @@ impl Kind for KvStore {
         }
     }
 
+    fn check_promises(world: &mut World) {
+        world.check_index();
+    }
+
     fn on_exit(world: &mut World, at: usize, process: Process) {
         world.count_repairs(&process);
         world.reset_connections(at);
+        world.reset_calls(at);
         if world.kind.backup.take_if(|it| it.at == at).is_some() {
             world.kind.has_stray_backup_request = true;
             world.schedule_backup();
@@ -245,6 +270,6 @@ impl Kind for KvStore {
     }
 
     fn bugs() -> Vec<Bug> {
-        bugs_of!(quorate_kv_store_core)
+        bugs_of!(quorate_kv_store_core, quorate_kv_store_dynamodb)
     }
 }

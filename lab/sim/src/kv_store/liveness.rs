@@ -55,7 +55,7 @@ impl World {
         if self.kind.backup.is_some() {
             return Some("a backup does not end".into());
         }
-        None
+        self.dynamodb_not_settled()
     }
 
     pub(super) fn not_converged(&self) -> Option<String> {

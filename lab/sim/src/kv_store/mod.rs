@@ -7,7 +7,7 @@
 //! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
 //! | `model`, `timeline` | a reference model of all ranges, and what strong reads may return |
 //! | `oracle`, `pending_writes` | check the values and stamps in responses, and on the members' disks |
-//! | `stream`, `stream_history` | a table with a stream, and the check of its records against the writes |
+//! | `dynamodb`, `dynamodb_calls` | the DynamoDB API in each process, its clients, and the checks of items, index and stream |
 //! | `commands`, `audit` | check the ranges' logs and stored state |
 //! | `availability` | the causes that a failed request may have |
 //! | `backup`, `liveness` | backups under load, and convergence |
@@ -21,6 +21,8 @@ mod backup;
 mod calls;
 mod client;
 mod commands;
+mod dynamodb;
+mod dynamodb_calls;
 mod faults;
 mod kind;
 mod liveness;
@@ -37,8 +39,6 @@ mod restore;
 #[cfg(test)]
 mod slow_commits;
 mod state;
-mod stream;
-mod stream_history;
 mod timeline;
 
 pub use state::KvStore;

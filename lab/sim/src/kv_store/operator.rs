@@ -116,7 +116,8 @@ impl World {
         };
         let has_handed_over =
             process.node.is_idle() && process.node.status().ranges.leader_ranges == 0;
-        let has_requests = self.kind.requests.values().any(|it| it.at == at);
+        let has_requests =
+            self.kind.requests.values().any(|it| it.at == at) || self.unanswered_call(at).is_some();
         if left == 0
             || !has_requests && (has_handed_over || left < DRAIN_TIMEOUT - HANDOVER_TIMEOUT)
         {

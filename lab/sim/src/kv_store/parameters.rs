@@ -5,8 +5,10 @@ use std::time::Duration;
 use fastrand::Rng;
 use quorate_kv_store_core::eventual::EventualConfig;
 use quorate_kv_store_core::{node, placement, transaction};
+use quorate_kv_store_dynamodb::Timing;
 use quorate_raft::MemberAddress;
 
+use super::dynamodb::workload::Settings;
 use crate::harness::draw_size;
 use crate::queue::{Time, ms};
 
@@ -27,7 +29,7 @@ pub(super) struct Parameters {
     pub has_failures: bool,
     pub has_backups: bool,
     pub has_strong_requests: bool,
-    pub has_stream: bool,
+    pub dynamodb: Option<Settings>,
     /// Whether small ranges split by load and merge again while the faults last.
     pub has_frequent_merges: bool,
     /// Whether each process draws its own queue sizes and retry intervals.
@@ -88,7 +90,7 @@ impl Parameters {
             has_failures,
             has_backups: rng.bool(),
             has_strong_requests: true,
-            has_stream: false,
+            dynamodb: None,
             has_frequent_merges: false,
             has_small_limits: false,
             awaits_convergence: true,
@@ -143,7 +145,12 @@ impl Parameters {
         }
         drawn.awaits_convergence = rng.u8(..3) == 0;
         drawn.placement.merge_delay = millis(one_of(rng, [20, 100, 400]));
-        drawn.has_stream = rng.u8(..3) == 0;
+        if rng.u8(..3) == 0 {
+            drawn.dynamodb = Some(drawn.draw_table(rng));
+            // Each stream record would otherwise fill much of a range.
+            drawn.placement.split_bytes *= 2;
+            drawn.placement.merge_bytes *= 2;
+        }
         if rng.u8(..16) == 0 {
             return drawn.slow(ms(rng.u64(8..=20)));
         }
@@ -161,7 +168,7 @@ impl Parameters {
             // These requests outlast the faults, and must then succeed.
             drawn.request_timeout = millis(5000);
         }
-        if drawn.has_failures && drawn.has_stream && rng.bool() {
+        if drawn.has_failures && drawn.dynamodb.is_some() && rng.bool() {
             // The next write of an item then meets an append that is committed but not resolved.
             let [_, _, decision, _] = COMMIT_STEPS;
             drawn.fatal_step = Some(decision);
@@ -178,8 +185,30 @@ impl Parameters {
         }
     }
 
+    fn draw_table(&self, rng: &mut Rng) -> Settings {
+        let lease = Duration::from_millis(one_of(rng, [60, 150]));
+        Settings {
+            // The delay is shorter than a request's timeout, so that backfills overtake writes.
+            timing: Timing {
+                lease,
+                job_delay: lease + Duration::from_millis(100),
+            },
+            adds_index: rng.u8(..3) == 0,
+            adds_stream: rng.u8(..4) == 0,
+            has_ttl: rng.bool(),
+            projects_all: rng.bool(),
+            has_trims: rng.bool(),
+            range_weight: one_of(rng, [1, 3, 3, 5]),
+            has_large_skew: self.max_skew > ms(60_000),
+        }
+    }
+
     /// A transaction takes longer than its timeout, so only its coordinator's heartbeats save it.
-    fn slow(self, slowness: Time) -> Self {
+    fn slow(mut self, slowness: Time) -> Self {
+        if let Some(table) = &mut self.dynamodb {
+            // Members take a job from each other if saving it takes longer than this.
+            table.timing.job_delay = Duration::from_secs(1);
+        }
         Self {
             slowness,
             // Contending requests may time out.

@@ -50,6 +50,7 @@ impl World {
         Process {
             node: node.expect("recovery: the pending store is readable"),
             inbox: vec![Input::ReadOnly(is_disk_full)],
+            dynamodb: None,
             knows_replicas: false,
             exit_by: None,
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 use quorate_check::Checker;
 use quorate_history::History;
-use quorate_kv_store_core::api::{Page, Request, Stamp};
+use quorate_kv_store_core::api::{Error, Page, Request, Response, Stamp};
 use quorate_kv_store_core::backup::Export;
 use quorate_kv_store_core::keys::Class;
 use quorate_kv_store_core::node::{Input, Node, Store};
@@ -15,10 +15,12 @@ use quorate_store::MapStore;
 use quorate_wire::kv_store::Resize;
 
 use super::calls::{OpenCall, Table};
+use super::dynamodb::executor::{Executor, Origin};
+use super::dynamodb::oneshot::Sender;
+use super::dynamodb::workload::Workload;
 use super::model::Model;
 use super::oracle::{Floors, Oracle};
 use super::parameters::Parameters;
-use super::stream::{Step, StreamedTable};
 use super::timeline::{Position, Timeline};
 use crate::plan::Generator;
 use crate::queue::Time;
@@ -41,14 +43,13 @@ pub struct KvStore {
     /// The class of a plan's table.
     pub(super) plan_class: Class,
     pub(super) workloads: Vec<RecordedWorkload>,
-    pub(super) stream: Option<StreamedTable>,
+    pub(super) dynamodb: Option<Workload>,
+    /// Whether the current event has committed to the DynamoDB table, or ended a call.
+    pub(super) has_table_changed: bool,
     pub(super) requests: BTreeMap<u64, OpenRequest>,
     /// The results of a test's own requests, by token.
     #[cfg(test)]
-    pub(super) results: BTreeMap<
-        u64,
-        Result<quorate_kv_store_core::api::Response, quorate_kv_store_core::api::Error>,
-    >,
+    pub(super) results: BTreeMap<u64, Result<Response, Error>>,
     /// Set in a test of a restore, which the model does not follow.
     #[cfg(test)]
     pub(super) restore: Option<super::restore::CallResults>,
@@ -80,7 +81,8 @@ impl KvStore {
                 .collect(),
             plan_class: Class::Mixed,
             workloads: Vec::new(),
-            stream: None,
+            dynamodb: None,
+            has_table_changed: false,
             requests: BTreeMap::new(),
             #[cfg(test)]
             results: BTreeMap::new(),
@@ -125,6 +127,8 @@ pub(super) struct Machine {
 pub struct Process {
     pub(super) node: Node,
     pub(super) inbox: Vec<Input>,
+    /// The DynamoDB API. It starts with the first call.
+    pub(super) dynamodb: Option<Executor>,
     /// The node handles no input before the first list of replicas.
     pub(super) knows_replicas: bool,
     /// After SIGTERM, the end of the drain.
@@ -141,6 +145,8 @@ pub enum Event {
         store: Store,
         id: u64,
     },
+    /// Runs the DynamoDB API, after ending a sleep if there is one.
+    PollDynamoDb(usize, Option<Sender<()>>),
     Crash(usize),
     Pause(usize),
     FreeSpace(usize),
@@ -170,10 +176,7 @@ pub(super) enum Requester {
     Random {
         client: usize,
     },
-    Stream {
-        client: usize,
-        step: Step,
-    },
+    DynamoDb(Sender<Result<Response, Error>>, Origin),
     /// A call, with its workload and its index in that history. A plan records its own calls.
     Call(Box<OpenCall>, Option<(usize, usize)>),
     #[cfg(test)]

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use quorate_kv_store_core::api::{ABSENT, Item, Page, ReadLevel, Request, Response, Scan, Version};
+use quorate_kv_store_core::keys::is_in_changelog;
 use quorate_kv_store_core::range::Entry;
 
 /// A number of commits.
@@ -58,7 +59,7 @@ impl Timeline {
                 }
                 | Request::GetForUpdate { key, .. },
                 Response::Item { item, .. },
-            ) => {
+            ) if !is_in_changelog(key) => {
                 self.check_read(since, key, item.as_ref());
             }
             (Request::GetMany(keys), Response::Items(items)) => {

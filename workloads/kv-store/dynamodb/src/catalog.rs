@@ -3,9 +3,9 @@
 //! A member uses a definition for [`Timing::lease`] after it began to read it. A change that needs
 //! every member to know of it waits at least that long.
 
-use std::collections::HashMap;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use quorate_kv_store_core::api::{ABSENT, Operation, ReadLevel, Version};
@@ -15,20 +15,35 @@ use quorate_kv_store_core::level;
 use crate::config::Config;
 use crate::error::{Error, Result};
 use crate::layout;
-use crate::store::{Store, now_ms};
+use crate::runtime::Runtime;
+use crate::store::Store;
 use crate::stream::registry;
 use crate::table::Table;
 
 /// How often a conditional batch is tried before the client is told to back off.
 pub const MAX_ATTEMPTS: usize = 64;
 const TOMBSTONE_TTL_MS: u64 = 3_600_000;
+const DEFINITION_LEASE: Duration = Duration::from_secs(1);
 
-#[derive(Clone, Copy)]
+/// How long members take to learn of a change to a table's definition.
+#[derive(Clone, Copy, Debug)]
 pub struct Timing {
+    /// How long a member uses a definition. It is also the interval of the background jobs.
     pub lease: Duration,
     /// How long a job stays untouched before a member takes it. Writes under the previous
     /// definition end meanwhile.
     pub job_delay: Duration,
+}
+
+impl Timing {
+    /// `request_timeout` is how long the store tries to complete a request.
+    pub fn new(request_timeout: Duration) -> Self {
+        Self {
+            lease: DEFINITION_LEASE,
+            // A write is a read and a batch.
+            job_delay: DEFINITION_LEASE + 2 * request_timeout,
+        }
+    }
 }
 
 struct Cached {
@@ -38,9 +53,10 @@ struct Cached {
 
 pub struct Catalog {
     pub store: Arc<dyn Store>,
+    pub runtime: Arc<dyn Runtime>,
     pub timing: Timing,
     pub config: Config,
-    cache: Mutex<HashMap<String, Cached>>,
+    cache: Mutex<BTreeMap<String, Cached>>,
 }
 
 pub fn table_not_found(name: &str) -> Error {
@@ -54,19 +70,30 @@ pub fn too_many_conflicts() -> Error {
 }
 
 impl Catalog {
-    pub fn new(store: Arc<dyn Store>, timing: Timing, config: Config) -> Self {
+    pub fn new(
+        store: Arc<dyn Store>,
+        runtime: Arc<dyn Runtime>,
+        timing: Timing,
+        config: Config,
+    ) -> Self {
         Self {
             store,
+            runtime,
             timing,
             config,
             cache: Mutex::default(),
         }
     }
 
-    fn cache(&self) -> MutexGuard<'_, HashMap<String, Cached>> {
+    fn cache(&self) -> MutexGuard<'_, BTreeMap<String, Cached>> {
         self.cache
             .lock()
             .expect("no panic while the cache is locked")
+    }
+
+    /// The time since this member began to read a definition.
+    pub fn age(&self, table: &Table) -> Duration {
+        self.runtime.now().saturating_sub(table.read_at)
     }
 
     /// The tables that this member has used lately.
@@ -79,13 +106,13 @@ impl Catalog {
 
     pub fn evict_expired(&self) {
         self.cache()
-            .retain(|_, cached| cached.table.read_at.elapsed() < self.timing.lease);
+            .retain(|_, cached| self.age(&cached.table) < self.timing.lease);
     }
 
     /// A table's definition for a request at this level, from the cache if possible.
     pub async fn get(&self, name: &str, level: ReadLevel) -> Result<Arc<Table>> {
         if let Some(cached) = self.cache().get(name)
-            && cached.table.read_at.elapsed() < self.timing.lease
+            && self.age(&cached.table) < self.timing.lease
             && (cached.level == level || cached.level == ReadLevel::Strong)
         {
             return Ok(Arc::clone(&cached.table));
@@ -112,7 +139,7 @@ impl Catalog {
 
     /// The stored definition and its version. A recently deleted table has only a version.
     pub async fn read(&self, name: &str, level: ReadLevel) -> Result<(Option<Table>, Version)> {
-        let read_at = Instant::now();
+        let read_at = self.runtime.now();
         Ok(match self.store.get(layout::table(name), level).await? {
             None => (None, ABSENT),
             Some(record) if record.value.is_empty() => (None, record.version),
@@ -149,9 +176,9 @@ impl Catalog {
             };
             if version != ABSENT {
                 // A member that still knows the deleted table would put the new table's items in it.
-                tokio::time::sleep(self.timing.lease).await;
+                self.runtime.sleep(self.timing.lease).await;
             }
-            let mut operations = registry::on_change(None, table);
+            let mut operations = registry::on_change(None, table, self.runtime.wall_ms());
             operations.push(save(table).when(version));
             if self.store.commit(operations, None).await?.is_some() {
                 return Ok(());
@@ -166,7 +193,7 @@ impl Catalog {
         name: &str,
         change: impl Fn(&mut Table) -> Result<Vec<Operation>> + Send + Sync,
     ) -> Result<Table> {
-        self.replace(name, &change, save).await
+        self.replace(name, &change, |table, _| save(table)).await
     }
 
     /// Deletes a definition, atomically with the operations that `prepare` returns.
@@ -177,7 +204,7 @@ impl Catalog {
     ) -> Result<Table> {
         let change = |table: &mut Table| {
             if let Some(stream) = &mut table.stream {
-                stream.disable(now_ms());
+                stream.disable(self.runtime.wall_ms());
             }
             prepare(table)
         };
@@ -188,7 +215,7 @@ impl Catalog {
         &self,
         name: &str,
         change: &(dyn Fn(&mut Table) -> Result<Vec<Operation>> + Sync),
-        write: fn(&Table) -> Operation,
+        write: fn(&Table, u64) -> Operation,
     ) -> Result<Table> {
         for _ in 0..MAX_ATTEMPTS {
             let (Some(mut table), version) = self.read(name, ReadLevel::Strong).await? else {
@@ -201,13 +228,14 @@ impl Catalog {
             if has_new_stream {
                 self.store.require_level(level::STREAMS, "Streams").await?;
             }
-            operations.extend(registry::on_change(stream.as_ref(), &table));
-            operations.push(write(&table).when(version));
+            let now_ms = self.runtime.wall_ms();
+            operations.extend(registry::on_change(stream.as_ref(), &table, now_ms));
+            operations.push(write(&table, now_ms).when(version));
             if self.store.commit(operations, None).await?.is_some() {
                 self.cache().remove(name);
                 if has_new_stream {
                     // Every write that begins after the response must have a record.
-                    tokio::time::sleep(self.timing.lease).await;
+                    self.runtime.sleep(self.timing.lease).await;
                 }
                 return Ok(table);
             }
@@ -237,10 +265,10 @@ pub fn save(table: &Table) -> Operation {
     Operation::put(layout::table(&table.name), layout::encode_record(table))
 }
 
-fn tombstone(table: &Table) -> Operation {
+fn tombstone(table: &Table, now_ms: u64) -> Operation {
     Operation::write(
         layout::table(&table.name),
         Some(Bytes::new()),
-        Some(now_ms() + TOMBSTONE_TTL_MS),
+        Some(now_ms + TOMBSTONE_TTL_MS),
     )
 }

@@ -7,14 +7,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::Duration;
 
 use bytes::Bytes;
-use futures::future::join_all;
+use futures::channel::oneshot;
+use futures::future::{Either, RemoteHandle, join, join_all, join3, select};
+use futures::stream::FuturesUnordered;
+use futures::{FutureExt, StreamExt};
 use quorate_kv_store_core::api::{self, Operation, ReadLevel, Version};
 use serde::{Deserialize, Serialize};
-use tokio::sync::oneshot;
-use tokio::task::JoinSet;
 
 use crate::catalog::{self, Catalog};
 use crate::error::Result;
@@ -66,19 +67,24 @@ pub fn start(task: Task, table: &Table, space: SpaceId) -> Operation {
 
 /// Takes and runs jobs until the future is dropped.
 pub async fn run(catalog: Arc<Catalog>) {
-    tokio::join!(
+    join3(
         resume_idle_jobs(&catalog),
         expire_items(&catalog),
-        maintain_tables(&catalog)
-    );
+        maintain_tables(&catalog),
+    )
+    .await;
+}
+
+fn forget_finished(running: &mut FuturesUnordered<RemoteHandle<()>>) {
+    while running.next().now_or_never().flatten().is_some() {}
 }
 
 async fn resume_idle_jobs(catalog: &Arc<Catalog>) {
-    let mut first_seen = BTreeMap::<(Bytes, Version), Instant>::new();
-    let mut running = JoinSet::new();
+    let mut first_seen = BTreeMap::<(Bytes, Version), Duration>::new();
+    let mut running = FuturesUnordered::new();
     loop {
-        tokio::time::sleep(catalog.timing.lease).await;
-        while running.try_join_next().is_some() {}
+        catalog.runtime.sleep(catalog.timing.lease).await;
+        forget_finished(&mut running);
         let records = match list(catalog).await {
             Ok(records) => records,
             Err(error) => {
@@ -87,19 +93,20 @@ async fn resume_idle_jobs(catalog: &Arc<Catalog>) {
             }
         };
         let previous = std::mem::take(&mut first_seen);
+        let now = catalog.runtime.now();
         for record in records {
             let id = (record.key.clone(), record.version);
-            let since = previous.get(&id).copied().unwrap_or_else(Instant::now);
-            if since.elapsed() < catalog.timing.job_delay || running.len() >= MAX_RUNNING_JOBS {
+            let since = previous.get(&id).copied().unwrap_or(now);
+            if now - since < catalog.timing.job_delay || running.len() >= MAX_RUNNING_JOBS {
                 first_seen.insert(id, since);
                 continue;
             }
-            let catalog = Arc::clone(catalog);
-            running.spawn(async move {
-                if let Err(error) = resume(&catalog, record).await {
+            let owned = Arc::clone(catalog);
+            running.push(catalog.runtime.spawn_with_handle(async move {
+                if let Err(error) = resume(&owned, record).await {
                     tracing::warn!(%error, "a DynamoDB background job failed and will be retried");
                 }
-            });
+            }));
         }
     }
 }
@@ -112,11 +119,11 @@ pub(crate) async fn list(catalog: &Catalog) -> Result<Vec<api::Item>> {
 
 /// Runs a job for each table with a timer that is due. The job's record keeps other members out.
 async fn expire_items(catalog: &Arc<Catalog>) {
-    let mut running = JoinSet::new();
+    let mut running = FuturesUnordered::new();
     loop {
-        tokio::time::sleep(catalog.timing.lease).await;
-        while running.try_join_next().is_some() {}
-        let tables = timers::due_tables(&*catalog.store).await;
+        catalog.runtime.sleep(catalog.timing.lease).await;
+        forget_finished(&mut running);
+        let tables = timers::due_tables(&*catalog.store, catalog.runtime.wall_ms()).await;
         let tables =
             tables.inspect_err(|error| tracing::warn!(%error, "the TTL timers cannot be read"));
         for (space, table) in tables.into_iter().flatten() {
@@ -128,14 +135,14 @@ async fn expire_items(catalog: &Arc<Catalog>) {
                 counted: Statistics::default(),
             };
             if running.len() >= MAX_RUNNING_JOBS {
-                running.join_next().await;
+                running.next().await;
             }
-            let catalog = Arc::clone(catalog);
-            running.spawn(async move {
-                if let Err(error) = take(&catalog, job, api::ABSENT).await {
+            let owned = Arc::clone(catalog);
+            running.push(catalog.runtime.spawn_with_handle(async move {
+                if let Err(error) = take(&owned, job, api::ABSENT).await {
                     tracing::warn!(%error, "deleting expired items failed and will be retried");
                 }
-            });
+            }));
         }
     }
 }
@@ -143,7 +150,7 @@ async fn expire_items(catalog: &Arc<Catalog>) {
 /// Splits the shards of the tables in use, and forgets the definitions that have expired.
 async fn maintain_tables(catalog: &Catalog) {
     loop {
-        tokio::time::sleep(catalog.timing.lease).await;
+        catalog.runtime.sleep(catalog.timing.lease).await;
         let tables = catalog.cached();
         catalog.evict_expired();
         for table in tables {
@@ -177,7 +184,7 @@ async fn take(catalog: &Catalog, mut job: Job, mut version: Version) -> Result<(
             job.step(catalog).await
         };
         // Neither is canceled: a write would keep its latches, and a save its new version.
-        let (cursor, renewed) = tokio::join!(step, renewal);
+        let (cursor, renewed) = join(step, renewal).await;
         let Some(renewed) = renewed? else { break };
         version = renewed;
         match cursor? {
@@ -197,7 +204,7 @@ async fn renew(
     mut is_done: oneshot::Receiver<()>,
 ) -> Result<Option<Version>> {
     let interval = catalog.timing.job_delay / 3;
-    while tokio::time::timeout(interval, &mut is_done).await.is_err() {
+    while let Either::Right(_) = select(&mut is_done, catalog.runtime.sleep(interval)).await {
         let operations = vec![save.clone().when(version)];
         let Some(saved) = catalog.store.commit(operations, None).await? else {
             return Ok(None);
@@ -254,7 +261,7 @@ impl Job {
         let is_at_timers = self.cursor >= timers.start;
         let keys = match self.task {
             // It needs no cursor, because it deletes the timers that it has visited.
-            Task::Expire => timers::due(self.space),
+            Task::Expire => timers::due(self.space, catalog.runtime.wall_ms()),
             Task::Purge if is_at_timers => self.cursor.clone().into()..timers.end,
             _ => self.cursor.clone().into()..layout::with_prefix(&layout::space(self.space)).end,
         };
@@ -327,7 +334,11 @@ impl Job {
                 Task::Purge => unreachable!("a purged table or index is in no definition"),
                 Task::Expire => unreachable!("it has no result"),
             }
-            operations.extend(registry::on_change(stream.as_ref(), &table));
+            operations.extend(registry::on_change(
+                stream.as_ref(),
+                &table,
+                catalog.runtime.wall_ms(),
+            ));
             operations.push(catalog::save(&table).when(version));
         }
         catalog.store.commit(operations, None).await?;

@@ -1,7 +1,6 @@
 //! The AWS JSON 1.0 protocol: dispatch by `X-Amz-Target`, and responses.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use http::{Response, StatusCode};
 use quorate_kv_store_core::api;
@@ -17,12 +16,12 @@ use crate::operation::disabled::{self, unknown_operation};
 use crate::operation::write::Kind;
 use crate::operation::{get, query, statements, stream_admin, streams, tables, tags, write};
 use crate::params::Params;
+use crate::runtime::Runtime;
 use crate::shape;
 use crate::store::Store;
 
 /// The largest request body.
 pub const MAX_REQUEST_BYTES: usize = 16 << 20;
-const DEFINITION_LEASE: Duration = Duration::from_secs(1);
 
 /// The DynamoDB API of one member.
 #[derive(Clone)]
@@ -142,15 +141,15 @@ impl Call {
 }
 
 impl DynamoDb {
-    /// `request_timeout` is how long the store tries to complete a request.
-    pub fn new(store: Arc<dyn Store>, request_timeout: Duration, config: Config) -> Self {
-        // A write is a read and a batch.
-        let timing = Timing {
-            lease: DEFINITION_LEASE,
-            job_delay: DEFINITION_LEASE + 2 * request_timeout,
-        };
+    /// The API on this member's store.
+    pub fn new(
+        store: Arc<dyn Store>,
+        runtime: Arc<dyn Runtime>,
+        timing: Timing,
+        config: Config,
+    ) -> Self {
         Self {
-            catalog: Arc::new(Catalog::new(store, timing, config)),
+            catalog: Arc::new(Catalog::new(store, runtime, timing, config)),
         }
     }
 
@@ -197,13 +196,13 @@ impl DynamoDb {
             "UpdateTimeToLive" => tables::update_time_to_live(catalog, params).await,
             "DescribeTimeToLive" => tables::describe_time_to_live(catalog, params).await,
             "ListStreams" => streams::list_streams(&*catalog.store, params).await,
-            "DescribeStream" => streams::describe_stream(&*catalog.store, params).await,
-            "GetShardIterator" => streams::get_shard_iterator(&*catalog.store, params).await,
-            "GetRecords" => return streams::get_records(&*catalog.store, params, bound).await,
+            "DescribeStream" => streams::describe_stream(catalog, params).await,
+            "GetShardIterator" => streams::get_shard_iterator(catalog, params).await,
+            "GetRecords" => return streams::get_records(catalog, params, bound).await,
             "DescribeStreamSize" => {
                 stream_admin::describe_stream_size(&*catalog.store, params).await
             }
-            "TrimStream" => stream_admin::trim_stream(&*catalog.store, params).await,
+            "TrimStream" => stream_admin::trim_stream(catalog, params).await,
             "UpdateContinuousBackups" => tables::update_continuous_backups(catalog, params).await,
             "DescribeContinuousBackups" => {
                 tables::describe_continuous_backups(catalog, params).await

@@ -2,7 +2,6 @@
 
 use std::ops::Range;
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::try_join_all;
 use quorate_kv_store_core::api::{
@@ -10,21 +9,21 @@ use quorate_kv_store_core::api::{
 };
 
 use crate::error::{Result, require};
+use crate::runtime::BoxFuture;
 
 /// The store under the DynamoDB API.
-#[async_trait]
 pub trait Store: Send + Sync + 'static {
     /// Routes a request, and waits for its result.
-    async fn request(&self, request: Request) -> Result<Response, api::Error>;
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, api::Error>>;
 
     /// The store's feature level, as far as this member knows it.
-    async fn feature_level(&self) -> Result<u32, api::Error>;
+    fn feature_level(&self) -> BoxFuture<'_, Result<u32, api::Error>>;
 
     /// How many ranges hold these keys, as far as this member knows.
-    async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error>;
+    fn count_ranges(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<usize, api::Error>>;
 
     /// The stored size of these keys with their values, without reading the ranges that lie within.
-    async fn measure(&self, keys: Range<Bytes>) -> Result<u64, api::Error>;
+    fn measure(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>>;
 }
 
 impl dyn Store {
@@ -156,12 +155,4 @@ impl dyn Store {
             tracing::debug!(%error, "latches are left to time out");
         }
     }
-}
-
-/// The clock of [`api::Item::expires_at_ms`].
-pub(crate) fn now_ms() -> u64 {
-    jiff::Timestamp::now()
-        .as_millisecond()
-        .max(0)
-        .unsigned_abs()
 }

@@ -13,7 +13,7 @@ use quorate_kv_store_core::keys::{Class, prefix_end};
 
 use crate::error::{Error, Result};
 use crate::layout::{self, SpaceId};
-use crate::store::{Store, now_ms};
+use crate::store::Store;
 use crate::table::Table;
 
 const SECTION: [u8; 2] = [Class::DynamoDb as u8, TIMERS];
@@ -52,8 +52,8 @@ fn key(table: SpaceId, at_ms: u64, item: &[u8]) -> Bytes {
 }
 
 /// The keys of a table's timers that are due.
-pub fn due(table: SpaceId) -> Range<Bytes> {
-    prefix(table).into()..key(table, now_ms() + 1, &[])
+pub fn due(table: SpaceId, now_ms: u64) -> Range<Bytes> {
+    prefix(table).into()..key(table, now_ms + 1, &[])
 }
 
 /// The operations that replace an item's timer.
@@ -73,7 +73,7 @@ pub fn replace(
 }
 
 /// The ID and the name of each table whose first timer is due.
-pub async fn due_tables(store: &dyn Store) -> Result<Vec<(SpaceId, String)>> {
+pub async fn due_tables(store: &dyn Store, now_ms: u64) -> Result<Vec<(SpaceId, String)>> {
     let mut scan = layout::scan(layout::with_prefix(&SECTION), 1);
     let mut tables = Vec::new();
     // A local read does not wake an idle range.
@@ -83,7 +83,7 @@ pub async fn due_tables(store: &dyn Store) -> Result<Vec<(SpaceId, String)>> {
         .pop()
     {
         let timer = Timer::decode(&first.key)?;
-        if timer.at_ms <= now_ms() {
+        if timer.at_ms <= now_ms {
             let name = str::from_utf8(&first.value).map_err(Error::internal)?;
             tables.push((timer.table, name.to_owned()));
         }

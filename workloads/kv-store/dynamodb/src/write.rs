@@ -15,7 +15,7 @@ use crate::catalog::{Catalog, MAX_ATTEMPTS, table_not_found, too_many_conflicts}
 use crate::error::{CONDITION_FAILED, Error, Result, require};
 use crate::expression::{Condition, Update};
 use crate::layout::SpaceId;
-use crate::store::now_ms;
+use crate::planted::planted;
 use crate::stream::record;
 use crate::table::{Index, Table};
 use crate::timers;
@@ -125,6 +125,7 @@ impl Write {
             }
             Change::Delete => None,
             Change::Check => old.clone(),
+            Change::Expire(_) if planted!(StaleTimerDeletesItem) => None,
             Change::Expire(timer_ms) => old.clone().filter(|old| {
                 self.table
                     .expires_at_ms(old, *timer_ms)
@@ -177,14 +178,18 @@ impl Write {
         current: &Table,
         stored: Option<&api::Item>,
         images: &Images,
+        now_ms: u64,
         operations: &mut Vec<Operation>,
     ) {
         let version = stored.map_or(ABSENT, |stored| stored.version);
         if matches!(self.change, Change::Check) {
+            if planted!(CheckNotInBatch) {
+                return;
+            }
             operations.push(Operation::check(self.key.clone(), version));
             return;
         }
-        let expiry_of = |item: &Option<Item>| self.table.expires_at_ms(item.as_ref()?, now_ms());
+        let expiry_of = |item: &Option<Item>| self.table.expires_at_ms(item.as_ref()?, now_ms);
         let has_stream = current.open_stream().is_some();
         let mut expiry = expiry_of(&images.new);
         let new_timer = expiry.take_if(|_| has_stream);
@@ -194,7 +199,9 @@ impl Write {
             _ => None,
         };
         operations.extend(timers::replace(current, &self.key, old_timer, new_timer));
-        if !matches!(self.change, Change::Reindex(_)) {
+        if planted!(RecordOmitted) && self.entry_changes(images, false).len() > 1 {
+            // The batch has no append.
+        } else if !matches!(self.change, Change::Reindex(_)) {
             let is_expiry = matches!(self.change, Change::Expire(_));
             operations.extend(record::append(
                 current,
@@ -202,14 +209,21 @@ impl Write {
                 images.old.as_ref(),
                 images.new.as_ref(),
                 is_expiry,
+                now_ms,
             ));
         }
         let value = images.new.as_ref().map(codec::encode);
         operations.push(Operation::write(self.key.clone(), value.clone(), expiry).when(version));
+        if planted!(WriteIgnoresVersion) {
+            operations.iter_mut().for_each(|it| it.if_version = None);
+        }
         for change in self.entry_changes(
             images,
             expiry != stored.and_then(|stored| stored.expires_at_ms),
         ) {
+            if planted!(OldIndexEntryKept) && change.is_delete && images.new.is_some() {
+                continue;
+            }
             operations.push(if change.is_delete {
                 Operation::delete(change.key)
             } else if images.new.as_ref() == Some(&change.entry) {
@@ -223,6 +237,9 @@ impl Write {
 
     /// Reindexes the item if the table's definition has changed since this write read it.
     async fn repair(&self, catalog: &Catalog, images: &Images) -> Result<()> {
+        if planted!(SlowWriteNotRepaired) {
+            return Ok(());
+        }
         let (table, _) = catalog.read(&self.table.name, ReadLevel::Strong).await?;
         let Some(table) = table.filter(|table| table.key == self.table.key) else {
             return Ok(());
@@ -265,7 +282,7 @@ pub async fn execute(
         let repairs: Vec<_> = writes
             .iter()
             .zip(images)
-            .filter(|(write, _)| write.table.read_at.elapsed() >= catalog.timing.job_delay)
+            .filter(|(write, _)| catalog.age(&write.table) >= catalog.timing.job_delay)
             .map(|(write, images)| write.repair(catalog, images))
             .collect();
         for result in join_all(repairs).await {
@@ -287,7 +304,8 @@ async fn commit(catalog: &Catalog, writes: &[Write], token: Option<&Token>) -> R
         if !attempt.latched.is_empty() {
             // The response does not wait for a range that may be unavailable.
             let (store, keys, latch) = (Arc::clone(&catalog.store), attempt.latched, attempt.latch);
-            tokio::spawn(async move { store.unlatch(keys, latch).await });
+            let unlatch = async move { store.unlatch(keys, latch).await };
+            catalog.runtime.spawn(Box::pin(unlatch));
         }
         if let Some(outcome) = outcome? {
             return Ok(outcome);
@@ -310,7 +328,7 @@ impl Attempt<'_> {
     async fn newer_tables(&self, writes: &[Write]) -> Result<BTreeMap<SpaceId, Arc<Table>>> {
         let mut tables = BTreeMap::new();
         for Write { table, .. } in writes {
-            let is_current = !self.is_retry && table.read_at.elapsed() < self.catalog.timing.lease;
+            let is_current = !self.is_retry && self.catalog.age(table) < self.catalog.timing.lease;
             if is_current || tables.contains_key(&table.key.id) {
                 continue;
             }
@@ -345,6 +363,7 @@ impl Attempt<'_> {
             return Ok(Some(Outcome::Replayed));
         }
         let newer = self.newer_tables(writes).await?;
+        let now_ms = self.catalog.runtime.wall_ms();
         let (mut operations, mut results, mut bytes) = (Vec::new(), Vec::new(), 0);
         for (write, stored) in writes.iter().zip(&stored) {
             let result = write.evaluate(
@@ -360,7 +379,7 @@ impl Attempt<'_> {
                     "Transaction request cannot be larger than 4 MB"
                 );
                 let current = newer.get(&write.table.key.id).unwrap_or(&write.table);
-                write.push_operations(current, stored.as_ref(), images, &mut operations);
+                write.push_operations(current, stored.as_ref(), images, now_ms, &mut operations);
             }
             results.push(result);
         }
@@ -369,12 +388,14 @@ impl Attempt<'_> {
                 results.into_iter().map(Result::err).collect(),
             )));
         }
-        if let Some(Token { key, digest }) = token {
+        if planted!(TokenNotStored) {
+            // The batch has only the writes.
+        } else if let Some(Token { key, digest }) = token {
             operations.push(
                 Operation::write(
                     key.clone(),
                     Some(digest.clone()),
-                    Some(now_ms() + TOKEN_TTL_MS),
+                    Some(now_ms + TOKEN_TTL_MS),
                 )
                 .when(ABSENT),
             );

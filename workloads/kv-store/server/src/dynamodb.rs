@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use async_trait::async_trait;
 use axum::Router;
 use axum::body::Body;
 use axum::extract::{Request, State};
@@ -16,7 +15,8 @@ use quorate_kv_store_core::api;
 use quorate_kv_store_core::range::{Op, Outcome, Span};
 use quorate_kv_store_dynamodb::sigv4::Signature;
 use quorate_kv_store_dynamodb::{
-    Access, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Store, http_response,
+    Access, BoxFuture, Call, Config, DynamoDb, Error, MAX_REQUEST_BYTES, Store, Timing,
+    http_response,
 };
 use quorate_server_base::auth::{Authenticator, DEFAULT_USER};
 use quorate_server_base::http::admission::{Admission, Admitted, ConnectionUsage};
@@ -29,6 +29,7 @@ use crate::handle::Handle;
 use crate::http::{BODY_TIMEOUT, MAX_PENDING_BYTES};
 use crate::metrics::{Class, Protocol};
 use crate::read_budget::{ReadBudget, ReadError};
+use crate::runtime::TokioRuntime;
 use crate::settings::MemberSettings;
 
 const LIMIT_NAME: &str = "the DynamoDB request size limit";
@@ -56,33 +57,34 @@ impl ReadError for Error {
     }
 }
 
-#[async_trait]
 impl Store for Handle {
-    async fn request(&self, request: api::Request) -> Result<api::Response, api::Error> {
-        Handle::request(self, request).await
+    fn request(&self, request: api::Request) -> BoxFuture<'_, Result<api::Response, api::Error>> {
+        Box::pin(Handle::request(self, request))
     }
 
-    async fn feature_level(&self) -> Result<u32, api::Error> {
-        self.inspect(|node| node.context().level).await
+    fn feature_level(&self) -> BoxFuture<'_, Result<u32, api::Error>> {
+        Box::pin(self.inspect(|node| node.context().level))
     }
 
-    async fn count_ranges(&self, keys: Range<Bytes>) -> Result<usize, api::Error> {
-        self.inspect(|node| node.context().routes.count(keys)).await
+    fn count_ranges(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<usize, api::Error>> {
+        Box::pin(self.inspect(|node| node.context().routes.count(keys)))
     }
 
-    async fn measure(&self, keys: Range<Bytes>) -> Result<u64, api::Error> {
-        let mut bytes = 0;
-        let mut next = Some(keys.start);
-        while let Some(start) = next {
-            let end = keys.end.clone();
-            let response = self.call(Op::Measure(Span { start, end }).into()).await?;
-            let Outcome::Size(size) = response.into_outcome()? else {
-                return Err(api::Error::Unavailable("a range was not measured".into()));
-            };
-            bytes += size.bytes;
-            next = size.resume;
-        }
-        Ok(bytes)
+    fn measure(&self, keys: Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>> {
+        Box::pin(async move {
+            let mut bytes = 0;
+            let mut next = Some(keys.start);
+            while let Some(start) = next {
+                let end = keys.end.clone();
+                let response = self.call(Op::Measure(Span { start, end }).into()).await?;
+                let Outcome::Size(size) = response.into_outcome()? else {
+                    return Err(api::Error::Unavailable("a range was not measured".into()));
+                };
+                bytes += size.bytes;
+                next = size.resume;
+            }
+            Ok(bytes)
+        })
     }
 }
 
@@ -98,7 +100,12 @@ pub fn routes(
         has_encrypted_volumes: settings.dynamodb_encrypted_volumes,
         has_scheduled_backups: settings.dynamodb_scheduled_backups,
     };
-    let dynamodb = DynamoDb::new(Arc::new(node.clone()), settings.request_timeout(), config);
+    let dynamodb = DynamoDb::new(
+        Arc::new(node.clone()),
+        Arc::new(TokioRuntime::new()),
+        Timing::new(settings.request_timeout()),
+        config,
+    );
     let admission = Admission::new(settings.max_pending_requests, MAX_PENDING_BYTES);
     let router = Router::new()
         // DynamoDB answers `GET /`, and health checks rely on that.

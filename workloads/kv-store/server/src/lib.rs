@@ -17,6 +17,7 @@ mod node_metrics;
 mod range_list;
 mod read_budget;
 mod restore;
+mod runtime;
 mod settings;
 mod status;
 mod storage;

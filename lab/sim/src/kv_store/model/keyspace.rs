@@ -9,6 +9,8 @@ use quorate_kv_store_core::keys::{is_in_changelog, is_mixed};
 use quorate_kv_store_core::range::{Commit, ConditionFailed, Entry, Outcome, RangeState, Record};
 use quorate_multi_raft_core::GroupId;
 
+use crate::kv_store::dynamodb::items::item_of_record;
+
 /// The bits of a stamp's time below the milliseconds.
 const LOGICAL_BITS: u32 = 16;
 
@@ -40,10 +42,9 @@ pub struct Transaction {
 }
 
 /// The log and the item of an append. The item is read from the record, and not from the slot.
-fn subject_of(key: &[u8], value: Option<&[u8]>) -> Option<(Changelog, u64)> {
+fn subject_of(key: &[u8], value: Option<&[u8]>) -> Option<(Changelog, usize)> {
     let record = value.filter(|_| is_slot(key))?;
-    let [item, _, _]: [u64; 3] = serde_json::from_slice(record).expect("a record is JSON");
-    Some((Changelog::of(key)?, item))
+    Some((Changelog::of(key)?, item_of_record(record)))
 }
 
 impl Model {

@@ -1,6 +1,6 @@
 //! A reference model of the whole keyspace. It follows each command when the first replica applies
 //! it, and checks the command's preconditions across all ranges. Splits and merges move none of its
-//! data, so it also shows what they lose. The contents of changelogs are left to `stream`.
+//! data, so it also shows what they lose. The contents of changelogs are left to `dynamodb`.
 
 mod keyspace;
 mod ranges;

@@ -6,10 +6,11 @@ use quorate_kv_store_core::level;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value as Json, json};
 
+use crate::catalog::Catalog;
 use crate::error::Result;
 use crate::layout;
 use crate::params::Params;
-use crate::store::{Store, now_ms};
+use crate::store::Store;
 use crate::stream::registry;
 use crate::table::stream::{RETENTION_MS, Shard};
 
@@ -42,7 +43,8 @@ pub async fn describe_stream_size(store: &dyn Store, mut params: Params) -> Resu
 }
 
 /// Deletes one page of old records. It only deletes, so it works on a full disk.
-pub async fn trim_stream(store: &dyn Store, mut params: Params) -> Result<Json> {
+pub async fn trim_stream(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let store = &*catalog.store;
     let arn = params.text("StreamArn")?;
     let seconds = params.required("OlderThanSeconds", Params::optional::<u64>)?;
     let cursor = params.optional::<Cursor>("Cursor")?;
@@ -52,7 +54,10 @@ pub async fn trim_stream(store: &dyn Store, mut params: Params) -> Result<Json> 
         shard,
         key,
     } = cursor.unwrap_or_else(|| Cursor {
-        until_ms: now_ms().saturating_sub(seconds.saturating_mul(1000)),
+        until_ms: catalog
+            .runtime
+            .wall_ms()
+            .saturating_sub(seconds.saturating_mul(1000)),
         shard: Shard::ROOT,
         key: Vec::new(),
     });

@@ -6,10 +6,12 @@ use quorate_kv_store_core::changelog::{Changelog, LogPage, Position, Trimmed};
 use serde_json::{Value as Json, json};
 
 use crate::body::print_with;
+use crate::catalog::Catalog;
 use crate::error::{Error, Result, reject};
 use crate::layout::PAGE_BYTES;
 use crate::params::Params;
-use crate::store::{Store, now_ms};
+use crate::planted::planted;
+use crate::store::Store;
 use crate::stream::iterator::{self, ShardIterator, sequence_number};
 use crate::stream::record::Record;
 use crate::stream::registry;
@@ -48,7 +50,8 @@ pub async fn list_streams(store: &dyn Store, mut params: Params) -> Result<Json>
     Ok(response)
 }
 
-pub async fn describe_stream(store: &dyn Store, mut params: Params) -> Result<Json> {
+pub async fn describe_stream(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let store = &*catalog.store;
     let arn = params.text("StreamArn")?;
     let limit = list_limit(&mut params)?;
     let after = params.optional::<String>("ExclusiveStartShardId")?;
@@ -60,7 +63,7 @@ pub async fn describe_stream(store: &dyn Store, mut params: Params) -> Result<Js
 
     let registered = registry::get(store, &arn).await?;
     let stream = &registered.stream;
-    let mut shards = registered.shards();
+    let mut shards = registered.shards(catalog.runtime.wall_ms());
     shards.retain(|(id, shard)| {
         Some(id) > after.as_ref()
             && (parent.is_none() || parent == shard.parent().map(|it| stream.shard_id(it)))
@@ -106,7 +109,8 @@ async fn describe_shard(store: &dyn Store, stream: &Stream, shard: Shard) -> Res
     Ok(description)
 }
 
-pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result<Json> {
+pub async fn get_shard_iterator(catalog: &Catalog, mut params: Params) -> Result<Json> {
+    let store = &*catalog.store;
     let arn = params.text("StreamArn")?;
     let shard_id = params.text("ShardId")?;
     let kind = params.text("ShardIteratorType")?;
@@ -114,7 +118,7 @@ pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result
     params.finish()?;
 
     let registered = registry::get(store, &arn).await?;
-    let shard = registered.shard(&shard_id)?;
+    let shard = registered.shard(&shard_id, catalog.runtime.wall_ms())?;
     let log = registered.stream.log(shard);
     let position = number
         .map(|it| iterator::position(shard, &it))
@@ -138,27 +142,30 @@ pub async fn get_shard_iterator(store: &dyn Store, mut params: Params) -> Result
         arn: registered.arn(),
         shard_id,
         after,
-        issued_at_ms: now_ms(),
+        issued_at_ms: catalog.runtime.wall_ms(),
     };
     Ok(json!({ "ShardIterator": iterator.encode() }))
 }
 
 pub async fn get_records(
-    store: &dyn Store,
+    catalog: &Catalog,
     mut params: Params,
     bound: Option<usize>,
 ) -> Result<Vec<u8>> {
+    let store = &*catalog.store;
     let text = params.text("ShardIterator")?;
     let limit = params.optional("Limit")?.unwrap_or(MAX_RECORDS);
     params.finish()?;
-    let iterator = ShardIterator::decode(&text, now_ms())?;
+    let iterator = ShardIterator::decode(&text, catalog.runtime.wall_ms())?;
 
     let registered = registry::get(store, &iterator.arn).await?;
-    let shard = registered.shard(&iterator.shard_id)?;
+    let shard = registered.shard(&iterator.shard_id, catalog.runtime.wall_ms())?;
     let stream = &registered.stream;
     let log = stream.log(shard);
     let is_closed = stream.closed_at_ms(shard).is_some();
-    if is_closed {
+    if planted!(LastPageSkipsBarrier) {
+        // The log is read at once.
+    } else if is_closed {
         // An append that prepared before the seal may still follow it.
         store.scan_up_to(log.barrier(), ReadLevel::Strong).await?;
     }
@@ -172,7 +179,7 @@ pub async fn get_records(
     if !(is_closed && page.is_at_head) {
         let next = ShardIterator {
             after: page.after,
-            issued_at_ms: now_ms(),
+            issued_at_ms: catalog.runtime.wall_ms(),
             ..iterator
         };
         rest["NextShardIterator"] = next.encode().into();
@@ -195,6 +202,11 @@ async fn read(
             Some(resume) if page.items.is_empty() => scan.resume_at(resume),
             _ => break page,
         }
+    };
+    let after = if planted!(TrimNotReported) && !page.items.is_empty() {
+        None
+    } else {
+        after
     };
     Changelog::read(after, page).map_err(|Trimmed| {
         Error::new(

@@ -9,7 +9,6 @@ use crate::catalog::Catalog;
 use crate::error::{Error, NOT_FOUND, Result, reject, require};
 use crate::jobs::{self, Task};
 use crate::params::Params;
-use crate::store::now_ms;
 use crate::table::{Table, Ttl};
 
 const MAX_LISTED_TABLES: u32 = 100;
@@ -23,16 +22,16 @@ pub async fn named_table(catalog: &Catalog, mut params: Params) -> Result<Arc<Ta
 }
 
 pub async fn create_table(catalog: &Catalog, params: Params) -> Result<Json> {
-    let table = Table::create(params, now_ms(), catalog.config)?;
+    let table = Table::create(params, catalog.runtime.wall_ms(), catalog.config)?;
     catalog.create(&table).await?;
     Ok(json!({ "TableDescription": table.describe("ACTIVE", catalog.config) }))
 }
 
 pub async fn describe_table(catalog: &Catalog, params: Params) -> Result<Json> {
     let table = named_table(catalog, params).await?;
-    if now_ms() > table.counted_at_ms + COUNT_INTERVAL_MS {
+    if catalog.runtime.wall_ms() > table.counted_at_ms + COUNT_INTERVAL_MS {
         let start_count = |table: &mut Table| {
-            table.counted_at_ms = now_ms();
+            table.counted_at_ms = catalog.runtime.wall_ms();
             Ok(table
                 .schemas()
                 .map(|key| jobs::start(Task::Count, table, key.id))
@@ -50,7 +49,7 @@ pub async fn update_table(catalog: &Catalog, mut params: Params) -> Result<Json>
     let change = |table: &mut Table| {
         let before: Vec<_> = table.schemas().map(|key| key.id).collect();
         let had_stream = table.open_stream().is_some();
-        table.update(params.clone(), catalog.config)?;
+        table.update(params.clone(), catalog.runtime.wall_ms(), catalog.config)?;
         let deleted = before
             .iter()
             .filter(|id| table.schemas().all(|key| key.id != **id));

@@ -10,7 +10,6 @@ use serde_json::{Value as Json, json};
 use super::iterator::sequence_number;
 use crate::error::{Error, Result};
 use crate::layout;
-use crate::store::now_ms;
 use crate::table::Table;
 use crate::table::stream::{RETENTION_MS, Shard, Stream, View};
 use crate::value::{Item, codec, item_size};
@@ -45,6 +44,7 @@ pub fn append(
     old: Option<&Item>,
     new: Option<&Item>,
     is_expiry: bool,
+    now_ms: u64,
 ) -> Option<Operation> {
     let stream = table.open_stream().filter(|_| old != new)?;
     let event = match (old, new) {
@@ -63,7 +63,7 @@ pub fn append(
     let shows = |view| stream.view == view || stream.view == View::NewAndOldImages;
     let record = StoredRecord {
         event: event.into(),
-        created_at_ms: now_ms(),
+        created_at_ms: now_ms,
         keys: codec::encode(&keys),
         old: old.filter(|_| shows(View::OldImage)).map(codec::encode),
         new: new.filter(|_| shows(View::NewImage)).map(codec::encode),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result, reject};
 use crate::layout;
-use crate::store::{Store, now_ms};
+use crate::store::Store;
 use crate::table::description::ARN_PREFIX;
 use crate::table::stream::{RETENTION_MS, Shard, Stream};
 use crate::table::{KeySchema, Table};
@@ -26,11 +26,11 @@ impl Registered {
     }
 
     /// The shards that may still have records, in the order of their IDs.
-    pub fn shards(&self) -> Vec<(String, Shard)> {
+    pub fn shards(&self, now_ms: u64) -> Vec<(String, Shard)> {
         let is_retained = |shard: &Shard| {
             self.stream
                 .closed_at_ms(*shard)
-                .is_none_or(|at_ms| now_ms() < at_ms + RETENTION_MS)
+                .is_none_or(|at_ms| now_ms < at_ms + RETENTION_MS)
         };
         let retained = self.stream.shards().filter(is_retained);
         let mut shards: Vec<_> = retained
@@ -40,8 +40,11 @@ impl Registered {
         shards
     }
 
-    pub fn shard(&self, id: &str) -> Result<Shard> {
-        let found = self.shards().into_iter().find(|(other, _)| other == id);
+    pub fn shard(&self, id: &str, now_ms: u64) -> Result<Shard> {
+        let found = self
+            .shards(now_ms)
+            .into_iter()
+            .find(|(other, _)| other == id);
         Ok(found
             .ok_or_else(|| Error::not_found(format!("Shard: {id}")))?
             .1)
@@ -49,7 +52,7 @@ impl Registered {
 }
 
 /// The operations that must commit with a table's definition, if its open stream was `before`.
-pub fn on_change(before: Option<&Stream>, table: &Table) -> Vec<Operation> {
+pub fn on_change(before: Option<&Stream>, table: &Table, now_ms: u64) -> Vec<Operation> {
     let Some(stream) = table
         .stream
         .as_ref()
@@ -57,7 +60,7 @@ pub fn on_change(before: Option<&Stream>, table: &Table) -> Vec<Operation> {
     else {
         return Vec::new();
     };
-    let expires_at_ms = Some(now_ms() + RETENTION_MS);
+    let expires_at_ms = Some(now_ms + RETENTION_MS);
     let registered = Registered {
         table: table.name.clone(),
         key: table.key.clone(),

@@ -5,7 +5,6 @@
 use crate::catalog::Catalog;
 use crate::error::Result;
 use crate::layout;
-use crate::store::now_ms;
 use crate::table::Table;
 
 /// At most 32 shards are open.
@@ -25,7 +24,7 @@ pub async fn split_shards(catalog: &Catalog, table: &Table) -> Result<()> {
         {
             let split = |table: &mut Table| {
                 if let Some(current) = table.stream.as_mut().filter(|it| it.id == stream.id) {
-                    current.split(shard, now_ms());
+                    current.split(shard, catalog.runtime.wall_ms());
                 }
                 Ok(Vec::new())
             };

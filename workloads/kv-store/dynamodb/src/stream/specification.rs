@@ -6,22 +6,26 @@ use serde_json::{Value as Json, json};
 
 use crate::error::{INVALID, Result, reject};
 use crate::params::Params;
-use crate::store::now_ms;
 use crate::table::stream::{Stream, StreamStatus, View};
 
 /// The stream of a `CreateTable` request.
-pub fn create(params: &mut Params) -> Result<Option<Stream>> {
+pub fn create(params: &mut Params, now_ms: u64) -> Result<Option<Stream>> {
     let view = params
         .object("StreamSpecification")?
         .map(parse)
         .transpose()?;
     Ok(view
         .flatten()
-        .map(|view| new_stream(view, StreamStatus::Enabled, now_ms())))
+        .map(|view| new_stream(view, StreamStatus::Enabled, now_ms)))
 }
 
 /// Applies an `UpdateTable` request to a table's latest stream.
-pub fn update(latest: &mut Option<Stream>, table: &str, params: &mut Params) -> Result<()> {
+pub fn update(
+    latest: &mut Option<Stream>,
+    table: &str,
+    params: &mut Params,
+    now_ms: u64,
+) -> Result<()> {
     let Some(specification) = params.object("StreamSpecification")? else {
         return Ok(());
     };
@@ -31,14 +35,14 @@ pub fn update(latest: &mut Option<Stream>, table: &str, params: &mut Params) -> 
     ) {
         (Some(_), Some(_)) => reject!("Table already has an enabled stream: TableName: {table}"),
         (None, None) => reject!("Table has no stream to disable: TableName: {table}"),
-        (None, Some(stream)) => stream.disable(now_ms()),
+        (None, Some(stream)) => stream.disable(now_ms),
         (Some(view), None) => {
             // The time is the label, which must differ from that of the previous stream.
             let earliest_ms = latest.as_ref().map_or(0, |it| it.created_at_ms + 1);
             *latest = Some(new_stream(
                 view,
                 StreamStatus::Enabling,
-                now_ms().max(earliest_ms),
+                now_ms.max(earliest_ms),
             ));
         }
     }

@@ -1,7 +1,7 @@
 //! The parameters that define a table, and their validation.
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::Duration;
 
 use super::key_definition::{attribute_definitions, key_schema, names};
 use super::{Index, KeyAttribute, KeySchema, Scaling, Settings, Table, Throughput, Ttl};
@@ -29,11 +29,11 @@ impl Table {
             settings: Settings::default(),
             is_deletion_protected: false,
             ttl: Ttl::Disabled,
-            stream: specification::create(&mut params)?,
+            stream: specification::create(&mut params, now_ms)?,
             tags: BTreeMap::new(),
             statistics: BTreeMap::new(),
             counted_at_ms: now_ms,
-            read_at: Instant::now(),
+            read_at: Duration::ZERO,
         };
         table.configure(&mut params, true)?;
         table.settings.update(&mut params, config)?;
@@ -76,7 +76,7 @@ impl Table {
     }
 
     /// Applies an `UpdateTable` request, whose `TableName` has been read.
-    pub fn update(&mut self, mut params: Params, config: Config) -> Result<()> {
+    pub fn update(&mut self, mut params: Params, now_ms: u64, config: Config) -> Result<()> {
         let types = attribute_definitions(&mut params)?;
         require!(
             !params.names().is_empty(),
@@ -95,7 +95,7 @@ impl Table {
             );
         }
         self.configure(&mut params, self.throughput.is_some())?;
-        specification::update(&mut self.stream, &self.name, &mut params)?;
+        specification::update(&mut self.stream, &self.name, &mut params, now_ms)?;
         self.settings.update(&mut params, config)?;
         for change in params.objects("GlobalSecondaryIndexUpdates")? {
             let (action, mut change) = change.variant(&["Create", "Update", "Delete"])?;

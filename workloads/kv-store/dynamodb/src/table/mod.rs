@@ -10,7 +10,7 @@ mod settings;
 pub mod stream;
 
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -47,9 +47,9 @@ pub struct Table {
     pub statistics: BTreeMap<SpaceId, Statistics>,
     /// When the last count was started.
     pub counted_at_ms: u64,
-    /// When this member began to read the definition.
-    #[serde(skip, default = "Instant::now")]
-    pub read_at: Instant,
+    /// When this member began to read the definition, on the runtime's monotonic clock.
+    #[serde(skip)]
+    pub read_at: Duration,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -2,9 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use async_trait::async_trait;
 use bytes::Bytes;
 use quorate_kv_store_core::api::{self, ABSENT, Batch, Item, Page, Request, Response, Scan, Stamp};
 use quorate_kv_store_core::keys::{is_in_changelog, successor};
@@ -13,9 +12,10 @@ use serde_json::{Value as Json, json};
 use tokio::sync::oneshot;
 
 use super::log_range::LogRange;
+use super::runtime::TestRuntime;
 use crate::catalog::{Catalog, Timing};
 use crate::error::Result;
-use crate::{Call, Config, DynamoDb, Store};
+use crate::{BoxFuture, Call, Config, DynamoDb, Store};
 
 /// Pages end early, as they do at the end of a range.
 const PAGE_ITEMS: usize = 3;
@@ -117,80 +117,85 @@ impl MemoryStore {
     }
 }
 
-#[async_trait]
 impl Store for Mutex<MemoryStore> {
-    async fn request(&self, request: Request) -> Result<Response, api::Error> {
-        request
-            .validate()
-            .expect("the API sends only valid requests");
-        let (request, bound) = request.into_bounded();
-        self.lock().unwrap().in_flight += 1;
-        tokio::task::yield_now().await;
-        {
-            let mut store = self.lock().unwrap();
-            store.max_in_flight = store.max_in_flight.max(store.in_flight);
-            store.in_flight -= 1;
-        }
-        while matches!(&request, Request::Batch(batch) if batch.latch.is_some())
-            && self.lock().unwrap().holds_item_writes
-        {
+    fn request(&self, request: Request) -> BoxFuture<'_, Result<Response, api::Error>> {
+        Box::pin(async move {
+            request
+                .validate()
+                .expect("the API sends only valid requests");
+            let (request, bound) = request.into_bounded();
+            self.lock().unwrap().in_flight += 1;
             tokio::task::yield_now().await;
-        }
-        let delay = self
-            .lock()
-            .unwrap()
-            .next_batch
-            .take_if(|_| matches!(request, Request::Batch(_)));
-        if let Some(delay) = delay {
-            delay.await.unwrap()?;
-        }
-        let mut store = self.lock().unwrap();
-        let response = match request {
-            Request::Get { key, .. } | Request::GetForUpdate { key, .. } => Response::Item {
-                item: store
-                    .scan(crate::layout::scan(key.clone()..successor(&key), 1))
-                    .items
-                    .pop(),
-                context: Stamp::default(),
-            },
-            Request::GetMany(keys) => Response::Items(
-                keys.iter()
-                    .map(|key| store.items.get(key).cloned())
-                    .collect(),
-            ),
-            Request::Scan(scan, _) => Response::Page(store.scan(scan)),
-            Request::Batch(batch) => store.commit(batch)?,
-            Request::Latch { .. } | Request::Unlatch { .. } => Response::Done,
-            Request::EventualWrite(_) => unreachable!("DynamoDB has no eventual writes"),
-            Request::Bounded { .. } => unreachable!("it has one bound"),
-        };
-        let items: Vec<&Item> = match &response {
-            Response::Item { item, .. } => item.iter().collect(),
-            Response::Items(items) => items.iter().flatten().collect(),
-            Response::Page(page) => page.items.iter().collect(),
-            _ => Vec::new(),
-        };
-        let bytes: usize = items.iter().map(|it| it.key.len() + it.value.len()).sum();
-        if bound.is_some_and(|bound| bytes > bound) {
-            return Err(api::Error::OverBound(bytes));
-        }
-        store.bytes_read += bytes;
-        Ok(response)
+            {
+                let mut store = self.lock().unwrap();
+                store.max_in_flight = store.max_in_flight.max(store.in_flight);
+                store.in_flight -= 1;
+            }
+            while matches!(&request, Request::Batch(batch) if batch.latch.is_some())
+                && self.lock().unwrap().holds_item_writes
+            {
+                tokio::task::yield_now().await;
+            }
+            let delay = self
+                .lock()
+                .unwrap()
+                .next_batch
+                .take_if(|_| matches!(request, Request::Batch(_)));
+            if let Some(delay) = delay {
+                delay.await.unwrap()?;
+            }
+            let mut store = self.lock().unwrap();
+            let response = match request {
+                Request::Get { key, .. } | Request::GetForUpdate { key, .. } => Response::Item {
+                    item: store
+                        .scan(crate::layout::scan(key.clone()..successor(&key), 1))
+                        .items
+                        .pop(),
+                    context: Stamp::default(),
+                },
+                Request::GetMany(keys) => Response::Items(
+                    keys.iter()
+                        .map(|key| store.items.get(key).cloned())
+                        .collect(),
+                ),
+                Request::Scan(scan, _) => Response::Page(store.scan(scan)),
+                Request::Batch(batch) => store.commit(batch)?,
+                Request::Latch { .. } | Request::Unlatch { .. } => Response::Done,
+                Request::EventualWrite(_) => unreachable!("DynamoDB has no eventual writes"),
+                Request::Bounded { .. } => unreachable!("it has one bound"),
+            };
+            let items: Vec<&Item> = match &response {
+                Response::Item { item, .. } => item.iter().collect(),
+                Response::Items(items) => items.iter().flatten().collect(),
+                Response::Page(page) => page.items.iter().collect(),
+                _ => Vec::new(),
+            };
+            let bytes: usize = items.iter().map(|it| it.key.len() + it.value.len()).sum();
+            if bound.is_some_and(|bound| bytes > bound) {
+                return Err(api::Error::OverBound(bytes));
+            }
+            store.bytes_read += bytes;
+            Ok(response)
+        })
     }
 
-    async fn feature_level(&self) -> Result<u32, api::Error> {
-        let is_upgrading = self.lock().unwrap().is_upgrading;
-        Ok(if is_upgrading { 1 } else { level::LATEST })
+    fn feature_level(&self) -> BoxFuture<'_, Result<u32, api::Error>> {
+        Box::pin(async move {
+            let is_upgrading = self.lock().unwrap().is_upgrading;
+            Ok(if is_upgrading { 1 } else { level::LATEST })
+        })
     }
 
-    async fn count_ranges(&self, _: std::ops::Range<Bytes>) -> Result<usize, api::Error> {
-        Ok(self.lock().unwrap().range_splits + 1)
+    fn count_ranges(&self, _: std::ops::Range<Bytes>) -> BoxFuture<'_, Result<usize, api::Error>> {
+        Box::pin(async move { Ok(self.lock().unwrap().range_splits + 1) })
     }
 
-    async fn measure(&self, keys: std::ops::Range<Bytes>) -> Result<u64, api::Error> {
-        let scan = crate::layout::scan(keys, api::MAX_SCAN_ITEMS);
-        let items = self.lock().unwrap().scan(scan).items;
-        Ok(items.iter().map(|it| it.value.len() as u64).sum())
+    fn measure(&self, keys: std::ops::Range<Bytes>) -> BoxFuture<'_, Result<u64, api::Error>> {
+        Box::pin(async move {
+            let scan = crate::layout::scan(keys, api::MAX_SCAN_ITEMS);
+            let items = self.lock().unwrap().scan(scan).items;
+            Ok(items.iter().map(|it| it.value.len() as u64).sum())
+        })
     }
 }
 
@@ -207,9 +212,12 @@ impl Fixture {
             lease: Duration::from_millis(2),
             job_delay: Duration::from_millis(20),
         };
-        let api = DynamoDb {
-            catalog: Arc::new(Catalog::new(store.clone(), timing, Config::default())),
-        };
+        let api = DynamoDb::new(
+            store.clone(),
+            Arc::new(TestRuntime(Instant::now())),
+            timing,
+            Config::default(),
+        );
         let fixture = Self { store, api };
         fixture.ok("CreateTable", definition(sort_type)).await;
         fixture
@@ -219,6 +227,7 @@ impl Fixture {
     pub fn with_config(&self, config: Config) -> Self {
         let catalog = Arc::new(Catalog::new(
             self.store.clone(),
+            self.api.catalog.runtime.clone(),
             self.api.catalog.timing,
             config,
         ));

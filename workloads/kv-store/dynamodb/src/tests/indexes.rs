@@ -3,8 +3,8 @@
 use serde_json::{Value as Json, json};
 
 use super::fixture::{Fixture, definition, item, key, number};
+use super::runtime::now_ms;
 use crate::jobs;
-use crate::store::now_ms;
 
 pub fn new_index() -> Json {
     json!({

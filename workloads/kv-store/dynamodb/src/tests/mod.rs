@@ -8,6 +8,7 @@ mod limits;
 mod log_range;
 mod memory;
 mod properties;
+mod runtime;
 mod signatures;
 mod statements;
 mod streams;

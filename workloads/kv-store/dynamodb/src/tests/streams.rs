@@ -5,9 +5,9 @@ use quorate_kv_store_core::keys::dynamodb::TIMERS;
 use serde_json::{Value as Json, json};
 
 use super::fixture::{Fixture, MemoryStore, item, key, number};
+use super::runtime::now_ms;
 use crate::Call;
 use crate::error::Result;
-use crate::store::now_ms;
 use crate::stream::iterator::ShardIterator;
 use crate::stream::resharding::split_shards;
 use crate::table::stream::RETENTION_MS;

@@ -117,6 +117,7 @@ async fn a_transaction_reads_all_its_items_at_once() {
     };
     let catalog = Arc::new(Catalog::new(
         db.store.clone(),
+        db.api.catalog.runtime.clone(),
         timing,
         db.api.catalog.config,
     ));

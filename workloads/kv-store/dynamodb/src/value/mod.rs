@@ -131,3 +131,8 @@ pub fn check_item(item: &Item) -> Result<()> {
     );
     Ok(())
 }
+
+/// Decodes the stored value of an item or an index entry, as the API would return it.
+pub fn stored_item_to_json(value: &[u8]) -> Result<serde_json::Value> {
+    codec::decode(value).map(item_to_json)
+}
