@@ -48,6 +48,8 @@ impl Parameters {
                 (1, partitions, World::cut_one_way),
                 (2, partitions, World::delay_one_way),
                 (2, pauses, World::pause),
+                // It makes a run several times as long.
+                (2, self.has_failures && rng.u8(..24) == 0, World::long_pause),
                 (1, pauses, World::stall_group_leader),
                 (1, disks, World::slow_disk),
                 (1, disks, World::stall_disk),
@@ -73,7 +75,7 @@ impl Parameters {
             max_downtime: ms(500),
             max_partition: ms(800),
             max_pause: ms(700),
-            longest_timeout: ms(2000),
+            longest_timeout: self.longest_timeout(),
         };
         let group = config.group.as_mut().expect("it has a metadata group");
         group.crashes_in_tasks = crashes && rng.u8(..4) == 0;
@@ -86,6 +88,12 @@ impl Parameters {
             group.feature_level = level::PARALLEL_COMMIT;
         }
         group.slow_installs = disks;
+        group.counts_snapshots = true;
+        group.replays_replies = true;
+        group.delays_commit_notices = true;
+        if self.transfer_rate.is_some() && rng.bool() {
+            group.max_snapshot_write = ms(100);
+        }
         if losses {
             // The node's connections do not duplicate messages.
             config.network = FaultRates::draw(rng, 50, 0, 30);
@@ -140,13 +148,13 @@ impl World {
         if self.kind.lost_member.is_some()
             || self.not_ready().is_some()
             || self.not_replicated().is_some()
+            || !self.may_lose_member_volume(at)
         {
             return;
         }
         self.kind.lost_member = self.nodes[at].disk.raft.identity;
         self.counters.add("lost disks");
-        self.crash(at);
-        self.nodes[at].disk.raft = Default::default();
+        self.lose_member_volume(at);
         self.kind.machines[at].pending = Default::default();
         self.kind.machines[at].released = self.kind.machines[at].synced.clone();
     }

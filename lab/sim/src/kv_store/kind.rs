@@ -17,6 +17,10 @@ use crate::harness::{
 use crate::queue::ms;
 use crate::seeds::{Bug, bugs_of};
 
+fn decode(message: &Bytes) -> Frame {
+    Frame::decode(message.clone()).expect("a frame decodes")
+}
+
 impl Kind for KvStore {
     const NAME: &str = "kv";
     const COVERAGE: &[&str] = &[
@@ -69,6 +73,13 @@ impl Kind for KvStore {
         "members with conflicts",
         "requests with an unknown outcome",
         "full disks",
+        "pauses longer than every timeout",
+        "lost volumes of Raft voters",
+        "clusters with slow transfers",
+        "transfers during recovery",
+        "deletions of pending writes checked",
+        "replies replayed",
+        "Raft replies replayed",
         "rounds of a degraded member",
         "crashes in the middle of a disk task",
     ];
@@ -130,6 +141,9 @@ impl Kind for KvStore {
         }
         if world.kind.parameters.slowness > 0 {
             world.slow_down(world.kind.parameters.slowness);
+        }
+        if let Some(rate) = world.kind.parameters.transfer_rate {
+            world.limit_transfer_rate(rate);
         }
         if world.kind.parameters.has_frequent_merges {
             world.nemesis.duration = world.nemesis.duration.max(ms(1500));
@@ -200,9 +214,9 @@ impl Kind for KvStore {
     }
 
     fn lagging(world: &World) -> Option<String> {
-        world
-            .not_replicated()
-            .filter(|_| world.kind.parameters.awaits_convergence)
+        let awaits_convergence = world.kind.parameters.awaits_convergence;
+        let missing = world.not_replicated().filter(|_| awaits_convergence);
+        missing.or_else(|| world.lagging_voter())
     }
 
     fn audit(world: &mut World, at: usize) {
@@ -223,6 +237,19 @@ impl Kind for KvStore {
 
     fn check_promises(world: &mut World) {
         world.check_index();
+        world.check_deleted_writes();
+    }
+
+    fn is_reply(message: &Bytes) -> bool {
+        decode(message).has_only_idempotent_responses()
+    }
+
+    fn state_for_replay(world: &mut World, at: usize, _: &Bytes) -> String {
+        world.state_for_replay(at)
+    }
+
+    fn max_recovery_bytes(world: &World, _: usize) -> u64 {
+        world.max_snapshot_bytes()
     }
 
     fn on_exit(world: &mut World, at: usize, process: Process) {
@@ -237,6 +264,12 @@ impl Kind for KvStore {
 
     fn on_phase(world: &mut World) {
         world.kind.served_in_a_row = 0;
+        if world.phase == Phase::Healing {
+            let log = &mut world.kind.log;
+            // The indexes ascend, so each group keeps its last one.
+            log.applied_before_healing
+                .extend(log.applied.keys().copied());
+        }
     }
 
     fn configure_member(&self, _: usize, config: &mut quorate_multi_raft_core::Config) {
@@ -263,10 +296,7 @@ impl Kind for KvStore {
     }
 
     fn describe(message: &Bytes) -> String {
-        format!(
-            "{:?}",
-            Frame::decode(message.clone()).expect("a frame decodes")
-        )
+        format!("{:?}", decode(message))
     }
 
     fn bugs() -> Vec<Bug> {

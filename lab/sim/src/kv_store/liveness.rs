@@ -44,6 +44,36 @@ impl World {
         ))
     }
 
+    /// Describes a voter that has not applied what its range had applied when the faults ended.
+    pub(super) fn lagging_voter(&self) -> Option<String> {
+        let log = &self.kind.log;
+        for (group, index) in &log.applied_before_healing {
+            let Some((_, voters)) = log
+                .voters
+                .get(group)
+                .filter(|_| !log.merged.contains(group))
+            else {
+                continue;
+            };
+            for node in &self.nodes {
+                if let Some(member) = &node.member
+                    && node
+                        .disk
+                        .raft
+                        .identity
+                        .is_some_and(|id| voters.contains(&id))
+                    && member
+                        .groups
+                        .raft(*group)
+                        .is_none_or(|it| it.applied() < *index)
+                {
+                    return Some(format!("{} has not applied {index} of g{group}", node.name));
+                }
+            }
+        }
+        None
+    }
+
     pub(super) fn not_serving(&self) -> Option<String> {
         (self.kind.served_in_a_row < MIN_SERVED).then(|| "requests keep failing".into())
     }

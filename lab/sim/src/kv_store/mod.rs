@@ -6,7 +6,7 @@
 //! | `process`, `operator`, `faults` | the server's shell, scaling and restarts, and the faults |
 //! | `client`, `calls`, `random_requests` | the load: the lab's workloads, and requests with every option |
 //! | `model`, `timeline` | a reference model of all ranges, and what strong reads may return |
-//! | `oracle`, `pending_writes` | check the values and stamps in responses, and on the members' disks |
+//! | `oracle`, `pending_writes`, `observed_store` | check the values and stamps in responses, and on the members' disks |
 //! | `dynamodb`, `dynamodb_calls` | the DynamoDB API in each process, its clients, and the checks of items, index and stream |
 //! | `commands`, `audit` | check the ranges' logs and stored state |
 //! | `availability` | the causes that a failed request may have |
@@ -27,6 +27,7 @@ mod faults;
 mod kind;
 mod liveness;
 mod model;
+mod observed_store;
 mod operator;
 mod oracle;
 mod parameters;

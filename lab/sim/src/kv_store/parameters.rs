@@ -10,11 +10,13 @@ use quorate_raft::MemberAddress;
 
 use super::dynamodb::workload::Settings;
 use crate::harness::draw_size;
-use crate::queue::{Time, ms};
+use crate::queue::{Time, micros, ms};
 
 pub(super) const MAX_REPLICATION_FACTOR: usize = 5;
 /// Longer than any run.
 const NEVER: Duration = Duration::from_secs(86_400);
+/// No run lasts this long. With an hour of clock skew, tombstones and backups live longer.
+const UNREACHABLE: Duration = Duration::from_secs(3600);
 
 #[derive(Clone, Debug)]
 pub(super) struct Parameters {
@@ -38,6 +40,8 @@ pub(super) struct Parameters {
     pub awaits_convergence: bool,
     /// The delay of every link and disk, in a seed where nothing fails.
     pub slowness: Time,
+    /// The bytes of snapshots that a link carries per second, if that is limited.
+    pub transfer_rate: Option<u64>,
     /// The step of two-phase commit after which coordinators die.
     pub fatal_step: Option<&'static str>,
     pub max_skew: Time,
@@ -95,6 +99,7 @@ impl Parameters {
             has_small_limits: false,
             awaits_convergence: true,
             slowness: 0,
+            transfer_rate: None,
             fatal_step: rng
                 .choice(COMMIT_STEPS)
                 .filter(|_| has_failures && rng.u8(..3) == 0),
@@ -175,6 +180,12 @@ impl Parameters {
         }
         drawn.tombstone_lifetime =
             Duration::from_micros(drawn.max_skew) + millis(one_of(rng, [300, 1300]));
+        if drawn.has_failures && rng.u8(..12) == 0 {
+            // A full range takes 50 to 400 ms, and its retry records add to that.
+            drawn.transfer_rate = Some(drawn.placement.split_bytes * 1000 / rng.u64(50..400));
+            drawn.max_log_bytes = 8 << 10;
+            drawn.awaits_convergence = true;
+        }
         if drawn.replaces_members() {
             drawn.placement.replace_after = millis(one_of(rng, [300, 600]));
         }
@@ -236,6 +247,20 @@ impl Parameters {
 
     pub fn backup_timeout(&self) -> Duration {
         self.tombstone_lifetime + self.request_timeout
+    }
+
+    /// The longest timeout that can expire in a run. Raft's are shorter than that of a move.
+    pub fn longest_timeout(&self) -> Time {
+        let timeouts = [
+            self.request_timeout,
+            self.transaction_timeout,
+            self.hint_lifetime,
+            self.backup_timeout(),
+            self.placement.replace_after,
+            self.placement.move_timeout,
+        ];
+        let reachable = timeouts.into_iter().filter(|it| *it < UNREACHABLE);
+        micros(reachable.max().expect("requests time out"))
     }
 
     pub fn majority(&self) -> usize {

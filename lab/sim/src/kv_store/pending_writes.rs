@@ -53,6 +53,28 @@ impl World {
         row.map(stamp_of).unwrap_or_default()
     }
 
+    pub(super) fn pending_stamps(&self, at: usize) -> BTreeMap<Bytes, Stamp> {
+        let mut stamps = BTreeMap::new();
+        record_stamps(
+            &self.kind.machines[at].pending,
+            &keys::MIN,
+            &keys::MAX,
+            &mut stamps,
+        );
+        stamps
+    }
+
+    /// Checks all acknowledged writes again whenever a member has deleted a pending one.
+    pub(super) fn check_deleted_writes(&mut self) {
+        let machines = self.kind.machines.iter();
+        if machines.filter(|it| it.pending.take_has_deleted()).count() > 0 && !self.is_scripted() {
+            self.counters.add("deletions of pending writes checked");
+            for group in self.kind.model.ranges.keys() {
+                self.check_quorums(*group);
+            }
+        }
+    }
+
     /// The key's highest stamp on a node, if its replica of this range holds the key.
     fn replica_stamp(&self, at: usize, group: GroupId, key: &[u8]) -> Option<Stamp> {
         let store = read_state(&self.nodes[at].disk.raft.store, group).expect(READABLE)?;

@@ -34,7 +34,7 @@ impl World {
         if std::mem::replace(&mut machine.power_losses, disk.power_losses) < disk.power_losses {
             self.counters.add_if(
                 "unsynced pending writes lost",
-                machine.pending.crash(&mut self.rng) > 0,
+                machine.pending.store.crash(&mut self.rng) > 0,
             );
         }
         let id = disk.raft.identity.expect("the Raft member has started");
@@ -52,6 +52,7 @@ impl World {
             inbox: vec![Input::ReadOnly(is_disk_full)],
             dynamodb: None,
             knows_replicas: false,
+            outputs: 0,
             exit_by: None,
         }
     }
@@ -122,8 +123,11 @@ impl World {
                 .entry(token)
                 .and_modify(|it| it.own_stamp = stamp.min(Some(before)));
         }
-        let node = &mut self.nodes[at].process.as_mut().expect("it runs").node;
+        let Process { node, outputs, .. } = self.nodes[at].process.as_mut().expect("it runs");
         metered(|| node.flush(time, &mut effects));
+        let is_output =
+            |effect: &&Effect| !matches!(effect, Effect::Send { .. } | Effect::Sync { .. });
+        *outputs += effects.iter().filter(is_output).count() as u64;
         let deadline = node.deadline();
         self.wake_at_deadline(at, deadline);
         self.record_handoffs(at);
@@ -134,6 +138,26 @@ impl World {
             self.execute(at, effect);
         }
         self.exit_if_drained(at);
+    }
+
+    /// What an old response must not change. It may make the node send a request again.
+    pub(super) fn state_for_replay(&mut self, at: usize) -> String {
+        // The node handles its inputs later, and the harness compares the states at once.
+        self.run_node(at);
+        while (self.nodes[at].process.as_ref())
+            .is_some_and(|it| it.knows_replicas && !it.inbox.is_empty())
+        {
+            self.run_node(at);
+        }
+        let Some(process) = &self.nodes[at].process else {
+            return String::new();
+        };
+        let routes = Vec::from_iter(process.node.context().routes.iter());
+        format!(
+            "{} {:?} {routes:?}",
+            process.outputs,
+            self.pending_stamps(at)
+        )
     }
 
     fn execute(&mut self, at: usize, effect: Effect) {

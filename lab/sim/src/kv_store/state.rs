@@ -11,7 +11,6 @@ use quorate_kv_store_core::keys::Class;
 use quorate_kv_store_core::node::{Input, Node, Store};
 use quorate_multi_raft_core::GroupId;
 use quorate_raft::MemberId;
-use quorate_store::MapStore;
 use quorate_wire::kv_store::Resize;
 
 use super::calls::{OpenCall, Table};
@@ -19,6 +18,7 @@ use super::dynamodb::executor::{Executor, Origin};
 use super::dynamodb::oneshot::Sender;
 use super::dynamodb::workload::Workload;
 use super::model::Model;
+use super::observed_store::ObservedStore;
 use super::oracle::{Floors, Oracle};
 use super::parameters::Parameters;
 use super::timeline::{Position, Timeline};
@@ -113,7 +113,7 @@ impl KvStore {
 #[derive(Default)]
 pub(super) struct Machine {
     /// The pending eventual writes. The store has a WAL, so only a power loss takes unsynced ones.
-    pub pending: MapStore,
+    pub pending: ObservedStore,
     /// Each key's highest stamp that a sync of `pending` has covered.
     pub synced: BTreeMap<Bytes, Stamp>,
     /// Each key's highest stamp that the member may have handed off, or has lost with its disk.
@@ -131,6 +131,8 @@ pub struct Process {
     pub(super) dynamodb: Option<Executor>,
     /// The node handles no input before the first list of replicas.
     pub(super) knows_replicas: bool,
+    /// The number of results that the node has returned, and of its Raft requests.
+    pub(super) outputs: u64,
     /// After SIGTERM, the end of the drain.
     pub(super) exit_by: Option<Time>,
 }
@@ -198,6 +200,8 @@ pub(super) struct CommandLog {
     pub applied: BTreeMap<(GroupId, u64), [u64; 2]>,
     /// By nonce, the node and generation of each transaction's coordinator.
     pub coordinators: BTreeMap<u64, (usize, u64)>,
+    /// The last index that each range had applied when the faults ended.
+    pub applied_before_healing: BTreeMap<GroupId, u64>,
     pub merged: BTreeSet<GroupId>,
     /// The latest applied voters of each range, and the index of that configuration.
     pub voters: BTreeMap<GroupId, (u64, BTreeSet<MemberId>)>,

@@ -47,4 +47,8 @@ quorate_planted::bugs! {
     AppendsNotOrderedBySubject,
     /// A sealed changelog accepts appends.
     SealIgnored,
+    /// A replica's second confirmation of an eventual write counts towards `w`.
+    ConfirmationCountsTwice,
+    /// A leader deletes a pending write once it has proposed it, even if that never commits.
+    ProposedWriteDeleted,
 }

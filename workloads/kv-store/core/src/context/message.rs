@@ -25,6 +25,19 @@ pub struct Frame {
     pub(crate) envelopes: Vec<Envelope>,
 }
 
+impl Frame {
+    /// Whether the frame has only responses that their receiver uses at most once. A refusal is not
+    /// among them: the router counts each one.
+    pub fn has_only_idempotent_responses(&self) -> bool {
+        let is_idempotent = |envelope: &Envelope| match &envelope.message {
+            Some(Message::Response(response)) => response.response.is_some(),
+            Some(Message::Eventual(message)) => message.has_only_responses(),
+            _ => false,
+        };
+        self.heartbeat.is_none() && self.envelopes.iter().all(is_idempotent)
+    }
+}
+
 /// Introduces the sender.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(crate) struct Heartbeat {

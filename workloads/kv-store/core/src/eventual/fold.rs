@@ -130,6 +130,10 @@ impl Eventual {
                 self.pending.mark_folded(key, ctx.now);
                 continue;
             }
+            if planted!(ProposedWriteDeleted) && write.is_proposed {
+                self.pending.mark_folded(key, ctx.now);
+                continue;
+            }
             write.checked_at = position;
             if ctx.now >= write.retry_at || (is_leader && !write.is_proposed) {
                 due.push(key);

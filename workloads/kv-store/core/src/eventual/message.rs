@@ -13,6 +13,18 @@ pub struct Message {
     pub(super) envelopes: Vec<Envelope>,
 }
 
+impl Message {
+    /// Whether it has only responses to writes, reads and collections.
+    pub(crate) fn has_only_responses(&self) -> bool {
+        self.envelopes.iter().all(|envelope| {
+            matches!(
+                envelope.body,
+                Some(Body::ReplicateResponse(_) | Body::ReadResponse(_) | Body::CollectResponse(_))
+            )
+        })
+    }
+}
+
 /// One request or response. That of a newer version has no body.
 #[derive(Clone, PartialEq, prost::Message)]
 pub(super) struct Envelope {

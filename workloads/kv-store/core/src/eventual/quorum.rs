@@ -49,6 +49,10 @@ impl RangeQuorum {
         }
     }
 
+    pub fn has_responded(&self, member: MemberId) -> bool {
+        self.responses.contains_key(&member)
+    }
+
     pub fn is_reached(&self, replication_factor: usize) -> bool {
         let Some((_, newest)) = &self.newest else {
             return false;

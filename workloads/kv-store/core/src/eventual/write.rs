@@ -154,6 +154,9 @@ impl Eventual {
         let Some(write) = self.writes.get_mut(&id) else {
             return Ok(());
         };
+        if planted!(ConfirmationCountsTwice) && write.quorum.has_responded(from) {
+            write.quorum.size -= 1;
+        }
         write.quorum.record(from, replicas);
         if !write.quorum.is_reached(self.config.replication_factor) {
             return Ok(());
